@@ -65,6 +65,8 @@ mod rate_limit;
 mod records;
 #[path = "commands/replay.rs"]
 mod replay;
+#[path = "commands/results.rs"]
+mod results;
 #[path = "commands/routing.rs"]
 mod routing;
 #[path = "commands/scenarios.rs"]

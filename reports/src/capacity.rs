@@ -113,7 +113,7 @@ impl Capacity {
                 let rate = Text::default().then_link(format!("{}/s", unit::count(run.rate)), run.page.clone());
                 row![rate, unit::share(run.succeeded, run.sent), p50, p95, p99, Text::badge(phrase::held(run.held).0, run.word()).note(&run.reason)]
             });
-            doc.table(Table::new(["rate", "succeeded", "p50", "p95", "p99", "result"], rows).layout(Layout::Verdicts));
+            doc.table(Table::new(["rate", "succeeded", "p50", "p95", "p99", "result"], rows).layout(Layout::Details));
             doc.note("A rate holds if all expectations hold and no backlog builds up. The search doubles the rate and then bisects. \
                  It repeats both ends of the range, the lower one for twice as long.");
         });

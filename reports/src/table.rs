@@ -164,6 +164,8 @@ pub enum Layout {
     Dense,
     /// A name, numbers, and a verdict in the last column.
     Verdicts,
+    /// A name, numbers, and free text in the last column, which wraps.
+    Details,
     /// Phrases that explain themselves, so a terminal omits the header.
     Words,
     /// Too much for a line: a terminal prints each row as a paragraph.

@@ -17,6 +17,7 @@ mod skip;
 #[path = "support/synthetic.rs"]
 mod synthetic;
 
+mod cluster;
 mod comparison;
 mod directory;
 mod fairness;

@@ -1046,6 +1046,7 @@ impl Sender<'_> {
         // A redirect shows that the server has processed the original request.
         let slot = self.supply.slot_mut(id);
         (slot.exposed, slot.continues) = (true, true);
+        slot.sent.redirects = times + 1;
         Some(())
     }
 

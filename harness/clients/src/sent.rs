@@ -84,6 +84,9 @@ pub struct Sent {
     /// count against the retry policy.
     #[serde(default)]
     pub resent: u16,
+    /// How many redirects were followed.
+    #[serde(default)]
+    pub redirects: u8,
     /// The size of the request, summed over attempts and redirects. HTTP/2 headers count as in HTTP/1.1, and TLS is left out.
     #[serde(default)]
     pub bytes_sent: u32,
@@ -126,6 +129,7 @@ impl Sent {
             failure: None,
             indeterminate: false,
             resent: 0,
+            redirects: 0,
             bytes_sent: 0,
             bytes_received: 0,
         }

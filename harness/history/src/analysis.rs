@@ -325,7 +325,7 @@ impl Analysis {
             record(
                 &mut times,
                 of(row).filter(|_| selected[row.class as usize] == Some(true)),
-            )
+            );
         });
         times
     }

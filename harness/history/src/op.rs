@@ -171,6 +171,8 @@ pub struct Completion {
     pub bytes_received: u32,
     /// How many of these attempts repeated one that had raced with the close of an idle connection.
     pub resent: u32,
+    /// How many redirects led to the response.
+    pub redirects: u8,
     /// An earlier attempt may have taken effect too, so the operation may happen more than once.
     pub may_repeat: bool,
     /// The outcome is `Ok`, but the status does not say that the request took effect: a redirect, or an error status that a
@@ -204,6 +206,7 @@ impl Completion {
             bytes_sent: 0,
             bytes_received: 0,
             resent: 0,
+            redirects: 0,
             may_repeat: false,
             unconfirmed: false,
             needs_read_back: false,

@@ -143,6 +143,9 @@ pub struct Counts {
     /// Of those answered: got a redirect that was neither followed nor expected.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub redirected: u64,
+    /// Followed one or more redirects.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub followed_redirect: u64,
     /// The bytes of all requests, without TLS.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub bytes_sent: u64,

@@ -153,6 +153,7 @@ impl Terminal {
         let rows: Vec<Vec<String>> = table.rows.iter().map(plain).collect();
         match table.layout {
             Layout::Records => self.records(table, &rows),
+            Layout::Details => self.details(table, &rows),
             Layout::Words => self.words(table, &rows),
             Layout::Numbers | Layout::Dense | Layout::Verdicts => self.numbers(table, &rows),
         }
@@ -192,6 +193,31 @@ impl Terminal {
                 }
             }
             from = to;
+        }
+    }
+
+    /// The last column wraps beside the numbers, or goes below them if there is no room.
+    fn details(&mut self, table: &Table, rows: &[Vec<String>]) {
+        let last = table.head.len() - 1;
+        let all = || std::iter::once(&table.head).chain(rows);
+        let lines = grid(
+            &all().map(|row| row[..last].to_vec()).collect::<Vec<_>>(),
+            &(1..last).collect::<Vec<_>>(),
+        );
+        let badges = std::iter::once(None).chain(table.rows.iter().map(|row| badge(row)));
+        for ((line, row), badge) in lines.iter().zip(all()).zip(badges) {
+            let indent = length(line) + 4;
+            let whole = format!("{line}  {}", row[last]);
+            if self.fits(&whole) {
+                self.line(2, &whole, badge);
+            } else if indent + 20 > self.width {
+                self.line(2, line, badge);
+                self.wrapped(4, &row[last], badge);
+            } else {
+                let mut parts = row[last].split_inclusive(", ");
+                self.line(2, &format!("{line}  {}", parts.next().unwrap_or_default()), badge);
+                parts.for_each(|part| self.wrapped(indent, part, None));
+            }
         }
     }
 

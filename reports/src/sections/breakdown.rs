@@ -10,6 +10,19 @@ use crate::document::Document;
 use crate::table::{Layout, Table, Text, Tone, named_row};
 use crate::{phrase, row, unit};
 
+/// What the table of percentiles leaves out.
+pub(super) fn averages(doc: &mut Document, window: &WindowSummary) {
+    let latency = &window.latency;
+    if latency.count > 0 {
+        let [min, mean, first_byte] =
+            [latency.min, latency.mean as u64, window.first_byte.p50].map(unit::nanos);
+        let p90 = phrase::percentile(latency.count, 0.9, latency.p90);
+        doc.paragraph(format!(
+            "min {min}, mean {mean}, p90 {p90}; time to first byte p50 {first_byte}"
+        ));
+    }
+}
+
 /// The rate, bytes and statuses of all requests.
 pub(super) fn traffic(doc: &mut Document, window: &WindowSummary) {
     let Some(rate) = window.rate() else { return };
@@ -102,6 +115,15 @@ pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, time: &Timeline)
     }
 }
 
+/// At most `most` characters of `name`, from both of its ends.
+fn shortened(name: &str, most: usize) -> String {
+    let mut characters: Vec<char> = name.chars().collect();
+    if let Some(excess @ 1..) = characters.len().checked_sub(most) {
+        characters.splice(most / 2..=most / 2 + excess, ['\u{2026}']);
+    }
+    characters.into_iter().collect()
+}
+
 fn table(doc: &mut Document, by: &str, groups: &[Group]) {
     let full = doc.shows(Full);
     let mut sorted: Vec<&Group> = groups.iter().collect();
@@ -111,13 +133,14 @@ fn table(doc: &mut Document, by: &str, groups: &[Group]) {
             .sort_by_key(|group| std::cmp::Reverse(group.counts.sent.saturating_sub(group.counts.answered)));
     }
     let has_one_name = groups.iter().all(|group| group.name == groups[0].name);
+    let short = |name: &str| shortened(name, doc.limit(38, 200));
     let rows = sorted.into_iter().map(|group| {
         let (counts, latency) = (&group.counts, &group.latency);
-        let is_unique = groups.iter().filter(|other| other.name == group.name).count() == 1;
-        let name = match (is_unique, has_one_name) {
+        let is_named = by != "endpoint" || group.name.contains('.');
+        let name = match (is_named, has_one_name) {
             (true, _) => Text::from(&group.name).note(if full { &group.request[..] } else { "" }),
-            (false, true) => Text::from(&group.request),
-            (false, false) => Text::from(format!("{} {}", group.name, group.request)),
+            (false, true) => Text::from(short(&group.request)),
+            (false, false) => Text::from(short(&format!("{} {}", group.name, group.request))),
         };
         let share = unit::share(counts.answered, counts.offered);
         let share = if group.failed_entirely() {
@@ -125,7 +148,12 @@ fn table(doc: &mut Document, by: &str, groups: &[Group]) {
         } else {
             share.into()
         };
-        let mut row = row![name, unit::count(counts.offered), unit::digits(group.rate), share];
+        let mut row = row![
+            name,
+            unit::count(counts.offered),
+            format!("{}/s", unit::digits(group.rate)),
+            share
+        ];
         let times = [(0.5, latency.p50), (0.95, latency.p95), (0.99, latency.p99)];
         row.extend(times.map(|(share, nanos)| phrase::percentile(latency.count, share, nanos).into()));
         row.extend(full.then(|| unit::bytes(counts.bytes_received).into()));
@@ -138,11 +166,11 @@ fn table(doc: &mut Document, by: &str, groups: &[Group]) {
         row.push(counted(outcomes.collect(), doc.limit(3, 8)).into());
         row
     });
-    let head = [by, "requests", "per s", "succeeded", "p50", "p95", "p99"]
+    let head = [by, "requests", "rate", "succeeded", "p50", "p95", "p99"]
         .into_iter()
         .chain(full.then_some("received"))
         .chain(["statuses and errors"]);
-    doc.table(Table::new(head, rows).layout(Layout::Verdicts));
+    doc.table(Table::new(head, rows).layout(Layout::Details));
 }
 
 pub(super) fn programs(doc: &mut Document, programs: &[ProgramUsage], time: &Timeline) {

@@ -11,13 +11,12 @@ use crate::run_report::{AgentFacts, Correctness, GeneratorFacts, TrialReport};
 use crate::table::{Layout, Table, Text, Tone, named_row};
 use crate::{phrase, row, unit};
 
-const COLUMNS: [&str; 10] = [
+const COLUMNS: [&str; 9] = [
     "offered",
     "succeeded",
     "refused",
     "failed",
     "p50",
-    "p90",
     "p95",
     "p99",
     "p99.9",
@@ -41,6 +40,9 @@ pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sectio
         if is_only || doc.shows(Full) {
             invalid(doc, trial, subject, "");
             windows(doc, trial);
+            if let Some(window) = summary.window("").filter(|_| summary.breakdown.is_some()) {
+                breakdown::averages(doc, window);
+            }
         }
         let (label, of): (_, fn(&Second) -> u64) = if chart::supports_p99(&summary.seconds) {
             ("p99 per second", |second| second.p99)
@@ -88,7 +90,7 @@ pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sectio
     });
     system.trial(doc, Slot::AfterCorrectness, trial);
     doc.section(Summary, "programs", |doc| {
-        breakdown::programs(doc, &summary.programs, &time)
+        breakdown::programs(doc, &summary.programs, &time);
     });
     doc.section(Summary, "load generator", |doc| {
         generator(doc, &trial.generator);
@@ -167,7 +169,6 @@ fn numbers(name: String, window: &WindowSummary) -> Vec<Text> {
     let shares = shares.map(|count| unit::share(count, counts.offered));
     let times = [
         (0.5, latency.p50),
-        (0.9, latency.p90),
         (0.95, latency.p95),
         (0.99, latency.p99),
         (0.999, latency.p999),
@@ -198,6 +199,7 @@ fn requests(doc: &mut Document, window: &WindowSummary) {
         (counts.late, "sent late (by over 5 ms)"),
         (counts.dropped, "never sent"),
         (counts.recovered, "succeeded after a retry"),
+        (counts.followed_redirect, "followed a redirect"),
         (counts.resent, "resent because an idle connection closed"),
     ];
     let parts = always

@@ -65,7 +65,10 @@ pub(super) fn run(
         .div_ceil(1_000_000)
         .clamp(1, highest);
     // At a lower rate, a run has too few requests for the percentiles that are expected.
-    let lowest = Vec::from_iter(1..start).partition_point(|rate| parse(*rate, false).1.is_err()) as u64 + 1;
+    let lowest = (1..start)
+        .collect::<Vec<_>>()
+        .partition_point(|rate| parse(*rate, false).1.is_err()) as u64
+        + 1;
     let directory = match tally_history::comparison_directory(&settings.runs_dir, &first.name) {
         Ok(directory) => directory,
         Err(error) => {

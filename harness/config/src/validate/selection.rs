@@ -42,8 +42,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
             continue;
         };
         let selection = &expectation.selection;
-        let nodes: Vec<String> = service.programs.iter().map(|node| node.name.clone()).collect();
-        let nodes = if nodes.len() > 1 { &nodes[..] } else { &[] };
+        let nodes = &service.routed_nodes();
         must_exist(
             "load or step",
             selection.load.as_deref(),
@@ -61,7 +60,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
         if let Some(status) = selection
             .status
             .as_ref()
-            .filter(|status| !is_status(status, service.is_grpc()))
+            .filter(|status| !is_status(status, service.is_grpc() || service.syntax().is_some()))
         {
             table
                 .invalid(

@@ -49,6 +49,7 @@ pub(super) struct Class {
     cause: Option<Cause>,
     check: u16,
     is_resent: bool,
+    followed_redirect: bool,
     is_unconfirmed: bool,
     /// Whether it is a write, if the experiment says so.
     is_write: Option<bool>,
@@ -101,6 +102,7 @@ impl Classes {
                 .as_ref()
                 .map_or(0, |name| self.checks.index(name)),
             is_resent: done.resent > 0,
+            followed_redirect: done.redirects > 0,
             is_unconfirmed: done.unconfirmed,
             is_write: register.or(done.needs_read_back.then_some(true)),
         };
@@ -205,6 +207,7 @@ impl Classes {
         let mut failures = BTreeMap::<_, u64>::new();
         for (class, count) in self.all.iter().zip(requests).filter(|(_, count)| *count > 0) {
             window.counts.resent += u64::from(class.is_resent) * count;
+            window.counts.followed_redirect += u64::from(class.followed_redirect) * count;
             if let Some(status) = self.status(class) {
                 window.counts.responses += count;
                 *window.statuses.entry(status).or_default() += count;

@@ -38,16 +38,24 @@ impl Analysis {
     /// None unless the trial has roles or several nodes.
     pub(super) fn cluster(&self) -> Option<ClusterSummary> {
         let mut nodes = self.classes.contract.nodes.clone();
-        for node in self
+        if nodes.len() < 2 && self.roles.is_empty() {
+            return None;
+        }
+        let probed = self
             .roles
             .iter()
-            .flat_map(|period| period.seen.holders.iter().chain(&period.seen.unreachable))
-        {
+            .flat_map(|period| period.seen.holders.iter().chain(&period.seen.unreachable));
+        let victims = self
+            .faults
+            .iter()
+            .flat_map(|fault| &fault.scope.victims)
+            .map(|victim| &victim.node);
+        for node in probed.chain(victims) {
             if !nodes.contains(node) {
                 nodes.push(node.clone());
             }
         }
-        (nodes.len() > 1 || !self.roles.is_empty()).then(|| ClusterSummary {
+        Some(ClusterSummary {
             nodes,
             roles: self.roles.clone(),
             failovers: self.failovers(Selection::ALL),

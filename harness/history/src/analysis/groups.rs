@@ -46,28 +46,47 @@ impl Analysis {
             }
         });
         let errors = self.add_series(&mut divisions[..2]);
-        let [loads, nodes, endpoints] = divisions.map(|Division { of_class, groups }| {
-            let finish = |(index, (mut group, latency)): (usize, (Group, Histogram<u64>))| {
-                let mut own = WindowSummary {
-                    counts: std::mem::take(&mut group.counts),
-                    ..WindowSummary::default()
+        let [loads, nodes, mut endpoints]: [Vec<Group>; 3] =
+            divisions.map(|Division { of_class, groups }| {
+                let finish = |(index, (mut group, latency)): (usize, (Group, Histogram<u64>))| {
+                    let mut own = WindowSummary {
+                        counts: std::mem::take(&mut group.counts),
+                        ..WindowSummary::default()
+                    };
+                    let counts = of_class.iter().zip(&requests);
+                    classes.count(
+                        counts.map(|(owner, count)| u64::from(*owner == Some(index)) * count),
+                        &mut own,
+                    );
+                    Group {
+                        rate: own.counts.sent as f64 * 1e9 / window.length.max(1) as f64,
+                        counts: own.counts,
+                        latency: Quantiles::of(&latency),
+                        statuses: own.statuses,
+                        failures: own.failures,
+                        ..group
+                    }
                 };
-                let counts = of_class.iter().zip(&requests);
-                classes.count(
-                    counts.map(|(owner, count)| u64::from(*owner == Some(index)) * count),
-                    &mut own,
-                );
-                Group {
-                    rate: own.counts.sent as f64 * 1e9 / window.length.max(1) as f64,
-                    counts: own.counts,
-                    latency: Quantiles::of(&latency),
-                    statuses: own.statuses,
-                    failures: own.failures,
-                    ..group
+                groups.into_iter().enumerate().map(finish).collect()
+            });
+        // A step that was never reached is listed too.
+        for load in &classes.contract.loads {
+            let prefix = format!("{}.", load.name);
+            for name in load.steps.iter().map(|step| format!("{prefix}{step}")) {
+                if endpoints.iter().all(|group| group.name != name) {
+                    let last = endpoints
+                        .iter()
+                        .rposition(|group| group.name.starts_with(&prefix));
+                    endpoints.insert(
+                        last.map_or(endpoints.len(), |last| last + 1),
+                        Group {
+                            name,
+                            ..Group::default()
+                        },
+                    );
                 }
-            };
-            groups.into_iter().enumerate().map(finish).collect()
-        });
+            }
+        }
         Some(Breakdown {
             url: classes.contract.url.clone(),
             loads,

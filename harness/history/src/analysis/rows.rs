@@ -184,7 +184,7 @@ impl Rows {
         });
         self.cut = Some(cut);
         self.scan(&[Window::ALWAYS], |row| {
-            (count, last_due) = (count + 1, last_due.max(row.intended))
+            (count, last_due) = (count + 1, last_due.max(row.intended));
         });
         (self.count, self.last_due) = (count, last_due);
     }

@@ -31,6 +31,7 @@ impl RequestRecord {
             bytes_sent: _,
             bytes_received: _,
             resent: 0,
+            redirects: 0,
             may_repeat: false,
             unconfirmed: false,
             needs_read_back: _,
@@ -240,6 +241,7 @@ mod tests {
                     (op.step, op.node) = (Some(0), Some(load));
                     (done.bytes_sent, done.bytes_received) = (attempts, status.into());
                 }
+                22 => done.redirects = 1,
                 _ => {}
             }
             RequestRecord { op, done }

@@ -39,6 +39,8 @@ struct Stored<'a> {
     rx: u32,
     #[serde(default, skip_serializing_if = "crate::is_default")]
     resent: u32,
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    redirects: u8,
     #[serde(default, skip_serializing_if = "Not::not")]
     may_repeat: bool,
     #[serde(default, skip_serializing_if = "Not::not")]
@@ -114,6 +116,7 @@ impl Serialize for RequestRecord {
             tx: done.bytes_sent,
             rx: done.bytes_received,
             resent: done.resent,
+            redirects: done.redirects,
             may_repeat: done.may_repeat,
             unconfirmed: done.unconfirmed,
             owed: done.needs_read_back,
@@ -179,6 +182,7 @@ impl<'de> Deserialize<'de> for RequestRecord {
                 bytes_received: stored.rx,
                 output: stored.output.map(|output| Box::new(output.into_owned())),
                 resent: stored.resent,
+                redirects: stored.redirects,
                 may_repeat: stored.may_repeat,
                 unconfirmed,
                 needs_read_back: stored.owed && !unconfirmed,

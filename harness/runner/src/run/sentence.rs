@@ -242,8 +242,15 @@ fn failed_endpoints(trials: &[Judgement]) -> Option<String> {
             .unwrap_or_default();
         let mostly = if group.failures.len() > 1 { "mostly " } else { "" };
         let request: String = group.request.chars().take(60).collect();
-        format!("{} {request}", group.name).trim_end().to_owned()
-            + &format!(" ({} sent, {mostly}{cause})", group.counts.sent)
+        let request = if request.is_empty() {
+            request
+        } else {
+            format!(", {request}")
+        };
+        format!(
+            "`{}`{request} ({} sent, {mostly}{cause})",
+            group.name, group.counts.sent
+        )
     };
     let mut names: Vec<String> = failed.iter().take(2).map(describe).collect();
     names.extend((failed.len() > 2).then(|| format!("{} more", failed.len() - 2)));

@@ -74,6 +74,7 @@ pub(crate) fn completion(
     };
     done.attempts = u32::from(sent.attempts);
     done.resent = u32::from(sent.resent);
+    done.redirects = sent.redirects;
     (done.bytes_sent, done.bytes_received) = (sent.bytes_sent, sent.bytes_received);
     done.may_repeat = sent.indeterminate;
     // A refusal speaks only for its own attempt.

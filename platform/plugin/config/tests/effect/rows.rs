@@ -325,6 +325,7 @@ pub(crate) fn tables() -> Vec<(&'static str, String, String)> {
             compare.to_owned(),
             changed("keda", "kpa", compare),
         ),
+        with("compare.fail_if", compare, "fail_if = [\"p99 > +10%\"]"),
         with("compare.order", compare, "order = \"blocked\""),
         with("safety", "", "[safety]\nmax_fault = \"2s\""),
         with("safety.max_fault", "", "[safety]\nmax_fault = \"2s\""),

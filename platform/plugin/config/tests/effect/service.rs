@@ -93,6 +93,8 @@ kind = "memory"
 most = "64MiB"
 at = "9s"
 for = "1s"
+[[expect]]
+that = "responses > 0"
 [safety]
 max_rate = "100/s"
 hosts = ["a.example"]
@@ -167,6 +169,8 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("fault.do", "./fill", "./other"),
     ("fault.undo", "./empty", "./other"),
     ("fault.proof", "./look", "./other"),
+    ("expect.load", "[[expect]]", "[[expect]]\nload = \"keys\""),
+    ("expect.status", "[[expect]]", "[[expect]]\nstatus = \"2xx\""),
     ("safety.max_rate", "100/s", "200/s"),
     ("safety.hosts", "a.example", "b.example"),
 ];
