@@ -9,15 +9,17 @@ use std::time::{Duration, SystemTime};
 
 use fuser::{
     BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
-    LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty,
-    ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    InitFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
+    ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, ReplyXattr, Request,
+    TimeOrNow, WriteFlags,
 };
-use rustix::fs::{FallocateFlags, FileType as Kind};
+use rustix::fs::{FallocateFlags, FileType as Kind, XattrFlags};
 
+use crate::journal::Change;
 use crate::volume::Volume;
 
-/// How long the kernel may cache a reply. Zero, because a power loss changes files without the kernel's knowledge.
-const VALID: Duration = Duration::ZERO;
+/// How long the kernel may cache a reply. It sees every change except those of a power loss, which invalidates its caches.
+const VALID: Duration = Duration::from_hours(1);
 
 pub(crate) struct Calls(pub(crate) Arc<Volume>);
 
@@ -42,6 +44,16 @@ fn empty(reply: ReplyEmpty, done: io::Result<()>) {
     }
 }
 
+/// Replies with the length if `size` is 0, as getxattr(2) and listxattr(2) do.
+fn xattr(reply: ReplyXattr, size: u32, found: io::Result<Vec<u8>>) {
+    match found {
+        Ok(bytes) if size == 0 => reply.size(bytes.len() as u32),
+        Ok(bytes) if bytes.len() <= size as usize => reply.data(&bytes),
+        Ok(_) => reply.error(Errno::ERANGE),
+        Err(error) => reply.error(error.into()),
+    }
+}
+
 fn time(given: TimeOrNow) -> SystemTime {
     match given {
         TimeOrNow::SpecificTime(time) => time,
@@ -50,6 +62,12 @@ fn time(given: TimeOrNow) -> SystemTime {
 }
 
 impl Filesystem for Calls {
+    fn init(&mut self, _: &Request, config: &mut KernelConfig) -> io::Result<()> {
+        // Otherwise the kernel asks for `security.capability` before every write. The mount is `nosuid`, so no file has privileges.
+        let _before_linux_5_11 = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
+        Ok(())
+    }
+
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
         entry(reply, self.0.tree().look_up(parent, name));
     }
@@ -81,11 +99,10 @@ impl Filesystem for Calls {
         _: bool,
         reply: ReplyAttr,
     ) {
-        let changed = self.0.tree().inode(number).and_then(|inode| {
-            if let Some(size) = size {
-                inode.content.resize(size)?;
-                inode.touch();
-            }
+        let resized = size.map_or(Ok(()), |size| self.0.change(number, Change::Resize(size)));
+        let changed = resized.and_then(|()| {
+            let mut tree = self.0.tree();
+            let inode = tree.inode(number)?;
             let old = inode.attributes;
             inode.attributes = FileAttr {
                 perm: mode.map_or(old.perm, |mode| (mode & 0o7777) as u16),
@@ -189,11 +206,17 @@ impl Filesystem for Calls {
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        empty(reply, self.0.tree().remove(parent, name));
+        empty(
+            reply,
+            self.0.writable().and_then(|mut tree| tree.remove(parent, name)),
+        );
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        empty(reply, self.0.tree().remove(parent, name));
+        empty(
+            reply,
+            self.0.writable().and_then(|mut tree| tree.remove(parent, name)),
+        );
     }
 
     fn rename(
@@ -212,13 +235,15 @@ impl Filesystem for Calls {
         }
         empty(
             reply,
-            self.0.tree().rename((parent, name), (new_parent, new_name)),
+            self.0
+                .writable()
+                .and_then(|mut tree| tree.rename((parent, name), (new_parent, new_name))),
         );
     }
 
-    /// Without `FOPEN_KEEP_CACHE`, so that the kernel drops pages that it has from before a power loss.
+    /// `ENOSYS` tells the kernel to open and close files without asking, and to keep their cached pages.
     fn open(&self, _: &Request, _: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
-        reply.opened(FileHandle(0), FopenFlags::empty());
+        reply.error(Errno::ENOSYS);
     }
 
     fn read(
@@ -271,16 +296,70 @@ impl Filesystem for Calls {
         mode: i32,
         reply: ReplyEmpty,
     ) {
-        let least = match FallocateFlags::from_bits_retain(mode as u32) {
-            FallocateFlags::KEEP_SIZE => 0,
-            mode if mode.is_empty() => offset + length,
+        let mode = FallocateFlags::from_bits_retain(mode as u32);
+        let least = if mode.contains(FallocateFlags::KEEP_SIZE) {
+            0
+        } else {
+            offset + length
+        };
+        let punch = || self.0.change(number, Change::Punch { offset, length });
+        let done = match mode - FallocateFlags::KEEP_SIZE {
+            FallocateFlags::PUNCH_HOLE => punch(),
+            FallocateFlags::ZERO_RANGE => self.0.allocate(number, least).and_then(|()| punch()),
+            mode if mode.is_empty() => self.0.allocate(number, least),
             _ => return reply.error(Errno::EOPNOTSUPP),
         };
-        empty(reply, self.0.allocate(number, least));
+        empty(reply, done);
     }
 
+    fn setxattr(
+        &self,
+        _: &Request,
+        number: INodeNo,
+        name: &OsStr,
+        value: &[u8],
+        flags: i32,
+        _: u32,
+        reply: ReplyEmpty,
+    ) {
+        let flags = XattrFlags::from_bits_retain(flags as u32);
+        let tree = self.0.health.before_write().and_then(|()| self.0.writable());
+        empty(
+            reply,
+            tree.and_then(|mut tree| tree.inode(number)?.xattrs.set(name.as_bytes(), value, flags)),
+        );
+    }
+
+    fn getxattr(&self, _: &Request, number: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
+        xattr(
+            reply,
+            size,
+            self.0
+                .tree()
+                .inode(number)
+                .and_then(|inode| inode.xattrs.get(name.as_bytes())),
+        );
+    }
+
+    fn listxattr(&self, _: &Request, number: INodeNo, size: u32, reply: ReplyXattr) {
+        xattr(
+            reply,
+            size,
+            self.0.tree().inode(number).map(|inode| inode.xattrs.list()),
+        );
+    }
+
+    fn removexattr(&self, _: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
+        let tree = self.0.writable();
+        empty(
+            reply,
+            tree.and_then(|mut tree| tree.inode(number)?.xattrs.remove(name.as_bytes())),
+        );
+    }
+
+    /// `ENOSYS` tells the kernel not to call again.
     fn flush(&self, _: &Request, _: INodeNo, _: FileHandle, _: LockOwner, reply: ReplyEmpty) {
-        reply.ok();
+        reply.error(Errno::ENOSYS);
     }
 
     /// The kernel also calls it for `msync`, and after each write with `O_SYNC` or `O_DSYNC`.
@@ -288,8 +367,8 @@ impl Filesystem for Calls {
         empty(reply, self.0.sync(number));
     }
 
-    fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        empty(reply, self.0.health.before_sync());
+    fn fsyncdir(&self, _: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
+        empty(reply, self.0.sync(number));
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {

@@ -8,11 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::path::Path;
 use std::sync::Arc;
 
-use rustix::fs::{AtFlags, CWD, Mode, OFlags, linkat, openat, unlinkat};
+use rustix::fs::{
+    AtFlags, CWD, FallocateFlags, Mode, OFlags, fallocate, linkat, openat, renameat, statat, unlinkat,
+};
 
 const PAGE: u64 = 4096;
 
@@ -30,6 +32,7 @@ pub(crate) struct Content {
     dirty: BTreeMap<u64, u64>,
     /// Pages that a failed sync marked clean without writing them, likewise.
     dropped: BTreeMap<u64, u64>,
+    has_holes: bool,
 }
 
 impl Content {
@@ -43,11 +46,43 @@ impl Content {
             saved: BTreeSet::new(),
             dirty: BTreeMap::new(),
             dropped: BTreeMap::new(),
+            has_holes: false,
         }
     }
 
     pub(crate) const fn length(&self) -> u64 {
         self.length
+    }
+
+    /// The allocated size in units of 512 bytes.
+    pub(crate) fn blocks(&self) -> u64 {
+        let real = self
+            .has_holes
+            .then(|| statat(&self.directory, &self.name, AtFlags::empty()).ok());
+        real.flatten()
+            .map_or(self.length.div_ceil(512), |real| real.st_blocks as u64)
+    }
+
+    /// Whether a power loss would leave it as it is.
+    pub(crate) fn is_clean(&self) -> bool {
+        self.length == self.synced_length
+            && self.saved.is_empty()
+            && self.dirty.is_empty()
+            && self.dropped.is_empty()
+    }
+
+    /// Takes over a file of the real disk as its synced content.
+    pub(crate) fn adopt(&mut self, path: &Path, length: u64) -> io::Result<()> {
+        if path.metadata()?.nlink() > 1 {
+            // Its other names may be outside the data directory, and must not see the program's changes.
+            io::copy(&mut File::open(path)?, &mut self.open(&self.name)?)?;
+            std::fs::remove_file(path)?;
+        } else {
+            rustix::fs::chmod(path, Mode::RUSR | Mode::WUSR)?;
+            renameat(CWD, path, &self.directory, &self.name)?;
+        }
+        (self.length, self.synced_length) = (length, length);
+        Ok(())
     }
 
     fn open(&self, name: &str) -> io::Result<File> {
@@ -75,6 +110,27 @@ impl Content {
         self.length = self.length.max(end);
         for page in offset / PAGE..end.div_ceil(PAGE) {
             self.make_dirty(page, end.min((page + 1) * PAGE) - offset.max(page * PAGE));
+        }
+        Ok(())
+    }
+
+    /// Zeroes and deallocates a range, without changing the length.
+    pub(crate) fn punch(&mut self, offset: u64, length: u64) -> io::Result<()> {
+        let end = offset.saturating_add(length).min(self.length);
+        if offset >= end {
+            return Ok(());
+        }
+        let file = self.open(&self.name)?;
+        self.save(&file, offset, end)?;
+        fallocate(
+            &file,
+            FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+            offset,
+            end - offset,
+        )?;
+        self.has_holes = true;
+        for page in offset / PAGE..end.div_ceil(PAGE) {
+            self.make_dirty(page, 0);
         }
         Ok(())
     }
@@ -189,11 +245,11 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
-        /// After any sequence of writes, truncations and syncs that succeed or fail, it behaves like a model that keeps a full
+        /// After any sequence of writes, holes, truncations and syncs that succeed or fail, it behaves like a model that keeps a full
         /// copy of the page cache and one of the disk.
         #[test]
         fn a_roll_back_gives_the_bytes_that_reached_the_disk(
-            steps in prop::collection::vec((0..8_u8, 0..20_000_usize, 1..9_000_usize, 1..=255_u8), 1..40),
+            steps in prop::collection::vec((0..9_u8, 0..20_000_usize, 1..9_000_usize, 1..=255_u8), 1..40),
         ) {
             const SIZE: usize = PAGE as usize;
             let directory = tempfile::tempdir().unwrap();
@@ -229,6 +285,14 @@ mod tests {
                             dropped.retain(|page| page * SIZE < offset);
                         }
                         now.resize(offset, 0);
+                    }
+                    5 => {
+                        content.punch(offset as u64, length as u64).unwrap();
+                        let end = now.len().min(offset + length);
+                        if offset < end {
+                            now[offset..end].fill(0);
+                            dirty.extend(offset / SIZE..end.div_ceil(SIZE));
+                        }
                     }
                     _ => {
                         content.write(offset as u64, &vec![byte; length]).unwrap();

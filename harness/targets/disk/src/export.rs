@@ -32,6 +32,7 @@ pub(crate) fn export(tree: &mut Tree, to: &Path) -> io::Result<()> {
             FileType::Symlink => symlink(&inode.target, &path)?,
             _ => continue,
         }
+        inode.xattrs.write(&path);
         // Only root may give files away, and only under root do programs run as other users.
         let _not_root = lchown(&path, Some(attributes.uid), Some(attributes.gid));
     }

@@ -1,16 +1,23 @@
-//! A disk that fails on purpose: a FUSE file system, mounted over the empty directory in which a program will keep its data.
+//! A disk that fails on purpose: a FUSE file system, mounted over the directory in which a program keeps its data.
 //!
 //! It sits below the system calls, so the program may be written in any language and linked statically. Names are kept in memory (`tree`).
 //! The bytes of each file are kept in the covered directory (`content`), with what it takes to undo everything since the last `fsync`.
+//! A power loss (`crash`) undoes that, then redoes a seeded part (`journal`) and undoes directory operations (`names`).
 
 mod calls;
 mod content;
+mod crash;
 mod export;
 mod fault;
+mod import;
+mod journal;
 mod mount;
+mod names;
 mod tree;
+mod trigger;
 mod volume;
+mod xattr;
 
+pub use crash::{Damage, Loss};
 pub use fault::{DiskFault, Power};
 pub use mount::{Disk, NEEDS, detach, probe};
-pub use tree::Loss;

@@ -1,20 +1,24 @@
 //! Mounts a disk, injects faults into it, and unmounts it.
 
-use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-use fuser::{BackgroundSession, Config, MountOption, Owner, SessionACL};
+use fuser::{BackgroundSession, Config, INodeNo, MountOption, SessionACL};
 use rustix::io::Errno;
 use rustix::mount::{UnmountFlags, unmount};
-use rustix::process::{getegid, geteuid};
+use rustix::process::geteuid;
+use tally_core::{CrashState, DataState, NameState, Trigger};
 
 use crate::calls::Calls;
+use crate::crash::{Loss, crash};
 use crate::export::export;
 use crate::fault::{DiskFault, Power};
-use crate::tree::{Loss, Tree};
+use crate::import::{BACKING, import};
+use crate::journal::{self, Journal};
+use crate::names;
+use crate::trigger::Armed;
 use crate::volume::Volume;
 
 /// What to do where no disk can be mounted.
@@ -31,20 +35,17 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Mounts an empty disk over an empty directory.
+    /// Mounts a disk over a directory. The files that are there move to the disk, and count as synced.
     ///
     /// # Errors
     /// If this host has no FUSE, or this user may not use it.
     pub fn mount(directory: &Path) -> io::Result<Self> {
-        let owner = Owner {
-            uid: geteuid().as_raw(),
-            gid: getegid().as_raw(),
-        };
-        let volume = Arc::new(Volume::new(Tree::new(File::open(directory)?, owner)));
+        let volume = Arc::new(Volume::new(import(directory)?));
         let mut config = Config::default();
         config.mount_options = vec![
             MountOption::FSName("tally".to_owned()),
             MountOption::DefaultPermissions,
+            MountOption::NoSuid,
         ];
         config.n_threads = Some(THREADS);
         // Servers started by root often switch to another user. File permissions still apply.
@@ -68,6 +69,7 @@ impl Disk {
         export(&mut self.volume.tree(), Path::new(&staging))?;
         drop(self.session);
         self.volume.tree().clear();
+        std::fs::remove_dir(self.directory.join(BACKING))?;
         std::fs::rename(staging, self.directory)
     }
 
@@ -86,14 +88,61 @@ impl Disk {
         self.volume.health.set_power(power);
     }
 
-    /// Discards the unsynced data of every file, and switches the power on again. No process may have a file open, or it would keep reading the kernel's cache.
+    /// Starts to record what a power loss needs in order to leave `state`. Call it before the program starts.
+    pub fn prepare_for(&self, state: CrashState) {
+        let mut tree = self.volume.tree();
+        if state.data != DataState::Synced {
+            tree.journal = Journal::with_capacity(journal::CAPACITY);
+        }
+        if state.names != NameState::Kept {
+            tree.names.capacity = names::CAPACITY;
+        }
+    }
+
+    /// Makes the power fail at a call, and then calls `on_strike`, which must not use the disk. That call and all later changes hang
+    /// until the power is [`Power::Off`].
+    pub fn arm(&self, trigger: Trigger, on_strike: impl FnOnce() + Send + 'static) {
+        self.volume.strike().armed = Some(Armed {
+            trigger,
+            seen: 0,
+            on_strike: Box::new(on_strike),
+        });
+    }
+
+    /// Whether the trigger has struck.
+    pub fn is_struck(&self) -> bool {
+        self.volume.strike().struck.is_some()
+    }
+
+    /// Removes the trigger. Returns how many calls it had counted; none if it has struck.
+    pub fn disarm(&self) -> Option<u32> {
+        self.volume.strike().armed.take().map(|armed| armed.seen)
+    }
+
+    /// Leaves the crash state that `seed` draws, and switches the power on again. No process may have a file open.
     ///
     /// # Errors
     /// If an operation on the real disk fails.
-    pub fn lose_power(&self) -> io::Result<Loss> {
-        let loss = self.volume.tree().roll_back();
+    pub fn lose_power(&self, state: CrashState, seed: u64) -> io::Result<Loss> {
+        let kernel = self.session.notifier();
+        // The tree is not locked meanwhile, because the kernel may call back.
+        let invalidate = || {
+            let numbers = self.volume.tree().numbers();
+            numbers
+                .into_iter()
+                .try_for_each(|number| kernel.inval_inode(number, 0, 0))
+        };
+        self.set_power(Power::Off);
+        // This waits for mapped pages that are still being written back.
+        let flushed = invalidate();
+        let struck = self.volume.strike().struck.take();
+        let crashed = crash(&mut self.volume.tree(), state, seed, struck);
         self.set_power(Power::On);
-        loss
+        let (loss, entries) = flushed.and(crashed)?;
+        for (parent, name) in entries {
+            kernel.inval_entry(INodeNo(parent), &name)?;
+        }
+        invalidate().map(|()| loss)
     }
 }
 

@@ -1,4 +1,4 @@
-//! Inodes and their names. A name is durable as soon as it is created: a power loss discards only file contents.
+//! Inodes and their names.
 //!
 //! The kernel checks permissions, file types and loops before it calls (`fs/namei.c`), so only what it cannot know is checked
 //! here.
@@ -13,20 +13,14 @@ use std::time::SystemTime;
 
 use fuser::{FileAttr, FileType, INodeNo, Owner};
 use rustix::io::Errno;
-use serde::{Deserialize, Serialize};
 
 use crate::content::Content;
+use crate::journal::{Change, Journal};
+use crate::names::{Entry, Names, Operation};
+use crate::xattr::Xattrs;
 
-/// The data that a power loss discarded.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Loss {
-    /// Bytes that were ever written to the disk.
-    pub written: u64,
-    /// Bytes that were not synced, and are lost.
-    pub bytes: u64,
-    /// The number of files that lost bytes.
-    pub files: u64,
-}
+/// The most names in a path that is shown or matched. It also ends the walk up from an unlinked inode, whose parents may be stale.
+const MAX_DEPTH: usize = 256;
 
 #[derive(Debug)]
 pub(crate) struct Inode {
@@ -39,6 +33,13 @@ pub(crate) struct Inode {
     pub(crate) target: PathBuf,
     /// The directory in which it was named last.
     pub(crate) parent: INodeNo,
+    /// Its name there.
+    name: OsString,
+    pub(crate) xattrs: Xattrs,
+    /// The sequence number of the latest directory operation on it or in it.
+    last_operation: u64,
+    /// How many pending directory operations refer to it. Undoing one may give it a name again.
+    holds: u64,
     /// The kernel's reference count. An unlinked file lives until it drops to zero.
     lookups: u64,
 }
@@ -48,7 +49,7 @@ impl Inode {
         let size = self.content.length() + self.target.as_os_str().len() as u64;
         FileAttr {
             size,
-            blocks: size.div_ceil(512),
+            blocks: self.content.blocks(),
             ..self.attributes
         }
     }
@@ -65,19 +66,24 @@ pub(crate) struct Tree {
     pub(crate) directory: Arc<File>,
     inodes: BTreeMap<u64, Inode>,
     newest: u64,
-    written: u64,
+    /// Bytes that were ever written.
+    pub(crate) written: u64,
+    pub(crate) journal: Journal,
+    pub(crate) names: Names,
 }
 
 impl Tree {
-    /// An empty tree, whose root only `owner` may enter.
-    pub(crate) fn new(directory: File, owner: Owner) -> Self {
+    /// An empty tree, whose root has this mode and owner.
+    pub(crate) fn new(directory: File, mode: u32, owner: Owner) -> Self {
         let mut tree = Self {
             directory: Arc::new(directory),
             inodes: BTreeMap::new(),
             newest: 0,
             written: 0,
+            journal: Journal::default(),
+            names: Names::default(),
         };
-        tree.make(FileType::Directory, 0o700, owner).attributes.nlink = 1;
+        tree.make(FileType::Directory, mode, owner).attributes.nlink = 1;
         tree
     }
 
@@ -113,6 +119,10 @@ impl Tree {
             target: PathBuf::new(),
             parent: INodeNo::ROOT,
             lookups: 0,
+            name: OsString::new(),
+            xattrs: Xattrs::default(),
+            last_operation: 0,
+            holds: 0,
         })
     }
 
@@ -132,76 +142,177 @@ impl Tree {
     pub(crate) fn forget(&mut self, number: INodeNo, lookups: u64) {
         let Ok(inode) = self.inode(number) else { return };
         inode.lookups = inode.lookups.saturating_sub(lookups);
-        if inode.lookups == 0 && inode.attributes.nlink == 0 {
+        if inode.lookups == 0 && inode.attributes.nlink == 0 && inode.holds == 0 {
             self.inodes.remove(&number.0);
+            self.journal.take(number.0);
         }
     }
 
+    pub(crate) fn numbers(&self) -> Vec<INodeNo> {
+        self.inodes.keys().copied().map(INodeNo).collect()
+    }
+
+    /// The path from the root under which an inode was named last.
+    pub(crate) fn path(&self, number: INodeNo) -> PathBuf {
+        let chain = std::iter::successors(self.inodes.get(&number.0), |inode| {
+            self.inodes.get(&inode.parent.0)
+        });
+        let chain: Vec<_> = chain
+            .take_while(|inode| inode.attributes.ino != INodeNo::ROOT)
+            .take(MAX_DEPTH)
+            .collect();
+        chain.iter().rev().map(|inode| &inode.name).collect()
+    }
+
     pub(crate) fn link(&mut self, number: INodeNo, parent: INodeNo, name: &OsStr) -> io::Result<()> {
-        let inode = self.inode(number)?;
-        inode.attributes.nlink += 1;
-        inode.parent = parent;
-        let directory = self.inode(parent)?;
-        directory.entries.insert(name.to_owned(), number);
-        directory.touch();
-        Ok(())
+        self.perform(Operation {
+            inode: number.0,
+            to: Some((parent.0, name.to_owned())),
+            ..Operation::default()
+        })
     }
 
     /// Removes the name of a file or of an empty directory.
     pub(crate) fn remove(&mut self, parent: INodeNo, name: &OsStr) -> io::Result<()> {
         let number = self.find(parent, name)?;
-        if !self.inode(number)?.entries.is_empty() {
-            return Err(Errno::NOTEMPTY.into());
-        }
-        self.unlink(number, parent, name)
+        let is_barrier = self.removable(number)? == FileType::Directory;
+        self.perform(Operation {
+            inode: number.0,
+            from: Some((parent.0, name.to_owned())),
+            is_barrier,
+            ..Operation::default()
+        })
     }
 
-    fn unlink(&mut self, number: INodeNo, parent: INodeNo, name: &OsStr) -> io::Result<()> {
-        let directory = self.inode(parent)?;
-        directory.entries.remove(name);
-        directory.touch();
-        self.inode(number)?.attributes.nlink -= 1;
-        self.forget(number, 0);
-        Ok(())
+    /// The type of an inode, unless it is a directory with entries.
+    fn removable(&mut self, number: INodeNo) -> io::Result<FileType> {
+        let inode = self.inode(number)?;
+        Ok(inode
+            .entries
+            .is_empty()
+            .then_some(inode.attributes.kind)
+            .ok_or(Errno::NOTEMPTY)?)
     }
 
     pub(crate) fn rename(&mut self, from: (INodeNo, &OsStr), to: (INodeNo, &OsStr)) -> io::Result<()> {
-        let number = self.find(from.0, from.1)?;
-        if self.find(to.0, to.1).is_ok() {
-            self.remove(to.0, to.1)?;
-        }
-        self.link(number, to.0, to.1)?;
-        self.unlink(number, from.0, from.1)
+        let (number, replaced) = (self.find(from.0, from.1)?, self.find(to.0, to.1).ok());
+        let removed = replaced.map(|replaced| self.removable(replaced)).transpose()?;
+        let entry = |(parent, name): (INodeNo, &OsStr)| Some((parent.0, name.to_owned()));
+        self.perform(Operation {
+            inode: number.0,
+            from: entry(from),
+            to: entry(to),
+            replaced: replaced.map(|replaced| replaced.0),
+            is_barrier: from.0 != to.0 || removed == Some(FileType::Directory),
+        })
     }
 
-    pub(crate) fn write(&mut self, number: INodeNo, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let inode = self.inode(number)?;
-        inode.content.write(offset, bytes)?;
-        inode.touch();
-        self.written += bytes.len() as u64;
+    fn perform(&mut self, operation: Operation) -> io::Result<()> {
+        self.set_entry(operation.to.as_ref(), Some(operation.inode))?;
+        self.set_entry(operation.from.as_ref(), None)?;
+        for number in operation.inodes() {
+            self.inode(INodeNo(number))?.holds += 1;
+        }
+        let sequence = self.names.latest + 1;
+        for number in operation
+            .inodes()
+            .chain(operation.entries().map(|(parent, _)| *parent))
+        {
+            self.inode(INodeNo(number))?.last_operation = sequence;
+        }
+        let durable = self.names.record(operation);
+        self.release(durable.as_slice())
+    }
+
+    pub(crate) fn undo(&mut self, operation: &Operation) -> io::Result<()> {
+        self.set_entry(operation.from.as_ref(), Some(operation.inode))?;
+        self.set_entry(operation.to.as_ref(), operation.replaced)
+    }
+
+    /// Points an entry at an inode, or removes it.
+    fn set_entry(&mut self, entry: Option<&Entry>, number: Option<u64>) -> io::Result<()> {
+        let Some((parent, name)) = entry else {
+            return Ok(());
+        };
+        let directory = self.inode(INodeNo(*parent))?;
+        directory.touch();
+        let old = match number {
+            Some(number) => directory.entries.insert(name.clone(), INodeNo(number)),
+            None => directory.entries.remove(name),
+        };
+        if let Some(number) = number {
+            let inode = self.inode(INodeNo(number))?;
+            inode.attributes.nlink += 1;
+            (inode.parent, inode.name) = (INodeNo(*parent), name.clone());
+        }
+        if let Some(old) = old {
+            self.inode(old)?.attributes.nlink -= 1;
+        }
         Ok(())
+    }
+
+    /// Frees the inodes that were kept only to undo operations that are now durable.
+    fn release(&mut self, durable: &[Operation]) -> io::Result<()> {
+        for number in durable.iter().flat_map(Operation::inodes).map(INodeNo) {
+            self.inode(number)?.holds -= 1;
+            self.forget(number, 0);
+        }
+        Ok(())
+    }
+
+    /// Frees everything that cannot be reached from the root. No operation may be pending.
+    pub(crate) fn collect_garbage(&mut self) -> io::Result<()> {
+        for inode in self.inodes.values_mut() {
+            (inode.attributes.nlink, inode.holds) = (0, 0);
+        }
+        let mut open = vec![(INodeNo::ROOT, OsString::new(), INodeNo::ROOT)];
+        while let Some((parent, name, number)) = open.pop() {
+            let inode = self.inode(number)?;
+            inode.attributes.nlink += 1;
+            (inode.parent, inode.name) = (parent, name);
+            open.extend(
+                inode
+                    .entries
+                    .iter()
+                    .map(|(name, child)| (number, name.clone(), *child)),
+            );
+        }
+        for number in self.numbers() {
+            self.forget(number, 0);
+        }
+        Ok(())
+    }
+
+    /// Changes a file. Unless `may_survive`, no power loss keeps the change.
+    pub(crate) fn change(&mut self, number: INodeNo, change: Change, may_survive: bool) -> io::Result<()> {
+        let inode = self.inode(number)?;
+        change.apply(&mut inode.content)?;
+        inode.touch();
+        self.written += change.written() as u64;
+        if may_survive {
+            self.journal.record(number.0, change);
+        }
+        Ok(())
+    }
+
+    /// Makes a file's content or a directory's entries durable. Returns the backing file if it has changed.
+    pub(crate) fn sync(&mut self, number: INodeNo) -> io::Result<Option<File>> {
+        let inode = self.inode(number)?;
+        let (sequence, kind) = (inode.last_operation, inode.attributes.kind);
+        let changed = (!inode.content.is_clean())
+            .then(|| inode.content.sync())
+            .transpose()?;
+        self.journal.take(number.0);
+        self.names.committed = self.names.committed.max(sequence);
+        if kind == FileType::Directory {
+            let durable = self.names.sync(number.0);
+            self.release(&durable)?;
+        }
+        Ok(changed)
     }
 
     /// Removes every inode, and with them the backing files.
     pub(crate) fn clear(&mut self) {
         self.inodes.clear();
-    }
-
-    /// Restores every file to its last sync.
-    pub(crate) fn roll_back(&mut self) -> io::Result<Loss> {
-        let mut loss = Loss {
-            written: self.written,
-            ..Loss::default()
-        };
-        for inode in self
-            .inodes
-            .values_mut()
-            .filter(|inode| inode.attributes.nlink > 0)
-        {
-            let bytes = inode.content.roll_back()?;
-            loss.bytes += bytes;
-            loss.files += u64::from(bytes > 0);
-        }
-        Ok(loss)
     }
 }

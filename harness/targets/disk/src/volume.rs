@@ -6,16 +6,29 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use fuser::{FileAttr, FileHandle, FileType, INodeNo};
+use tally_core::DiskCall;
 
-use crate::fault::Health;
+use crate::fault::{Health, Power};
+use crate::journal::Change;
 use crate::tree::{Inode, Tree};
+use crate::trigger::Armed;
 
 type Listing = Arc<Vec<(OsString, INodeNo, FileType)>>;
+
+/// The progress of a power loss that waits for a call.
+#[derive(Debug, Default)]
+pub(crate) struct Strike {
+    pub(crate) armed: Option<Armed>,
+    /// The inode of the call at which the power failed. The disk accepts no further change.
+    pub(crate) struck: Option<INodeNo>,
+}
 
 #[derive(Debug)]
 pub(crate) struct Volume {
     pub(crate) health: Health,
     tree: Mutex<Tree>,
+    /// Locked after `tree`.
+    strike: Mutex<Strike>,
     /// Directory snapshots by handle, each taken when its listing began: removing names meanwhile must not hide others.
     listings: Mutex<BTreeMap<u64, Listing>>,
 }
@@ -26,11 +39,44 @@ impl Volume {
             health: Health::default(),
             tree: Mutex::new(tree),
             listings: Mutex::default(),
+            strike: Mutex::default(),
         }
     }
 
     pub(crate) fn tree(&self) -> MutexGuard<'_, Tree> {
         self.tree.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn strike(&self) -> MutexGuard<'_, Strike> {
+        self.strike.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Counts a call, and cuts the power if the trigger waits for it.
+    fn count(&self, tree: &Tree, call: DiskCall, number: INodeNo) {
+        let mut strike = self.strike();
+        if let Some(armed) = strike
+            .armed
+            .take_if(|armed| armed.count(call, &tree.path(number).to_string_lossy()))
+        {
+            strike.struck = Some(number);
+            self.health.set_power(Power::Failing);
+            (armed.on_strike)();
+        }
+    }
+
+    /// After a trigger has struck, blocks until the program is killed, and fails.
+    fn require_unstruck(&self) -> io::Result<()> {
+        let is_struck = self.strike().struck.is_some();
+        if is_struck {
+            self.health.require_power()
+        } else {
+            Ok(())
+        }
+    }
+
+    /// The tree, for a change that is not to a file's content.
+    pub(crate) fn writable(&self) -> io::Result<MutexGuard<'_, Tree>> {
+        self.require_unstruck().map(|()| self.tree())
     }
 
     fn listings(&self) -> MutexGuard<'_, BTreeMap<u64, Listing>> {
@@ -45,34 +91,57 @@ impl Volume {
         inode: impl FnOnce(&mut Tree) -> io::Result<&mut Inode>,
     ) -> io::Result<FileAttr> {
         self.health.before_write()?;
-        let mut tree = self.tree();
+        let mut tree = self.writable()?;
         let number = inode(&mut tree)?.attributes.ino;
         tree.link(number, parent, name)?;
         tree.look_up(parent, name)
     }
 
+    pub(crate) fn change(&self, number: INodeNo, change: Change) -> io::Result<()> {
+        let mut tree = self.tree();
+        let (is_write, has_power) = (change.written() > 0, self.strike().struck.is_none());
+        tree.change(number, change, has_power)?;
+        if is_write {
+            self.count(&tree, DiskCall::Write, number);
+        }
+        drop(tree);
+        // The kernel would remember a failed write-back, and report it to the restarted program.
+        let _killed = self.require_unstruck();
+        Ok(())
+    }
+
     pub(crate) fn write(&self, number: INodeNo, offset: u64, bytes: &[u8]) -> io::Result<()> {
         self.health.before_write()?;
-        self.tree().write(number, offset, bytes)
+        self.change(
+            number,
+            Change::Write {
+                offset,
+                bytes: bytes.to_vec(),
+            },
+        )
     }
 
-    /// Extends a file to at least `least` bytes.
+    /// Extends a file to at least `least` bytes. The kernel holds the inode's lock meanwhile.
     pub(crate) fn allocate(&self, number: INodeNo, least: u64) -> io::Result<()> {
         self.health.before_write()?;
-        let mut tree = self.tree();
-        let content = &mut tree.inode(number)?.content;
-        content.resize(content.length().max(least))
+        let length = self.tree().inode(number)?.content.length();
+        if least > length {
+            self.change(number, Change::Resize(least))
+        } else {
+            Ok(())
+        }
     }
 
-    /// Syncs the real disk too, so that a sync takes the program a realistic time.
+    /// Syncs a file or a directory. Changed data is synced on the real disk too, so that it takes the program a realistic time.
     pub(crate) fn sync(&self, number: INodeNo) -> io::Result<()> {
         if let Err(error) = self.health.before_sync() {
             self.tree().inode(number)?.content.fail_sync();
             return Err(error);
         }
+        self.count(&self.tree(), DiskCall::Sync, number);
         self.health.require_power()?;
-        let real = self.tree().inode(number)?.content.sync()?;
-        real.sync_data()
+        let changed = self.tree().sync(number)?;
+        changed.map_or(Ok(()), |real| real.sync_data())
     }
 
     pub(crate) fn open_listing(&self) -> FileHandle {

@@ -4,15 +4,19 @@
 
 #[path = "../../../../tests/support/skip.rs"]
 mod skip;
+#[path = "disk/states.rs"]
+mod states;
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write as _};
-use std::os::unix::fs::{FileExt as _, OpenOptionsExt as _, symlink};
+use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, symlink};
 use std::path::Path;
 use std::time::Duration;
 
-use rustix::fs::OFlags;
-use tally_disk::{Disk, DiskFault, Loss, Power};
+use rustix::fs::{FallocateFlags, OFlags, XattrFlags};
+use rustix::io::Errno;
+use tally_core::CrashState;
+use tally_disk::{Disk, DiskFault, Power};
 
 fn mounted(test: impl FnOnce(&Disk, &Path)) {
     let directory = tempfile::tempdir().unwrap();
@@ -33,7 +37,7 @@ fn a_sync_that_meets_a_power_loss_never_succeeds() {
         let syncing = std::thread::spawn(move || log.sync_data());
         disk.set_power(Power::Off);
         assert!(syncing.join().unwrap().is_err());
-        disk.lose_power().unwrap();
+        disk.lose_power(CrashState::default(), 0).unwrap();
         assert_eq!(fs::read(directory.join("log")).unwrap(), b"safe");
         File::open(directory.join("log")).unwrap().sync_data().unwrap();
     });
@@ -63,15 +67,21 @@ fn a_loss_of_power_takes_exactly_what_was_not_synced() {
         let all =
             || ["log", "direct", "renamed"].map(|name| fs::read_to_string(directory.join(name)).unwrap());
         assert_eq!(all(), ["cafe lost", "kept", "never"]);
+        let loss = disk.lose_power(CrashState::default(), 0).unwrap();
+        assert_eq!((loss.written, loss.bytes, loss.files), (19, 11, 2));
+        let damage = &loss.damage[1];
         assert_eq!(
-            disk.lose_power().unwrap(),
-            Loss {
-                written: 19,
-                bytes: 11,
-                files: 2
-            }
+            [&damage.path, &damage.detail],
+            ["renamed", "5 of 5 unsynced bytes; its size went from 5 to 0"]
         );
-        assert_eq!(all(), ["safe", "kept", ""]);
+        // The kernel must not append at the length that it had cached.
+        File::options()
+            .append(true)
+            .open(directory.join("log"))
+            .unwrap()
+            .write_all(b"r")
+            .unwrap();
+        assert_eq!(all(), ["safer", "kept", ""]);
     });
 }
 
@@ -105,7 +115,7 @@ fn a_sync_that_failed_makes_nothing_safe_and_a_slow_one_does() {
             fs::write(directory.join("a"), "1").unwrap();
             let synced = File::open(directory.join("a")).unwrap().sync_all();
             assert_eq!((synced.is_err(), disk.heal()), (fault == DiskFault::Fail, 1));
-            disk.lose_power().unwrap();
+            disk.lose_power(CrashState::default(), 0).unwrap();
             assert_eq!(fs::read_to_string(directory.join("a")).unwrap(), kept);
         });
     }
@@ -151,20 +161,25 @@ fn a_later_sync_does_not_save_what_a_failed_one_dropped() {
         drop(file);
         let read = || fs::read(directory.join("records")).unwrap();
         assert!(read() == [[1; 4096], [2; 4096]].concat());
-        assert_eq!(disk.lose_power().unwrap().bytes, 4096);
+        assert_eq!(disk.lose_power(CrashState::default(), 0).unwrap().bytes, 4096);
         assert!(read() == [[0; 4096], [2; 4096]].concat());
     });
 }
 
 #[test]
-fn unmounting_leaves_ordinary_files() {
+fn mounting_adopts_and_unmounting_leaves_ordinary_files() {
     let around = tempfile::tempdir().unwrap();
     let directory = around.path().join("store");
     fs::create_dir(&directory).unwrap();
+    fs::create_dir_all(directory.join("old/deep")).unwrap();
+    fs::write(directory.join("old/deep/file"), "adopted").unwrap();
+    fs::hard_link(directory.join("old/deep/file"), directory.join("2")).unwrap();
     let disk = match Disk::mount(&directory) {
         Ok(disk) => disk,
         Err(why) => return skip::skip(format_args!("no FUSE: {why}")),
     };
+    disk.lose_power(CrashState::default(), 0).unwrap();
+    assert_eq!(fs::metadata(directory.join("2")).unwrap().nlink(), 2);
     fs::create_dir(directory.join("wal")).unwrap();
     // Backing files have names like this one.
     fs::write(directory.join("3"), "three").unwrap();
@@ -172,9 +187,67 @@ fn unmounting_leaves_ordinary_files() {
     File::create(directory.join("empty")).unwrap();
     symlink("wal/log", directory.join("current")).unwrap();
     disk.unmount().unwrap();
-    for (name, content) in [("3", "three"), ("current", "unsynced"), ("empty", "")] {
+    for (name, content) in [
+        ("3", "three"),
+        ("current", "unsynced"),
+        ("empty", ""),
+        ("old/deep/file", "adopted"),
+    ] {
         assert_eq!(fs::read_to_string(directory.join(name)).unwrap(), content);
     }
-    assert_eq!(fs::read_dir(&directory).unwrap().count(), 4);
+    assert_eq!(fs::read_dir(&directory).unwrap().count(), 6);
     assert_eq!(fs::read_dir(around.path()).unwrap().count(), 1);
+}
+
+#[test]
+fn a_hole_reads_as_zeros_and_needs_a_sync() {
+    mounted(|disk, directory| {
+        let path = directory.join("a");
+        fs::write(&path, [1; 16_384]).unwrap();
+        for (is_synced, left) in [(false, 1), (true, 0)] {
+            let file = File::options().write(true).open(&path).unwrap();
+            file.sync_data().unwrap();
+            rustix::fs::fallocate(
+                &file,
+                FallocateFlags::PUNCH_HOLE | FallocateFlags::KEEP_SIZE,
+                0,
+                8_192,
+            )
+            .unwrap();
+            assert!(fs::read(&path).unwrap() == [[0; 8_192], [1; 8_192]].concat());
+            assert!(file.metadata().unwrap().blocks() < 32);
+            if is_synced {
+                file.sync_data().unwrap();
+            }
+            drop(file);
+            disk.lose_power(CrashState::default(), 0).unwrap();
+            assert!(fs::read(&path).unwrap() == [[left; 8_192], [1; 8_192]].concat());
+        }
+    });
+}
+
+#[test]
+fn extended_attributes_can_be_set_listed_and_removed() {
+    mounted(|_, path| {
+        let set = |name: &str, flags| rustix::fs::setxattr(path, name, b"value", flags);
+        assert_eq!(set("user.a", XattrFlags::REPLACE), Err(Errno::NODATA));
+        set("user.a", XattrFlags::CREATE).unwrap();
+        assert_eq!(set("user.a", XattrFlags::CREATE), Err(Errno::EXIST));
+        let mut buffer = [0_u8; 7];
+        assert_eq!(
+            rustix::fs::getxattr(path, "user.a", &mut buffer[..2]),
+            Err(Errno::RANGE)
+        );
+        rustix::fs::getxattr(path, "user.a", &mut buffer[..]).unwrap();
+        assert_eq!(&buffer, b"value\0\0");
+        rustix::fs::listxattr(path, &mut buffer[..]).unwrap();
+        assert_eq!(&buffer, b"user.a\0");
+        rustix::fs::removexattr(path, "user.a").unwrap();
+        assert_eq!(
+            rustix::fs::getxattr(path, "user.a", &mut buffer[..]),
+            Err(Errno::NODATA)
+        );
+        let many = (0..300).try_for_each(|number| set(&format!("user.{number:0250}"), XattrFlags::CREATE));
+        assert_eq!(many, Err(Errno::NOSPC));
+    });
 }

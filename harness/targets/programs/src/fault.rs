@@ -241,6 +241,7 @@ fn power_lost(label: &str, now: &View) -> Result<String, FaultError> {
             written,
             bytes,
             files,
+            ..
         }) => Ok(format!(
             "of {written} bytes written, {bytes} in {files} file(s) were not synced and are lost"
         )),

@@ -90,7 +90,8 @@ impl ProgramDisk {
     pub(super) fn program_is_gone(&mut self) {
         if let (Some(disk), true) = (&self.disk, std::mem::take(&mut self.loses_power)) {
             report(&Event::PowerLost(
-                disk.lose_power().map_err(|error| error.to_string()),
+                disk.lose_power(Default::default(), 0)
+                    .map_err(|error| error.to_string()),
             ));
         }
     }

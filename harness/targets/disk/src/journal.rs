@@ -1,0 +1,295 @@
+//! The changes to each file since its last sync, and the part of them that a power loss keeps.
+//!
+//! A sector is written whole or not at all, and never holds a later write without the earlier ones to that sector, because the
+//! kernel writes it from one cached page. Nothing else is promised before a sync (Pillai et al., OSDI 2014).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use rand::RngExt as _;
+use rand_chacha::ChaCha8Rng;
+use tally_core::DataState;
+
+use crate::content::Content;
+
+const SECTOR: u64 = 512;
+const PAGE: u64 = 4096;
+/// The most memory for the changes of one disk. Changes that do not fit are always lost, which is a valid crash state too.
+pub(crate) const CAPACITY: usize = 256 << 20;
+
+/// A change to the content of a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Change {
+    Write { offset: u64, bytes: Vec<u8> },
+    Punch { offset: u64, length: u64 },
+    Resize(u64),
+}
+
+impl Change {
+    pub(crate) fn apply(&self, content: &mut Content) -> io::Result<()> {
+        match self {
+            Self::Write { offset, bytes } => content.write(*offset, bytes),
+            Self::Punch { offset, length } => content.punch(*offset, *length),
+            Self::Resize(length) => content.resize(*length),
+        }
+    }
+
+    /// How many bytes it writes.
+    pub(crate) const fn written(&self) -> usize {
+        match self {
+            Self::Write { bytes, .. } => bytes.len(),
+            Self::Punch { .. } | Self::Resize(_) => 0,
+        }
+    }
+
+    const fn memory(&self) -> usize {
+        size_of::<Self>() + self.written()
+    }
+}
+
+/// The default has no room, and so records nothing.
+#[derive(Debug, Default)]
+pub(crate) struct Journal {
+    files: BTreeMap<u64, Vec<Change>>,
+    /// Files with a change that did not fit. Their later changes cannot be redone without it.
+    incomplete: BTreeSet<u64>,
+    room: usize,
+}
+
+impl Journal {
+    pub(crate) fn with_capacity(room: usize) -> Self {
+        Self {
+            room,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn record(&mut self, file: u64, change: Change) {
+        if change.memory() > self.room || self.incomplete.contains(&file) {
+            self.incomplete.insert(file);
+        } else {
+            self.room -= change.memory();
+            self.files.entry(file).or_default().push(change);
+        }
+    }
+
+    /// Removes and returns the changes of a file.
+    pub(crate) fn take(&mut self, file: u64) -> Vec<Change> {
+        self.incomplete.remove(&file);
+        let changes = self.files.remove(&file).unwrap_or_default();
+        self.room += changes.iter().map(Change::memory).sum::<usize>();
+        changes
+    }
+}
+
+/// What was kept of a file's changes.
+#[derive(Debug, Default)]
+pub(crate) struct Kept {
+    /// Written bytes.
+    pub(crate) bytes: u64,
+    /// Whether that is every recorded change.
+    pub(crate) is_all: bool,
+    /// How the rest was lost, unless it was simply cut off.
+    pub(crate) detail: Option<String>,
+}
+
+/// Redoes a part of `changes` on the synced `content`. `is_struck` says that the power failed during the last of them.
+pub(crate) fn redo(
+    changes: &[Change],
+    content: &mut Content,
+    state: DataState,
+    is_struck: bool,
+    random: &mut ChaCha8Rng,
+) -> io::Result<Kept> {
+    if changes.is_empty() || state == DataState::Synced {
+        return Ok(Kept::default());
+    }
+    // The newest change is the likeliest to be under way.
+    let reached = if is_struck || random.random() {
+        changes.len()
+    } else {
+        random.random_range(1..=changes.len())
+    };
+    let unit = if random.random() { SECTOR } else { PAGE };
+    let mut kept = match state {
+        DataState::Reordered => reorder(&changes[..reached], content, unit, random)?,
+        _ => tear(&changes[..reached], content, unit, random)?,
+    };
+    kept.is_all &= reached == changes.len();
+    Ok(kept)
+}
+
+/// The multiples of `unit` strictly inside a write, counted from its start.
+fn boundaries(offset: u64, length: usize, unit: u64) -> impl Iterator<Item = usize> {
+    ((unit - offset % unit) as usize..length).step_by(unit as usize)
+}
+
+/// Keeps all but the last change, and the first sectors of that one.
+fn tear(changes: &[Change], content: &mut Content, unit: u64, random: &mut ChaCha8Rng) -> io::Result<Kept> {
+    let mut kept = Kept::default();
+    let Some((last, earlier)) = changes.split_last() else {
+        return Ok(kept);
+    };
+    for change in earlier {
+        change.apply(content)?;
+        kept.bytes += change.written() as u64;
+    }
+    if let Change::Write { offset, bytes } = last {
+        let cuts = [unit, SECTOR].map(|unit| boundaries(*offset, bytes.len(), unit).collect::<Vec<_>>());
+        if let Some(cuts) = cuts.iter().find(|cuts| !cuts.is_empty()) {
+            let cut = cuts[random.random_range(0..cuts.len())];
+            content.write(*offset, &bytes[..cut])?;
+            kept.bytes += cut as u64;
+            kept.detail = Some(format!(
+                "the write at offset {offset} was torn after {cut} of {} bytes",
+                bytes.len()
+            ));
+            return Ok(kept);
+        }
+    }
+    // It is atomic.
+    if random.random() {
+        last.apply(content)?;
+        kept.bytes += last.written() as u64;
+        kept.is_all = true;
+    }
+    Ok(kept)
+}
+
+/// Keeps the length, and stops updating each block of `unit` bytes at a write of its own.
+fn reorder(
+    changes: &[Change],
+    content: &mut Content,
+    unit: u64,
+    random: &mut ChaCha8Rng,
+) -> io::Result<Kept> {
+    let (mut kept, mut stale) = (Kept::default(), BTreeSet::new());
+    let share = if random.random() { 0.5 } else { 0.125 };
+    for change in changes {
+        let Change::Write { offset, bytes } = change else {
+            change.apply(content)?;
+            continue;
+        };
+        let end = offset + bytes.len() as u64;
+        let mut merged = content.read(*offset, bytes.len() as u64)?;
+        merged.resize(bytes.len(), 0);
+        for block in offset / unit..end.div_ceil(unit) {
+            if stale.contains(&block) || random.random_bool(share) {
+                stale.insert(block);
+            } else {
+                let part = (block * unit).saturating_sub(*offset) as usize
+                    ..(end.min((block + 1) * unit) - offset) as usize;
+                kept.bytes += part.len() as u64;
+                merged[part.clone()].copy_from_slice(&bytes[part]);
+            }
+        }
+        content.write(*offset, &merged)?;
+    }
+    kept.is_all = stale.is_empty();
+    kept.detail = stale.first().map(|first| {
+        format!(
+            "{} block(s) of {unit} bytes are stale or zero, the first at offset {}",
+            stale.len(),
+            first * unit
+        )
+    });
+    Ok(kept)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::File;
+    use std::sync::Arc;
+
+    use rand::SeedableRng as _;
+
+    use super::*;
+
+    fn write(offset: u64, length: usize, byte: u8) -> Change {
+        Change::Write {
+            offset,
+            bytes: vec![byte; length],
+        }
+    }
+
+    /// The versions of a file with a synced start, after each of `changes`; and what a power loss leaves.
+    fn crash(changes: &[Change], state: DataState, seed: u64) -> (Vec<Vec<u8>>, Vec<u8>) {
+        let directory = tempfile::tempdir().unwrap();
+        let mut content = Content::new(Arc::new(File::open(directory.path()).unwrap()), 2);
+        content.write(0, &[255; 700]).unwrap();
+        content.sync().unwrap();
+        let mut versions = vec![vec![255; 700]];
+        for change in changes {
+            change.apply(&mut content).unwrap();
+            versions.push(content.read(0, u64::MAX).unwrap());
+        }
+        content.roll_back().unwrap();
+        redo(
+            changes,
+            &mut content,
+            state,
+            false,
+            &mut ChaCha8Rng::seed_from_u64(seed),
+        )
+        .unwrap();
+        (versions, content.read(0, u64::MAX).unwrap())
+    }
+
+    #[test]
+    fn every_sector_is_left_in_a_version_that_it_had_and_the_seed_decides_which() {
+        let sector = |file: &[u8], index| {
+            let mut bytes = file.chunks(512).nth(index).unwrap_or_default().to_vec();
+            bytes.resize(512, 0);
+            bytes
+        };
+        for seed in 0..200 {
+            let mut random = ChaCha8Rng::seed_from_u64(seed);
+            let changes = [1, 2, 3, 4, 5]
+                .map(|byte| write(random.random_range(0..6_000), random.random_range(1..6_000), byte));
+            for state in [DataState::Torn, DataState::Reordered] {
+                let (versions, left) = crash(&changes, state, seed);
+                assert!(left.len() >= 700 && left == crash(&changes, state, seed).1);
+                for index in 0..24 {
+                    assert!(
+                        versions
+                            .iter()
+                            .any(|version| sector(version, index) == sector(&left, index)),
+                        "{state:?} {seed}"
+                    );
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn appends_are_cut_short_when_torn_and_get_gaps_when_reordered() {
+        let appends = [write(700, 1_000, 1), write(1_700, 100, 2)];
+        let all = |state| {
+            (0..100)
+                .map(|seed| crash(&appends, state, seed).1)
+                .collect::<Vec<_>>()
+        };
+        let torn = all(DataState::Torn);
+        assert!(torn.iter().all(|left| !left.contains(&0)));
+        assert_eq!(
+            torn.iter().map(Vec::len).collect::<BTreeSet<_>>(),
+            [1_024, 1_536, 1_700, 1_800].into()
+        );
+        assert!(
+            all(DataState::Reordered)
+                .iter()
+                .any(|left| left.contains(&0) && left.contains(&2))
+        );
+    }
+
+    #[test]
+    fn a_full_journal_keeps_only_the_changes_before_the_first_that_did_not_fit() {
+        let mut journal = Journal::with_capacity(1_000);
+        for length in [500, 600, 1] {
+            journal.record(2, write(0, length, 1));
+        }
+        assert_eq!(journal.take(2), [write(0, 500, 1)]);
+        journal.record(2, write(0, 900, 1));
+        assert_eq!(journal.take(2).len(), 1);
+    }
+}

@@ -1,0 +1,129 @@
+//! The directory operations that are not yet durable, and which of them a power loss undoes.
+//!
+//! Each operation is atomic, and is kept only together with the earlier ones that it depends on.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::ffi::OsString;
+
+use rand::RngExt as _;
+use rand_chacha::ChaCha8Rng;
+use tally_core::NameState;
+
+/// The most pending operations. Older ones become durable, so that removed files do not fill the real disk.
+pub(crate) const CAPACITY: usize = 4096;
+
+/// A name in the directory with this inode number.
+pub(crate) type Entry = (u64, OsString);
+
+/// A creation (only `to`), a removal (only `from`) or a rename.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Operation {
+    pub(crate) inode: u64,
+    pub(crate) from: Option<Entry>,
+    pub(crate) to: Option<Entry>,
+    /// The inode that `to` named before.
+    pub(crate) replaced: Option<u64>,
+    /// It depends on all earlier operations. Otherwise a synced file could vanish: by moving into a directory whose creation is
+    /// lost, or by losing its move out of a directory whose removal is kept.
+    pub(crate) is_barrier: bool,
+}
+
+impl Operation {
+    pub(crate) fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.from.iter().chain(&self.to)
+    }
+
+    pub(crate) fn inodes(&self) -> impl Iterator<Item = u64> {
+        self.replaced.into_iter().chain([self.inode])
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Names {
+    /// Oldest first, each with its sequence number.
+    pending: VecDeque<(u64, Operation)>,
+    /// The sequence number of the latest operation.
+    pub(crate) latest: u64,
+    /// A journaling file system has committed the operations up to this number.
+    pub(crate) committed: u64,
+    pub(crate) capacity: usize,
+}
+
+impl Names {
+    /// Adds an operation. Returns one that became durable to make room.
+    pub(crate) fn record(&mut self, operation: Operation) -> Option<Operation> {
+        self.latest += 1;
+        self.pending.push_back((self.latest, operation));
+        let oldest = (self.pending.len() > self.capacity).then(|| self.pending.pop_front());
+        oldest.flatten().map(|(_, operation)| operation)
+    }
+
+    /// Removes and returns the operations that a sync of `directory` makes durable.
+    pub(crate) fn sync(&mut self, directory: u64) -> Vec<Operation> {
+        self.persist(|_, operation| operation.entries().any(|(parent, _)| *parent == directory))
+    }
+
+    /// Removes all operations, and returns those that a power loss undoes, newest first.
+    pub(crate) fn crash(&mut self, state: NameState, random: &mut ChaCha8Rng) -> Vec<Operation> {
+        // Half of the draws lose as much as possible.
+        let keeps_some: bool = random.random();
+        let cut = if keeps_some {
+            random.random_range(self.committed..=self.latest)
+        } else {
+            self.committed
+        };
+        self.persist(|number, _| match state {
+            NameState::Kept => true,
+            NameState::Ordered => number <= cut,
+            NameState::Any => keeps_some && random.random(),
+        });
+        self.committed = self.latest;
+        self.pending
+            .drain(..)
+            .rev()
+            .map(|(_, operation)| operation)
+            .collect()
+    }
+
+    /// Removes and returns the chosen operations, and those that they depend on.
+    fn persist(&mut self, mut is_chosen: impl FnMut(u64, &Operation) -> bool) -> Vec<Operation> {
+        let (mut entries, mut inodes, mut has_barrier) = (BTreeSet::new(), BTreeSet::new(), false);
+        let mut durable = Vec::new();
+        for (number, operation) in std::mem::take(&mut self.pending).into_iter().rev() {
+            let is_needed = has_barrier
+                || operation.entries().any(|entry| entries.contains(entry))
+                || operation.inodes().any(|inode| inodes.contains(&inode));
+            if is_needed || is_chosen(number, &operation) {
+                entries.extend(operation.entries().cloned());
+                inodes.extend(operation.inodes());
+                has_barrier |= operation.is_barrier;
+                durable.push(operation);
+            } else {
+                self.pending.push_front((number, operation));
+            }
+        }
+        durable
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_oldest_operation_becomes_durable_when_there_is_no_room() {
+        let mut names = Names {
+            capacity: 2,
+            ..Names::default()
+        };
+        let durable = [7, 8, 9].map(|inode| {
+            names
+                .record(Operation {
+                    inode,
+                    ..Operation::default()
+                })
+                .map(|oldest| oldest.inode)
+        });
+        assert_eq!(durable, [None, None, Some(7)]);
+    }
+}

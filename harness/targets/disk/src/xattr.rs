@@ -1,0 +1,69 @@
+//! The extended attributes of an inode. Like its mode and owner, they are durable at once.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+
+use rustix::fs::{XattrFlags, lgetxattr, llistxattr, lsetxattr};
+use rustix::io::Errno;
+
+/// Linux's limit for one value and for the list of names (xattr(7)).
+const MAX_BYTES: usize = 64 << 10;
+
+#[derive(Debug, Default)]
+pub(crate) struct Xattrs(BTreeMap<Vec<u8>, Vec<u8>>);
+
+impl Xattrs {
+    pub(crate) fn get(&self, name: &[u8]) -> io::Result<Vec<u8>> {
+        Ok(self.0.get(name).ok_or(Errno::NODATA)?.clone())
+    }
+
+    /// The names, each followed by a zero byte.
+    pub(crate) fn list(&self) -> Vec<u8> {
+        self.0
+            .keys()
+            .flat_map(|name| name.iter().copied().chain([0]))
+            .collect()
+    }
+
+    pub(crate) fn set(&mut self, name: &[u8], value: &[u8], flags: XattrFlags) -> io::Result<()> {
+        let error = match self.0.contains_key(name) {
+            // Access control lists would be stored but not enforced.
+            _ if name.starts_with(b"system.") => Errno::OPNOTSUPP,
+            true if flags.contains(XattrFlags::CREATE) => Errno::EXIST,
+            false if flags.contains(XattrFlags::REPLACE) => Errno::NODATA,
+            false if self.list().len() + name.len() >= MAX_BYTES => Errno::NOSPC,
+            _ => {
+                self.0.insert(name.to_vec(), value.to_vec());
+                return Ok(());
+            }
+        };
+        Err(error.into())
+    }
+
+    pub(crate) fn remove(&mut self, name: &[u8]) -> io::Result<()> {
+        Ok(self.0.remove(name).map(drop).ok_or(Errno::NODATA)?)
+    }
+
+    /// The user attributes of a file on the real disk, which may not support any.
+    pub(crate) fn read(path: &Path) -> Self {
+        let mut names = vec![0_u8; MAX_BYTES];
+        let length = llistxattr(path, &mut names[..]).unwrap_or(0);
+        let names = names[..length]
+            .split(|byte| *byte == 0)
+            .filter(|name| name.starts_with(b"user."));
+        let pairs = names.filter_map(|name| {
+            let mut value = vec![0_u8; MAX_BYTES];
+            let length = lgetxattr(path, name, &mut value[..]).ok()?;
+            Some((name.to_vec(), value[..length].to_vec()))
+        });
+        Self(pairs.collect())
+    }
+
+    /// Copies them to a file on the real disk, as far as that supports them.
+    pub(crate) fn write(&self, path: &Path) {
+        for (name, value) in &self.0 {
+            let _unsupported = lsetxattr(path, &name[..], value, XattrFlags::empty());
+        }
+    }
+}
