@@ -10,7 +10,7 @@ use tally_output::{Exit, Output};
 use crate::global::Global;
 use crate::unused_flags::{self, Rule};
 use crate::{
-    check, compare, completions, doctor, explain, export, hpa_cases, hpa_replay, import, init, latest, load,
+    check, compare, completions, doctor, explain, export, hpa_cases, hpa_replay, hunt, import, init, latest, load,
     manual, report, run, schema, serve, validate, workload,
 };
 
@@ -40,6 +40,8 @@ enum Command {
     Load(Box<load::Load>),
     /// Run experiments: load, faults, expectations, verdict, report.
     Run(run::Run),
+    /// Search for a violation by varying the faults of an experiment, and shrink it to a small file.
+    Hunt(hunt::Hunt),
     /// Write an experiment file, its schema and a CI snippet to start from.
     Init(init::Init),
     /// Create an experiment file from a HAR file, from curl commands, or from an Azure Functions trace (2019 or 2021).
@@ -146,6 +148,7 @@ fn dispatch(
     Ok(match Command::from_arg_matches(matches)? {
         Command::Load(args) => load::run(&args, global, output),
         Command::Run(args) => run::run(&args, None, global, output),
+        Command::Hunt(args) => hunt::run(&args, global, output),
         Command::Init(args) => init::run(&args, output),
         Command::Import(args) => import::run(&args, output),
         Command::Validate(args) => validate::run(&args, output),

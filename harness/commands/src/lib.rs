@@ -11,6 +11,7 @@ mod export;
 mod global;
 mod hpa_cases;
 pub mod hpa_replay;
+mod hunt;
 mod import;
 mod init;
 mod latest;

@@ -30,6 +30,7 @@ pub struct Output {
     quiet: bool,
     colors: Colors,
     progress: ProgressForm,
+    shows_progress: bool,
     /// For the runs within a longer job: when that began.
     job_started: Option<Instant>,
     shows_steps: bool,
@@ -95,6 +96,7 @@ impl Output {
             quiet: style.quiet,
             colors,
             progress: style.progress,
+            shows_progress: true,
             job_started: None,
             shows_steps: true,
             state: Arc::default(),
@@ -244,11 +246,21 @@ impl Output {
         }
     }
 
+    /// The same output, for work whose caller shows all of the progress.
+    #[must_use]
+    pub fn without_progress(&self) -> Self {
+        Self {
+            shows_progress: false,
+            ..self.clone()
+        }
+    }
+
     /// A progress display of the kind that was asked for.
     pub fn progress(&self) -> Progress {
         // An explicit progress format is always used; otherwise `--quiet` turns progress off.
         Progress::new(
             match self.progress {
+                _ if !self.shows_progress => ProgressForm::None,
                 ProgressForm::Auto if self.quiet => ProgressForm::None,
                 asked => asked,
             },

@@ -1,0 +1,238 @@
+//! `tally hunt EXPERIMENT`: searches for a violation, shrinks it, and writes it as an experiment file.
+
+mod case;
+mod coverage;
+mod runner;
+mod shrink;
+#[cfg(test)]
+mod tests;
+mod vary;
+
+use std::fs::File;
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use serde_json::json;
+use tally_config::parse_duration;
+use tally_output::{Exit, Output};
+
+use self::case::Case;
+use self::coverage::Coverage;
+use self::runner::{Finding, Runner};
+use crate::global::Global;
+use crate::validate::load;
+
+/// How often the shrunk experiment is run to measure how reliably it fails.
+const CONFIRMATIONS: u32 = 10;
+/// The search ends after this many runs in a row without a result.
+const MAX_ERRORS: u32 = 3;
+/// It also ends after this many variations in a row that are not valid experiments.
+const MAX_INVALID: u32 = 100;
+
+/// The flags of `tally hunt`.
+#[derive(Debug, Args)]
+pub(crate) struct Hunt {
+    /// An experiment file. Only the faults in it are used.
+    #[arg(value_name = "EXPERIMENT")]
+    file: PathBuf,
+    /// How long to search; the last run is finished.
+    #[arg(long = "for", value_name = "TIME", default_value = "10m", value_parser = duration)]
+    search_for: Duration,
+    /// How long to shrink a violation at most.
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = duration)]
+    shrink_for: Duration,
+    /// The seed of the first run; overrides the file's.
+    #[arg(long)]
+    seed: Option<u64>,
+}
+
+fn duration(text: &str) -> Result<Duration, &'static str> {
+    parse_duration(text).ok_or("write a duration such as 90s or 10m")
+}
+
+pub(crate) fn run(args: &Hunt, global: &Global, output: &Output) -> Exit {
+    hunt(args, global, output).unwrap_or_else(|exit| exit)
+}
+
+fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
+    let seed = args.seed.map(|seed| ("seed".to_owned(), seed.to_string()));
+    let (text, experiment) = load(&args.file, seed.as_slice(), output)?;
+    let Some(service) = experiment.service().filter(|service| service.workload.is_none()) else {
+        output.error(
+            "`tally hunt` does not support Kubernetes workloads or Tally's own platform",
+            Some("give [target] a `command`, `program`, `container` or `url`; `tally sim` searches the platform"),
+        );
+        return Err(Exit::BadInput);
+    };
+    let original = Case::of(&text, &experiment).map_err(|error| {
+        output.error(&format!("{}: {error}", args.file.display()), None);
+        Exit::BadInput
+    })?;
+    if !experiment.expectations.is_empty() || experiment.compare.is_some() {
+        output.note("the search looks for checker violations and crashes; [[expect]] and [compare] apply only to `tally run`");
+    }
+    let mut runner = Runner::new(&service.folder, &global.runs_dir, output);
+    let mut coverage = Coverage::default();
+    let exit = match search(&original, args.search_for, &mut runner, &mut coverage) {
+        Ok(Some((case, finding))) => return present(args, case, finding, runner, &coverage, output),
+        Ok(None) if coverage.checked > 0 => Exit::Pass,
+        Ok(None) => Exit::Inconclusive,
+        Err(exit) if coverage.runs == 0 => return Err(exit),
+        Err(exit) => exit,
+    };
+    drop(runner);
+    output.line(match coverage.checked {
+        0 => "Cannot tell: no run could be checked.",
+        _ => "No violation was found in what was tried. That does not show that there is none.",
+    });
+    output.line(&coverage.to_string());
+    let next = tally_runner::run::seed(original.seed, coverage.drawn);
+    output.line(&format!(
+        "continue: tally hunt {} --seed {next}",
+        args.file.display()
+    ));
+    output.document(
+        &json!({ "exit_code": exit.code(), "found": null, "coverage": coverage, "next_seed": next }),
+    );
+    Ok(exit)
+}
+
+/// Runs the file's own schedule, and then variations of it.
+fn search(
+    original: &Case,
+    limit: Duration,
+    runner: &mut Runner<'_>,
+    coverage: &mut Coverage,
+) -> Result<Option<(Case, Finding)>, Exit> {
+    let (started, mut errors, mut invalid) = (Instant::now(), 0, 0);
+    while coverage.drawn == 0 || (started.elapsed() < limit && invalid < MAX_INVALID) {
+        let case = match coverage.drawn {
+            0 => original.clone(),
+            drawn => vary::vary(original, tally_runner::run::seed(original.seed, drawn)),
+        };
+        coverage.drawn += 1;
+        let label = format!("run {} (seed {})", coverage.runs + 1, case.seed);
+        let left = limit.saturating_sub(started.elapsed()).as_secs();
+        runner.status = format!(
+            "{} fault(s) tried, {left} s left",
+            coverage.faults.values().sum::<u64>()
+        );
+        match runner.run(&case, &label) {
+            Ok(None) => invalid += 1,
+            Ok(Some(run)) => {
+                (errors, invalid) = (0, 0);
+                coverage.add(&case, &run);
+                if let Some(finding) = run.finding {
+                    return Ok(Some((case, finding)));
+                }
+            }
+            Err(Exit::Setup) if coverage.runs > 0 && errors + 1 < MAX_ERRORS => errors += 1,
+            Err(exit) => return Err(exit),
+        }
+    }
+    Ok(None)
+}
+
+/// Shrinks a violation, measures how often it recurs, and prints it.
+fn present(
+    args: &Hunt,
+    found: Case,
+    first: Finding,
+    mut runner: Runner<'_>,
+    coverage: &Coverage,
+    output: &Output,
+) -> Result<Exit, Exit> {
+    // Saved at once, so that an interruption loses nothing.
+    let file = create_beside(&args.file);
+    let save = |case: &Case, remark: &str| {
+        let file = file.as_ref().map_err(ToString::to_string)?;
+        let text = format!(
+            "# Found by `tally hunt`. {remark}\n{}",
+            case.text().map_err(|(why, _)| why)?
+        );
+        std::fs::write(file, text)
+            .map(|()| file)
+            .map_err(|error| error.to_string())
+    };
+    let _reported_below = save(&found, "Not shrunk.");
+    let (started, mut latest) = (Instant::now(), first.clone());
+    runner.status = format!("looking for `{}` again", first.kinds[0]);
+    let case = shrink::shrink(found.clone(), &first.suspects, &mut |case| {
+        let has_time = started.elapsed() < args.shrink_for;
+        has_time
+            .then(|| runner.reproduces(case, "shrinking", &first, &mut latest))
+            .flatten()
+    });
+    let results: Vec<bool> = (1..=CONFIRMATIONS)
+        .map_while(|number| {
+            runner.reproduces(
+                &case,
+                &format!("confirming {number} of {CONFIRMATIONS}"),
+                &first,
+                &mut latest,
+            )
+        })
+        .collect();
+    let exit = runner.finish(first.exit);
+    let (reproduced, runs) = (results.iter().filter(|did| **did).count(), results.len());
+    let remark = format!("It reproduced in {reproduced} of {runs} runs.");
+    output.line(&format!(
+        "{}  {}\n\n{coverage}\n",
+        first.exit.word(),
+        latest.sentence
+    ));
+    output.line(&format!("found:  {found}\nshrunk: {case}. {remark}"));
+    for fault in &case.faults {
+        output.line(&format!("  {fault}"));
+    }
+    output.line(&format!(
+        "report: {}",
+        latest.directory.join("report.html").display()
+    ));
+    let saved = save(&case, &remark);
+    match &saved {
+        Ok(file) => output.line(&format!("repeat: tally run {}", file.display())),
+        Err(error) => output.error(
+            &format!("cannot write a file beside {}: {error}", args.file.display()),
+            Some("repro.sh, beside the report, repeats that run"),
+        ),
+    }
+    output.document(&json!({
+        "exit_code": exit.code(),
+        "coverage": coverage,
+        "found": {
+            "kind": first.kinds[0], "sentence": latest.sentence, "file": saved.ok(),
+            "first_run": first.directory, "directory": latest.directory,
+            "faults": case.faults.len(), "seconds": (case.warmup + case.measure) as f64 / 1e3,
+            "reproduced": reproduced, "runs": runs,
+        },
+    }));
+    Ok(exit)
+}
+
+/// Creates `NAME-shrunk.toml`, or a numbered one, where the experiment's relative paths hold. It is as private as the experiment.
+fn create_beside(experiment: &Path) -> io::Result<PathBuf> {
+    let stem = experiment.file_stem().unwrap_or_default().display();
+    let mode = experiment.metadata()?.mode() & 0o666 | 0o600;
+    let mut number = 1;
+    loop {
+        let suffix = if number == 1 {
+            String::new()
+        } else {
+            format!("-{number}")
+        };
+        let file = experiment.with_file_name(format!("{stem}-shrunk{suffix}.toml"));
+        match File::options()
+            .write(true)
+            .create_new(true)
+            .mode(mode)
+            .open(&file)
+        {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => number += 1,
+            created => return created.map(|_| file),
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! An experiment in a form that can be varied and shrunk. Times are in milliseconds.
+
+use std::fmt;
+
+use tally_config::{Experiment, Plan};
+use toml::{Table, Value};
+
+use crate::experiment_file::{self, Wrong};
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Case {
+    /// The original file, for everything that is not below.
+    file: Table,
+    pub(super) seed: u64,
+    pub(super) warmup: u64,
+    pub(super) measure: u64,
+    pub(super) loads: Vec<Value>,
+    /// In the order in which they begin.
+    pub(super) faults: Vec<Occurrence>,
+}
+
+/// One occurrence of a fault.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Occurrence {
+    /// Unique in its case. Victims and crash states are drawn from it, so shrinking keeps it.
+    pub(super) name: String,
+    /// Its `[[fault]]` table.
+    pub(super) keys: Table,
+    pub(super) at: u64,
+    pub(super) length: u64,
+}
+
+fn time(millis: u64) -> String {
+    if millis.is_multiple_of(1000) {
+        format!("{}s", millis / 1000)
+    } else {
+        format!("{millis}ms")
+    }
+}
+
+impl Occurrence {
+    pub(super) fn get(&self, key: &str) -> Option<&str> {
+        self.keys.get(key)?.as_str()
+    }
+
+    pub(super) const fn end(&self) -> u64 {
+        self.at + self.length
+    }
+
+    /// Whether it strikes before the load, and so cannot be moved or repeated.
+    pub(super) fn is_at_startup(&self) -> bool {
+        self.get("during") == Some("startup")
+    }
+
+    /// Names it as the fault with this number in its case.
+    pub(super) fn number(&mut self, number: usize) {
+        self.name = format!("{:.32}-{number}", self.get("name").unwrap_or_default());
+    }
+
+    fn table(&self) -> Value {
+        let mut keys = self.keys.clone();
+        keys.retain(|key, _| !["every", "schedule"].contains(&key));
+        for (key, value) in [
+            ("name", self.name.clone()),
+            ("at", time(self.at)),
+            ("for", time(self.length)),
+        ] {
+            keys.insert(key.to_owned(), value.into());
+        }
+        keys.into()
+    }
+}
+
+impl Case {
+    /// The case that `text`, which was parsed as `experiment`, describes.
+    pub(super) fn of(text: &str, experiment: &Experiment) -> Result<Self, toml::de::Error> {
+        let file: Table = text.parse()?;
+        let list = |key: &str| {
+            file.get(key)
+                .and_then(Value::as_array)
+                .cloned()
+                .unwrap_or_default()
+        };
+        let (tables, plan) = (
+            list("fault"),
+            Plan::expand(experiment, &tally_runner::registry().format),
+        );
+        let faults = plan.faults.iter().enumerate().filter_map(|(index, spec)| {
+            let (fault, table) = experiment
+                .faults
+                .iter()
+                .zip(&tables)
+                .find(|(fault, _)| spec.is_of(&fault.name))?;
+            let mut occurrence = Occurrence {
+                name: fault.name.clone(),
+                keys: table.as_table()?.clone(),
+                at: (spec.start - plan.measure_start()) / 1_000_000,
+                length: fault.length.as_millis() as u64,
+            };
+            if experiment.faults.iter().any(|fault| fault.every.is_some()) {
+                occurrence.number(index + 1);
+            }
+            Some(occurrence)
+        });
+        Ok(Self {
+            seed: experiment.seed,
+            warmup: experiment.phases.warmup.as_millis() as u64,
+            measure: experiment.phases.measure.as_millis() as u64,
+            loads: list("load"),
+            faults: faults.collect(),
+            file,
+        })
+    }
+
+    /// Its experiment file.
+    pub(super) fn text(&self) -> Result<String, Wrong> {
+        let mut file = self.file.clone();
+        file.retain(|key, _| !["expect", "compare", "trials"].contains(&key));
+        file.insert("seed".into(), (self.seed as i64).into());
+        if let Value::Table(phases) = file.entry("phases").or_insert(Table::new().into()) {
+            phases.insert("warmup".into(), time(self.warmup).into());
+            phases.insert("measure".into(), time(self.measure).into());
+        }
+        file.insert("load".into(), self.loads.clone().into());
+        file.insert(
+            "fault".into(),
+            Value::Array(self.faults.iter().map(Occurrence::table).collect()),
+        );
+        let mut keys: Vec<_> = file
+            .iter()
+            .map(|(key, value)| (key.as_str(), value.clone()))
+            .collect();
+        keys.sort_by_key(|(_, value)| {
+            value.is_table()
+                || value
+                    .as_array()
+                    .is_some_and(|list| list.iter().all(Value::is_table))
+        });
+        experiment_file::file(keys)
+    }
+
+    /// Its faults in groups that overlap or touch. A group is moved as a whole, because its faults were meant to combine.
+    pub(super) fn episodes(&self) -> Vec<&[Occurrence]> {
+        let mut end = 0;
+        let groups = self.faults.chunk_by(|one, next| {
+            end = one.end().max(end);
+            next.at <= end && !one.is_at_startup() && !next.is_at_startup()
+        });
+        groups.collect()
+    }
+}
+
+/// When the last of `faults` ends.
+pub(super) fn end(faults: &[Occurrence]) -> u64 {
+    faults.iter().map(Occurrence::end).max().unwrap_or(0)
+}
+
+/// An episode that begins at `at`.
+pub(super) fn moved(episode: &[Occurrence], at: u64) -> Vec<Occurrence> {
+    let one = |fault: &Occurrence| Occurrence {
+        at: fault.at - episode[0].at + at,
+        ..fault.clone()
+    };
+    episode.iter().map(one).collect()
+}
+
+impl fmt::Display for Case {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} fault(s) in {:.1} s",
+            self.faults.len(),
+            (self.warmup + self.measure) as f64 / 1e3
+        )?;
+        for load in &self.loads {
+            match (load.get("rate").and_then(Value::as_str), load.get("users")) {
+                (Some(rate), _) => write!(f, ", {rate}")?,
+                (_, Some(users)) => write!(f, ", {users} user(s)")?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for Occurrence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} at {} for {}",
+            self.get("kind").unwrap_or_default(),
+            time(self.at),
+            time(self.length)
+        )?;
+        let mut others = self
+            .keys
+            .iter()
+            .filter(|(key, _)| !["name", "kind", "at", "for", "every", "schedule"].contains(&key.as_str()));
+        others.try_for_each(|(key, value)| write!(f, ", {key} = {value}"))
+    }
+}

@@ -1,0 +1,109 @@
+//! Counts what a search has tried. A fault counts only if it took effect in a run that could be checked.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::Serialize;
+
+use super::case::Case;
+use super::runner::Run;
+
+type Counts = BTreeMap<String, u64>;
+
+#[derive(Debug, Default, Serialize)]
+pub(super) struct Coverage {
+    /// How many seeds were used.
+    #[serde(skip)]
+    pub(super) drawn: u32,
+    pub(super) runs: u64,
+    /// The runs that could have shown a violation.
+    pub(super) checked: u64,
+    pub(super) faults: Counts,
+    /// Faults whose effect or end was not confirmed.
+    unconfirmed: u64,
+    victims: Counts,
+    crash_states: Counts,
+    /// Operations, by checker.
+    examined: Counts,
+    /// Why the last unchecked run could not be checked.
+    doubt: Option<String>,
+}
+
+fn add(counts: &mut Counts, name: &str, count: u64) {
+    *counts.entry(name.to_owned()).or_default() += count;
+}
+
+impl Coverage {
+    pub(super) fn add(&mut self, case: &Case, run: &Run) {
+        self.runs += 1;
+        if run.doubt.is_some() {
+            self.doubt.clone_from(&run.doubt);
+            return;
+        }
+        self.checked += 1;
+        for result in run.trial.correctness.iter().flat_map(|found| &found.checkers) {
+            add(&mut self.examined, &result.checker, result.examined);
+        }
+        for fault in &case.faults {
+            let record = run
+                .trial
+                .faults
+                .iter()
+                .find(|record| record.name == fault.name && record.effective.is_some());
+            let Some(record) = record.filter(|record| record.healed.is_some() || run.finding.is_some())
+            else {
+                self.unconfirmed += 1;
+                continue;
+            };
+            let kind = fault.get("kind").unwrap_or_default();
+            add(&mut self.faults, kind, 1);
+            for victim in record.target.split(", ") {
+                add(&mut self.victims, victim, 1);
+            }
+            if kind == "power-loss" {
+                add(&mut self.crash_states, fault.get("state").unwrap_or("synced"), 1);
+                for key in ["names", "on", "during"] {
+                    if let Some(value) = fault.get(key).filter(|value| !["kept", "load"].contains(value)) {
+                        add(&mut self.crash_states, &format!("{key} {value}"), 1);
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl fmt::Display for Coverage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "searched {} run(s)", self.runs)?;
+        let rows = [
+            ("faults", &self.faults),
+            ("victims", &self.victims),
+            ("crash states", &self.crash_states),
+            ("operations checked", &self.examined),
+        ];
+        for (label, counts) in rows.into_iter().filter(|(_, counts)| !counts.is_empty()) {
+            let counts: Vec<String> = counts
+                .iter()
+                .map(|(name, count)| format!("{name}: {count}"))
+                .collect();
+            write!(f, "\n  {label:<20}{}", counts.join(", "))?;
+        }
+        if self.checked > 0 && self.examined.is_empty() {
+            write!(
+                f,
+                "\n  the file has no check and no model, so only crashes could be found"
+            )?;
+        }
+        if self.unconfirmed > 0 {
+            write!(f, "\n  {} more fault(s) were not confirmed", self.unconfirmed)?;
+        }
+        if let Some(doubt) = &self.doubt {
+            write!(
+                f,
+                "\n  {} run(s) could not be checked; the last: {doubt}",
+                self.runs - self.checked
+            )?;
+        }
+        Ok(())
+    }
+}

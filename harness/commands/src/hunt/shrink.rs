@@ -1,0 +1,170 @@
+//! Makes a failing case smaller, by delta debugging (Zeller and Hildebrandt, 2002) with a test that does not always repeat.
+
+use toml::Value;
+
+use super::case::{Case, end, moved};
+
+/// Pauses between faults are not shortened below this many milliseconds.
+const MIN_PAUSE: u64 = 1000;
+/// Nor faults below this.
+const MIN_LENGTH: u64 = 200;
+/// Nor rates below this many requests per unit of time.
+const MIN_RATE: f64 = 10.0;
+/// How many blamed faults are tried alone.
+const MAX_SUSPECTS: usize = 3;
+
+/// Whether a case fails as the original did; none if shrinking must end.
+pub(super) type Test<'a> = &'a mut dyn FnMut(&Case) -> Option<bool>;
+
+/// In how many of two runs a smaller case must fail.
+#[derive(Clone, Copy, PartialEq)]
+enum Needs {
+    One,
+    /// For changes that are not worth a less reliable case.
+    Both,
+}
+
+/// `suspects` are the names of the faults that the violation was blamed on.
+pub(super) fn shrink(mut case: Case, suspects: &[String], test: Test<'_>) -> Case {
+    let alone = |case: &Case| {
+        let only = |name: &String| changed(case, |case| case.faults.retain(|fault| fault.name == *name));
+        let cases = suspects
+            .iter()
+            .take(MAX_SUSPECTS)
+            .map(only)
+            .filter(|case| !case.faults.is_empty());
+        cases.map(|case| with_pauses(&case, |_| MIN_PAUSE)).collect()
+    };
+    let passes: [(&dyn Fn(&Case) -> Vec<Case>, Needs); 6] = [
+        (&alone, Needs::One),
+        (&shorter_run, Needs::One),
+        (&fewer_faults, Needs::One),
+        (&shorter_run, Needs::One),
+        (&simpler_faults, Needs::Both),
+        (&less_load, Needs::Both),
+    ];
+    let mut tried = vec![case.clone()];
+    for (candidates, needs) in passes {
+        while let Some(candidate) = candidates(&case)
+            .into_iter()
+            .find(|candidate| !tried.contains(candidate))
+        {
+            tried.push(candidate.clone());
+            let first = test(&candidate);
+            match if first == Some(needs == Needs::Both) {
+                test(&candidate)
+            } else {
+                first
+            } {
+                Some(true) => case = candidate,
+                Some(false) => {}
+                None => return case,
+            }
+        }
+    }
+    case
+}
+
+fn changed(case: &Case, change: impl FnOnce(&mut Case)) -> Case {
+    let mut case = case.clone();
+    change(&mut case);
+    case
+}
+
+/// Shortens the pauses before, between and after the faults. The warm-up becomes a part of the first.
+fn with_pauses(case: &Case, limit: impl Fn(u64) -> u64) -> Case {
+    let shorten = |pause: u64| pause.min(limit(pause).max(MIN_PAUSE));
+    let (mut faults, mut previous) = (Vec::new(), 0);
+    for episode in case.episodes() {
+        let pause = shorten((case.warmup + episode[0].at).saturating_sub(previous));
+        let at = if episode[0].is_at_startup() {
+            0
+        } else {
+            end(&faults) + pause
+        };
+        faults.extend(moved(episode, at));
+        previous = case.warmup + end(episode);
+    }
+    let measure = end(&faults) + shorten((case.warmup + case.measure).saturating_sub(previous));
+    changed(case, |case| {
+        (case.warmup, case.measure, case.faults) = (0, measure, faults)
+    })
+}
+
+fn shorter_run(case: &Case) -> Vec<Case> {
+    vec![
+        with_pauses(case, |_| MIN_PAUSE),
+        changed(case, |case| {
+            case.measure = case.measure.min(end(&case.faults) + MIN_PAUSE)
+        }),
+        with_pauses(case, |pause| pause / 2),
+    ]
+}
+
+/// Without all faults, without each half, each quarter, and so on.
+fn fewer_faults(case: &Case) -> Vec<Case> {
+    let count = case.faults.len();
+    let sizes = std::iter::successors(Some(count.max(1)), |size| (*size > 1).then(|| size.div_ceil(2)));
+    let ranges = sizes.flat_map(|size| {
+        (0..count)
+            .step_by(size)
+            .rev()
+            .map(move |from| from..count.min(from + size))
+    });
+    ranges
+        .map(|range| changed(case, |case| drop(case.faults.drain(range))))
+        .collect()
+}
+
+fn simpler_faults(case: &Case) -> Vec<Case> {
+    let mut all = Vec::new();
+    for (index, fault) in case.faults.iter().enumerate() {
+        if fault.get("kind") == Some("power-loss") {
+            for keys in [
+                &["on", "nth", "file", "during", "within"][..],
+                &["names"],
+                &["state"],
+            ] {
+                all.push(changed(case, |case| {
+                    case.faults[index].keys.retain(|key, _| !keys.contains(&key))
+                }));
+            }
+        }
+        if fault.length >= 2 * MIN_LENGTH {
+            all.push(changed(case, |case| {
+                let before = end(&case.faults);
+                case.faults[index].length /= 2;
+                case.measure -= before - end(&case.faults);
+            }));
+        }
+    }
+    all
+}
+
+fn less_load(case: &Case) -> Vec<Case> {
+    let indices = || 0..case.loads.len();
+    let without = indices()
+        .filter(|_| case.loads.len() > 1)
+        .map(|index| changed(case, |case| drop(case.loads.remove(index))));
+    let halved = indices().map(|index| changed(case, |case| halve(&mut case.loads[index])));
+    without.chain(halved).collect()
+}
+
+/// Halves the rates and users of a load or of a stage.
+fn halve(load: &mut Value) {
+    for (key, value) in load.as_table_mut().into_iter().flatten() {
+        match (key.as_str(), value) {
+            ("stages", Value::Array(stages)) => stages.iter_mut().for_each(halve),
+            ("users", Value::Integer(users)) => *users -= *users / 2,
+            ("rate" | "from" | "to" | "base" | "peak", Value::String(rate)) => {
+                if let Some((count, unit)) = rate.split_once('/')
+                    && let Ok(count) = count.trim().parse::<f64>()
+                    && count >= 2.0 * MIN_RATE
+                {
+                    *rate = format!("{}/{unit}", (count / 2.0).ceil());
+                }
+            }
+            _ => {}
+        }
+    }
+}

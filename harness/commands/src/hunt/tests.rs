@@ -1,0 +1,89 @@
+//! Varying and shrinking, without running anything.
+
+use std::collections::BTreeSet;
+
+use super::case::Case;
+use super::shrink::shrink;
+use super::vary::vary;
+
+const FILE: &str = r#"
+version = 1
+name = "store"
+phases = { warmup = "2s", measure = "60s" }
+target = { command = ["store", "{{ port }}", "{{ folder }}"] }
+load = [
+  { name = "get", pattern = "closed", users = 8, request = "GET /" },
+  { name = "put", pattern = "constant", rate = "400/s", request = "PUT /" },
+]
+fault = [
+  { name = "kill", kind = "kill", at = "2s", for = "1s", every = "15s" },
+  { name = "pause", kind = "pause", at = "7s", for = "2s", every = "15s" },
+  { name = "power", kind = "power-loss", names = "any", at = "12s", for = "1s", every = "15s" },
+]
+expect = [{ that = "success_rate > 0", when = "after:kill" }]
+"#;
+
+fn parse(text: &str) -> Case {
+    Case::of(text, &tally_config::parse(text, tally_faults::format()).unwrap()).unwrap()
+}
+
+#[test]
+fn variations_are_valid_differ_and_stay_within_the_file() {
+    let original = parse(FILE);
+    let (mut states, mut starts) = (BTreeSet::new(), BTreeSet::new());
+    for seed in 0..30 {
+        let case = vary(&original, seed);
+        assert_eq!(case, vary(&original, seed));
+        let case = parse(&case.text().unwrap());
+        assert_eq!((case.seed, case.episodes().len()), (seed, case.faults.len()));
+        starts.insert(case.faults[0].at);
+        for fault in &case.faults {
+            assert!(
+                fault.length
+                    <= if fault.get("kind") == Some("pause") {
+                        2000
+                    } else {
+                        1000
+                    }
+            );
+            assert_eq!(fault.get("names"), fault.get("state").and(Some("any")));
+            states.extend(fault.get("state").map(str::to_owned));
+        }
+    }
+    assert_eq!(states.len(), 3);
+    assert!(starts.len() > 25);
+}
+
+#[test]
+fn shrinking_keeps_exactly_what_the_bug_needs() {
+    // A pause of at least a second, later a power loss, and at least 100 puts a second.
+    let shrunk = shrink(parse(FILE), &["power-3".into()], &mut |case| {
+        let text = case.text().unwrap();
+        parse(&text);
+        let mut faults = case.faults.iter();
+        let is_paused = faults.any(|fault| fault.get("kind") == Some("pause") && fault.length >= 1000);
+        Some(
+            is_paused && faults.any(|fault| fault.get("kind") == Some("power-loss")) && text.contains("00/s"),
+        )
+    });
+    let faults: Vec<String> = shrunk.faults.iter().map(ToString::to_string).collect();
+    assert_eq!(faults, ["pause at 1s for 1s", "power-loss at 4s for 250ms"]);
+    assert_eq!(shrunk.to_string(), "2 fault(s) in 5.2 s, 100/s");
+}
+
+#[test]
+fn a_bug_that_shows_in_every_other_run_loses_faults_but_no_load() {
+    let mut runs = 0;
+    let shrunk = shrink(parse(FILE), &[], &mut |case| {
+        runs += 1;
+        Some(runs % 2 == 0 && !case.faults.is_empty())
+    });
+    assert_eq!((shrunk.faults.len(), shrunk.loads), (1, parse(FILE).loads));
+}
+
+#[test]
+fn a_case_is_unchanged_if_nothing_smaller_fails_or_time_is_up() {
+    for result in [Some(false), None] {
+        assert_eq!(shrink(parse(FILE), &[], &mut |_| result), parse(FILE));
+    }
+}

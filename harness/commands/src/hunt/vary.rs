@@ -1,0 +1,70 @@
+//! Draws another schedule from the faults of an experiment. No fault is longer, and no two overlap, unless they do so in the file.
+
+use tally_workloads::Stream;
+use toml::Value;
+
+use super::case::{Case, Occurrence, end, moved};
+
+/// The most episodes of one run.
+const MAX_EPISODES: usize = 100;
+/// A trigger that the search adds waits for one of this many calls.
+const MAX_NTH: u64 = 8;
+
+pub(super) fn vary(original: &Case, seed: u64) -> Case {
+    let mut random = Stream::new(seed, "hunt", "schedule");
+    let (startup, mut episodes): (Vec<_>, Vec<_>) = original
+        .episodes()
+        .into_iter()
+        .partition(|episode| episode[0].is_at_startup());
+    // The file's own mean pause is taken as the time that the service needs to recover.
+    let busy: u64 = episodes.iter().map(|episode| end(episode) - episode[0].at).sum();
+    let pause = original.measure.saturating_sub(busy) / (episodes.len() as u64 + 1);
+    // Every other run repeats a single episode, because one fault can mask another (swarm testing).
+    if !episodes.is_empty() && random.below(2) == 0 {
+        episodes = vec![choose(&episodes, &mut random)];
+    }
+    let mut faults = startup.concat();
+    for _ in 0..if episodes.is_empty() { 0 } else { MAX_EPISODES } {
+        let at = end(&faults) + pause / 2 + random.below(pause + 1);
+        let mut episode = moved(choose(&episodes, &mut random), at);
+        if let [alone] = &mut episode[..] {
+            alone.length -= random.below(2) * random.below(alone.length * 3 / 4 + 1);
+        }
+        if end(&episode) > original.measure {
+            break;
+        }
+        faults.extend(episode);
+    }
+    for (index, fault) in faults.iter_mut().enumerate() {
+        fault.number(index + 1);
+        if fault.get("kind") == Some("power-loss") {
+            vary_power_loss(fault, &mut random);
+        }
+    }
+    let mut case = original.clone();
+    (case.seed, case.faults) = (seed, faults);
+    case
+}
+
+fn choose<T: Copy>(among: &[T], random: &mut Stream) -> T {
+    among[random.below(among.len() as u64) as usize]
+}
+
+/// Draws the keys that the file leaves open. `names = "any"` is stricter than common file systems, so it must be asked for.
+fn vary_power_loss(fault: &mut Occurrence, random: &mut Stream) {
+    let mut drawn: Vec<(&str, Value)> = vec![
+        ("state", choose(&["synced", "torn", "reordered"], random).into()),
+        ("names", choose(&["kept", "ordered"], random).into()),
+    ];
+    let adds_trigger = fault.get("on").is_none() && random.below(3) == 0;
+    if adds_trigger {
+        drawn.push(("on", choose(&["write", "sync"], random).into()));
+        drawn.push(("during", choose(&["load", "recovery"], random).into()));
+    }
+    if adds_trigger || fault.get("on").is_some() {
+        drawn.push(("nth", (1 + random.below(MAX_NTH) as i64).into()));
+    }
+    for (key, value) in drawn {
+        fault.keys.entry(key).or_insert(value);
+    }
+}
