@@ -1,5 +1,6 @@
 //! The sections of a report on a run and on a comparison. Each is written once, for all formats.
 
+mod aftermath;
 mod breakdown;
 mod cluster;
 mod comparison;

@@ -118,6 +118,7 @@ impl FaultTarget for Service {
         use Capability::{Commands, Connections, Disk, Host, Memory, Partition, Processes, Traffic};
         &[
             Processes,
+            Capability::Shutdown,
             Memory,
             Traffic,
             Partition,

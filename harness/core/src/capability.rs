@@ -14,6 +14,8 @@ use crate::selector::Selector;
 pub enum Capability {
     /// Killing and pausing processes.
     Processes,
+    /// Asking processes to shut down.
+    Shutdown,
     /// Limiting the memory of processes.
     Memory,
     /// Delaying and holding back traffic.

@@ -1,6 +1,6 @@
 //! The six steps of every fault, as in CockroachDB's failure-injection library.
 
-use tally_history::{Effect, FaultScope};
+use tally_history::{Aftermath, Effect, FaultScope};
 
 /// Why a step failed; written to the fault log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -62,6 +62,11 @@ pub trait Fault {
     /// # Errors
     /// If they do not serve again in time.
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError>;
+
+    /// What it did to files and requests; called last.
+    fn aftermath(&mut self) -> Aftermath {
+        Aftermath::default()
+    }
 
     /// Leaves nothing behind.
     ///

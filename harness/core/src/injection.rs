@@ -145,6 +145,7 @@ impl<'a> Injection<'a> {
         };
         let failed = steps().err().map(|FaultError(why)| why);
         let left = fault.clean_up().err().map(|error| format!("clean-up: {error}"));
+        record.aftermath = fault.aftermath();
         record.problem = failed
             .into_iter()
             .chain(left)

@@ -24,6 +24,7 @@ pub use kind::{FaultAction, FaultKind, KindInfo};
 pub use primitive::links::LinkFilter;
 pub use primitive::{
     CommandFault, Direction, DiskFault, NetworkFailure, NetworkFault, PodFault, Primitive, ProcessFault,
+    Stop, StopSignal,
 };
 pub use roles::RoleSource;
 pub use schedule::{FaultSpec, Phase, run_faults};

@@ -33,6 +33,42 @@ pub enum ProcessFault {
     Pause,
     /// A victim that uses more than this many bytes of memory is killed.
     LimitMemory(u64),
+    /// A graceful shutdown, and a restart.
+    Stop(Stop),
+}
+
+/// A graceful shutdown.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Stop {
+    /// What asks a victim to shut down.
+    pub signal: StopSignal,
+    /// How long it may take; then it gets SIGKILL.
+    pub grace: Duration,
+    /// Victims are restarted in turn, each this long after the one before is ready. None stops all at once.
+    pub rolling: Option<Duration>,
+}
+
+/// The signals that servers shut down on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum StopSignal {
+    /// SIGTERM.
+    Term,
+    /// SIGINT.
+    Int,
+    /// SIGQUIT.
+    Quit,
+}
+
+impl StopSignal {
+    /// `SIGTERM`.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Term => "SIGTERM",
+            Self::Int => "SIGINT",
+            Self::Quit => "SIGQUIT",
+        }
+    }
 }
 
 /// A fault of the victims' network.
@@ -116,7 +152,7 @@ impl NetworkFault {
 }
 
 /// A fault of the victims' disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DiskFault {
     /// No write succeeds.
@@ -127,6 +163,8 @@ pub enum DiskFault {
     Fail,
     /// Unsynced data is lost, and so is data synced within this time before the power loss.
     PowerLoss(Duration),
+    /// A power loss with a crash state or a trigger.
+    Crash(crate::crash::PowerLoss),
 }
 
 /// A fault that Kubernetes carries out.

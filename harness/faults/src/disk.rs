@@ -1,13 +1,17 @@
 //! Disk faults.
 
+mod power;
+
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_config::{
     Diagnostics, FaultFamily, FaultTable, HOUR, Key, Kind, Service, Word, format_duration, keys,
 };
-use tally_core::{Capability, DiskFault, FaultAction, KindInfo, Primitive};
+use tally_core::{Capability, DiskFault, FaultAction, KindInfo, PowerLoss, Primitive};
 use tally_request::{Name, Template};
+
+use self::power::{Call, During, Names, State};
 
 const FULL: KindInfo = KindInfo::new(
     "disk-full",
@@ -27,7 +31,7 @@ const FAIL: KindInfo = KindInfo::new(
 const POWER_LOSS: KindInfo = KindInfo::new(
     "power-loss",
     Capability::Disk,
-    "The host loses power: the process is killed, and everything that it wrote but did not sync is lost.",
+    "The host loses power: the process is killed, and what it wrote but did not sync is lost, wholly or in part.",
 );
 
 keys! {
@@ -36,6 +40,20 @@ keys! {
         delay: Option<Duration> = Kind::duration(1, HOUR);
         /// power-loss of Tally's own platform: data that was synced within this time before the power loss was only in the disk's cache, and is lost too. Default: none.
         cache: Option<Duration> = Kind::duration(1, 10_000);
+        /// power-loss: what is left of the data that was not synced.
+        state: State, default "synced";
+        /// power-loss: what is left of the creations, renames and removals in directories that were not synced.
+        names: Names, default "kept";
+        /// power-loss: waits for a call of this type, and strikes during it. Default: strikes at once.
+        on: Option<Call>;
+        /// power-loss with `on`: the number of the call.
+        nth: u32 = Kind::integer(1, 1_000_000_000), default 1;
+        /// power-loss with `on`: only calls for paths that end with this count, such as `db` or `wal/*.log`. Default: all.
+        file: Option<String>;
+        /// power-loss with `on`: when counting begins.
+        during: During, default "load";
+        /// power-loss with `on`: how long to wait for the call. If it does not come, the run is inconclusive.
+        within: Duration = Kind::duration(1, HOUR), default "10s";
     }
 }
 
@@ -67,6 +85,7 @@ impl FaultFamily for Disk {
         }
         if fault.kind != POWER_LOSS {
             fault.refuse_for_kind(&["cache"], diagnostics);
+            fault.refuse_for_kind(&power::KEYS, diagnostics);
         } else if fault.service.is_some() {
             fault.refuse(
                 &["cache"],
@@ -78,7 +97,12 @@ impl FaultFamily for Disk {
             FULL => DiskFault::Full,
             SLOW => DiskFault::Slow(keys.delay?),
             FAIL => DiskFault::Fail,
-            _ => DiskFault::PowerLoss(keys.cache.unwrap_or_default()),
+            _ => match power::read(&keys, fault, diagnostics) {
+                plain if plain == PowerLoss::default() => {
+                    DiskFault::PowerLoss(keys.cache.unwrap_or_default())
+                }
+                power => DiskFault::Crash(power),
+            },
         };
         if let Some(service) = fault.service
             && let Some(name) = fault
@@ -115,12 +139,12 @@ impl FaultAction for Disk {
             DiskFault::Full => FULL,
             DiskFault::Slow(_) => SLOW,
             DiskFault::Fail => FAIL,
-            DiskFault::PowerLoss(_) => POWER_LOSS,
+            DiskFault::PowerLoss(_) | DiskFault::Crash(_) => POWER_LOSS,
         }
     }
 
     fn primitive(&self) -> Option<Primitive> {
-        Some(Primitive::Disk(self.0))
+        Some(Primitive::Disk(self.0.clone()))
     }
 
     fn details(&self) -> String {
@@ -129,6 +153,7 @@ impl FaultAction for Disk {
             DiskFault::PowerLoss(cache) if !cache.is_zero() => {
                 format!("with what was synced in the last {}", format_duration(cache))
             }
+            DiskFault::Crash(ref power) => power::describe(power),
             _ => String::new(),
         }
     }

@@ -11,6 +11,7 @@ mod memory;
 mod network;
 mod pod;
 mod process;
+mod stop;
 
 use std::sync::LazyLock;
 
@@ -19,6 +20,7 @@ use tally_config::{FaultEntry, Format};
 /// Every kind of fault that the harness has, in the order of the manual.
 pub const KINDS: &[FaultEntry] = &[
     FaultEntry::of::<process::Process>(),
+    FaultEntry::of::<stop::GracefulStop>(),
     FaultEntry::of::<pod::Pod>(),
     FaultEntry::of::<network::Network>(),
     FaultEntry::of::<disk::Disk>(),

@@ -25,7 +25,7 @@ pub(crate) enum Process {
 impl FaultFamily for Process {
     const KINDS: &[KindInfo] = &[KILL, PAUSE];
     const INSTEAD: &[Word] = &[
-        ("restart", "`kill` restarts what it killed"),
+        ("restart", "`stop` and `kill` restart their victims"),
         ("crash", "`kill` is `kill -9`, and restarts what it killed"),
     ];
     const STORED_AS: Option<&str> = None;

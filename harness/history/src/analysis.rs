@@ -20,7 +20,7 @@ use crate::cluster::RolePeriod;
 use crate::error::Result;
 use crate::frame::Tail;
 use crate::history::{Line, read_history};
-use crate::metric::{Form, Function, Metric, Source, of_failovers, of_faults, of_one};
+use crate::metric::{Form, Function, Metric, Source, of_failovers, of_faults, of_one, of_shutdowns};
 use crate::plugin::{Measurements, Plugin};
 use crate::record::{FaultRecord, SCHEMA_VERSION, Sample};
 use crate::row::{End, Row, with_requests_in_flight};
@@ -260,6 +260,7 @@ impl Analysis {
             Source::PluginTimes => function.of_histogram(&histogram_of(self.request_times(metric, spans)?)),
             Source::Faults(of) => of_faults(&self.fault_times(selection), of, function, fault?),
             Source::Failovers(of) => of_failovers(&self.failovers(selection), of, function, fault?),
+            Source::Shutdowns(of) => of_one(of_shutdowns(&self.faults, of, fault?)?, function, window),
             Source::Bytes(of) => {
                 let inside = self
                     .samples

@@ -21,6 +21,7 @@
 //! second, so that a crash leaves a readable prefix. Every writer masks registered secrets, and creates files that only their
 //! owner can read.
 
+mod aftermath;
 mod analysis;
 mod append;
 mod breakdown;
@@ -57,6 +58,7 @@ mod validity;
 mod window;
 mod workload;
 
+pub use aftermath::{Aftermath, FileLoss, Shutdown};
 pub use analysis::{Analysis, Distribution};
 pub use breakdown::{Breakdown, Group};
 pub use cluster::{CLIENTS, ClusterSummary, Failover, FaultScope, Link, RoleObservation, RolePeriod, Victim};

@@ -9,12 +9,13 @@ mod number;
 
 pub use function::Function;
 pub use gate::Gate;
-pub(crate) use number::{of_failovers, of_faults, of_one};
+pub(crate) use number::{of_failovers, of_faults, of_one, of_shutdowns};
 
 use std::sync::{Mutex, PoisonError};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::aftermath::Shutdown;
 use crate::cluster::Failover;
 use crate::record::Sample;
 use crate::row::Row;
@@ -85,6 +86,8 @@ pub enum Source {
     Faults(fn(&FaultTimes) -> Option<u64>),
     /// A duration of each fault that hit a leader; none if its end was not seen.
     Failovers(fn(&Failover) -> Option<u64>),
+    /// A count of each shutdown of a node, summed over the faults.
+    Shutdowns(fn(&Shutdown) -> u64),
     /// The time from each rise in load to an event of the reaction to it.
     Reactions(fn(&Reaction) -> Option<u64>),
     /// A count, computed from the scaling data of some windows.
@@ -189,6 +192,8 @@ metrics! {
         "Requests that the load generator could not send at all.";
     Responses = "responses", &[Subject::Service, Subject::Workload], DuringTrial, Source::Requested(|counts| counts.responses),
         "Requests that got a response. With `status` in the expectation, those that got this status.";
+    DroppedInFlight = "dropped_in_flight", ALL, AtTheEnd, Source::Shutdowns(|shutdown| shutdown.dropped),
+        "Requests that were in flight while a `stop` fault shut a node down, and ended in a reset, a timeout or a server error. No data if none was in flight.";
     Refused = "refused", ALL, DuringTrial, Source::Requested(|counts| counts.refused),
         "Requests that were definitely rejected, for example with status 429.";
     Accepted = "accepted", ALL, DuringTrial, Source::Requested(|counts| counts.accepted),
@@ -297,7 +302,11 @@ impl Metric {
             Source::Bytes(_) => Form::Bytes,
             Source::Share(_) => Form::Share,
             Source::Pace(_) => Form::Number,
-            Source::Scaling(_) | Source::Requested(_) | Source::Counted(_) | Source::Checked => Form::Counter,
+            Source::Scaling(_)
+            | Source::Requested(_)
+            | Source::Counted(_)
+            | Source::Shutdowns(_)
+            | Source::Checked => Form::Counter,
             Source::Plugin(form) => form,
         }
     }

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::aftermath::Aftermath;
 use crate::cluster::FaultScope;
 use crate::extra::Extra;
 
@@ -54,6 +55,9 @@ pub struct FaultRecord {
     pub recovered_by_load: BTreeMap<String, u64>,
     /// When the fault itself had ended (process resumed, restarted or replaced).
     pub healed: Option<Effect>,
+    /// What it did to files and requests.
+    #[serde(flatten)]
+    pub aftermath: Aftermath,
     /// Why a step is missing.
     pub problem: Option<String>,
 }
@@ -76,6 +80,7 @@ impl FaultRecord {
             recovered: None,
             recovered_by_load: BTreeMap::new(),
             healed: None,
+            aftermath: Aftermath::default(),
             problem: None,
         }
     }

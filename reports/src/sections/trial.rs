@@ -79,6 +79,7 @@ pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sectio
     }
     doc.section(Brief, format!("faults ({})", trial.faults.len()), |doc| {
         faults::log(doc, trial, subject);
+        super::aftermath::tables(doc, trial);
         system.trial(doc, Slot::Faults, trial);
     });
     doc.section(Summary, "correctness", |doc| match &trial.correctness {

@@ -1,5 +1,6 @@
 //! Checks that a trial can have data for its expectations.
 
+use tally_core::Capability;
 use tally_history::Subject;
 
 use super::Places;
@@ -25,6 +26,20 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 )
                 .label("cannot stop the trial")
                 .help("leave out `abort` and `when = \"before\"`");
+        }
+        let has_stop = experiment
+            .faults
+            .iter()
+            .any(|fault| fault.kind.info().needs == Capability::Shutdown);
+        if !has_stop && metrics.clone().any(|metric| metric == Metric::DroppedInFlight) {
+            diagnostics
+                .at(
+                    place,
+                    "F0210",
+                    "`dropped_in_flight` is measured only while a program shuts down",
+                )
+                .label("no data")
+                .help("add a fault with `kind = \"stop\"`");
         }
         let unchecked = |metric| Some((metric, missing_check(experiment.service()?, metric)?));
         if let Some((metric, help)) = metrics.clone().find_map(unchecked) {

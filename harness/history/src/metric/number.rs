@@ -1,7 +1,9 @@
 //! Computes metrics from a stored summary and from scaling data.
 
 use super::{Function, Metric, Source};
+use crate::aftermath::Shutdown;
 use crate::cluster::Failover;
+use crate::record::FaultRecord;
 use crate::scaling::Scaling;
 use crate::summary::{FaultTimes, Summary, WindowSummary};
 use crate::validity::is_decided;
@@ -140,4 +142,16 @@ pub(crate) fn of_failovers(
         .iter()
         .filter(|failover| name.is_empty() || called(&failover.fault) == name);
     function.of_values(chosen.map(time).collect::<Option<_>>()?)
+}
+
+/// A sum over the shutdowns of the faults called `name`, or of all. None if no request was in flight, so that nothing was tested.
+pub(crate) fn of_shutdowns(faults: &[FaultRecord], count: fn(&Shutdown) -> u64, name: &str) -> Option<f64> {
+    let chosen = faults
+        .iter()
+        .filter(|fault| name.is_empty() || called(&fault.name) == name);
+    let all = chosen
+        .flat_map(|fault| &fault.aftermath.shutdowns)
+        .filter(|shutdown| shutdown.in_flight > 0);
+    all.map(|shutdown| count(shutdown) as f64)
+        .reduce(|sum, next| sum + next)
 }

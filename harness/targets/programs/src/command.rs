@@ -69,6 +69,7 @@ impl Commands {
                 folder: self.folder.clone(),
                 data: None,
                 breakable_disk: false,
+                power: Default::default(),
                 port: None,
                 sandbox: crate::sandbox::Sandbox::default(),
             };

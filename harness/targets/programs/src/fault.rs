@@ -1,16 +1,19 @@
 //! Kills and pauses the user's programs, or makes their disks fail, with proof that it happened and that it is over.
 
+mod power;
+mod stop;
+
 use std::fmt;
 use std::time::{Duration, Instant};
 
 use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
-use tally_core::{DiskFault, Fault, FaultError, Injection, ProcessFault};
-use tally_disk::Loss;
-use tally_history::Effect;
+use tally_core::{DiskFault, Fault, FaultError, Injection, Moment, PowerLoss, ProcessFault, Stop};
+use tally_history::{Aftermath, Effect};
 
 use crate::message::Instruction;
+use crate::outage::Outage;
 use crate::programs::{NotReady, Phase, Programs, State, View};
 use tally_supervisor::Process;
 
@@ -22,7 +25,7 @@ const READY: Duration = Duration::from_mins(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// What is done to a program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Kills it.
     Kill,
@@ -33,13 +36,16 @@ pub enum Action {
     /// Makes its disk fail.
     Disk(tally_disk::DiskFault),
     /// Kills it and discards what it had not synced.
-    PowerLoss,
+    PowerLoss(PowerLoss),
+    /// Asks it to shut down.
+    Stop(Stop),
 }
 
 impl From<ProcessFault> for Action {
     fn from(fault: ProcessFault) -> Self {
         match fault {
             ProcessFault::Kill => Self::Kill,
+            ProcessFault::Stop(stop) => Self::Stop(stop),
             ProcessFault::Pause => Self::Pause,
             ProcessFault::LimitMemory(limit) => Self::Memory(limit),
         }
@@ -52,7 +58,8 @@ impl From<DiskFault> for Action {
             DiskFault::Full => Self::Disk(tally_disk::DiskFault::Full),
             DiskFault::Slow(delay) => Self::Disk(tally_disk::DiskFault::Slow(delay)),
             DiskFault::Fail => Self::Disk(tally_disk::DiskFault::Fail),
-            DiskFault::PowerLoss(_) => Self::PowerLoss,
+            DiskFault::PowerLoss(_) => Self::PowerLoss(PowerLoss::default()),
+            DiskFault::Crash(power) => Self::PowerLoss(power),
         }
     }
 }
@@ -78,6 +85,13 @@ pub struct ProgramFault<'a> {
     ready: &'a (dyn Fn(&State) -> Result<(), String> + Sync),
     ready_limit: Duration,
     hit: Vec<Victim>,
+    /// The victims of a rolling restart whose turn has not come.
+    waiting: Vec<Victim>,
+    /// When the victims in `hit` were last instructed, in nanoseconds since the start of the trial.
+    instructed: u64,
+    /// Evidence of what happened between the effect and the recovery.
+    sequel: Vec<String>,
+    aftermath: Aftermath,
     /// The fault was injected and is not yet confirmed to be over.
     on: bool,
 }
@@ -103,6 +117,10 @@ impl<'a> ProgramFault<'a> {
             ready,
             ready_limit: READY,
             hit: Vec::new(),
+            waiting: Vec::new(),
+            instructed: 0,
+            sequel: Vec::new(),
+            aftermath: Aftermath::default(),
             on: false,
         }
     }
@@ -149,8 +167,41 @@ impl<'a> ProgramFault<'a> {
         match self.kind {
             // These faults do not necessarily end the program.
             Action::Memory(_) | Action::Disk(_) => |_, now| now.phase == Phase::Running,
-            Action::Kill | Action::Pause | Action::PowerLoss => runs_again,
+            Action::Kill | Action::Pause | Action::PowerLoss(_) | Action::Stop(_) => runs_again,
         }
+    }
+
+    /// Tells the supervisors of the victims to inject the fault.
+    fn instruct(&mut self) -> Result<(), FaultError> {
+        let Injection { duration, seed, .. } = self.injection;
+        let millis = duration.as_millis() as u64;
+        (self.on, self.instructed) = (true, self.injection.cx.now());
+        for victim in &self.hit {
+            let instruction = match self.kind.clone() {
+                Action::Kill => Instruction::Kill(millis),
+                Action::Pause => Instruction::Pause(millis),
+                Action::Memory(most) => Instruction::LimitMemory(most, millis),
+                Action::Disk(fault) => Instruction::Disk(fault, millis),
+                Action::Stop(stop) => Instruction::Stop(stop, millis),
+                Action::PowerLoss(power) => Instruction::PowerLoss(Outage {
+                    power,
+                    seed: seed ^ victim.index as u64,
+                    down: duration,
+                }),
+            };
+            self.programs.send(victim.index, instruction)?;
+        }
+        Ok(())
+    }
+
+    fn until_back(&self) -> Result<(), FaultError> {
+        self.all("brought back", self.injection.duration + EFFECT, self.is_back())
+            .map(drop)
+    }
+
+    /// Whether the fault was planned with the program's first start, and so has already happened.
+    fn is_at_startup(&self) -> bool {
+        matches!(&self.kind, Action::PowerLoss(power) if power.strikes_during(Moment::Startup))
     }
 
     /// Restarts or resumes the victims at once.
@@ -188,7 +239,7 @@ impl<'a> ProgramFault<'a> {
     }
 
     /// Evidence that a killed victim is gone: the kernel shows none of its processes alive, and nothing listens on its port.
-    fn gone(&self, victim: &Victim, now: &View) -> Result<String, FaultError> {
+    fn gone(victim: &Victim, now: &View) -> Result<String, FaultError> {
         let label = &victim.label;
         if let Some(alive) = victim.tree.iter().find(|process| process.is_still_running()) {
             return Err(FaultError(format!(
@@ -205,11 +256,7 @@ impl<'a> ProgramFault<'a> {
             [ref one] => format!("process {}", one.id),
             _ => format!("all {} processes", victim.tree.len()),
         };
-        let gone = format!("{processes} of `{label}` gone");
-        if self.kind == Action::PowerLoss {
-            return Ok(format!("{gone}; {}", power_lost(label, now)?));
-        }
-        Ok(gone)
+        Ok(format!("{processes} of `{label}` gone"))
     }
 }
 
@@ -228,26 +275,6 @@ fn disk_hits(fault: tally_disk::DiskFault, label: &str, now: &View) -> Result<St
     }
 }
 
-/// What a disk lost in a power loss. Losing nothing is valid evidence too: the program synced all its writes.
-fn power_lost(label: &str, now: &View) -> Result<String, FaultError> {
-    match now.loss.clone().ok_or("it has no disk that can lose its power")? {
-        Err(error) => Err(FaultError(format!(
-            "the disk of `{label}` was not set back: {error}"
-        ))),
-        Ok(Loss { written: 0, .. }) => Err(FaultError(format!(
-            "`{label}` had written nothing to its folder, so this was only a kill"
-        ))),
-        Ok(Loss {
-            written,
-            bytes,
-            files,
-            ..
-        }) => Ok(format!(
-            "of {written} bytes written, {bytes} in {files} file(s) were not synced and are lost"
-        )),
-    }
-}
-
 fn mebibytes(bytes: u64) -> String {
     format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
 }
@@ -259,6 +286,9 @@ fn runs_again(before: &View, now: &View) -> bool {
 
 impl Fault for ProgramFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
+        if self.is_at_startup() {
+            return Ok(self.set_up_startup());
+        }
         let names = &self.injection.selector.among;
         let states = self.programs.states().into_iter().enumerate();
         let (mut there, others): (Vec<_>, Vec<_>) = states
@@ -294,25 +324,18 @@ impl Fault for ProgramFault<'_> {
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
-        let millis = self.injection.duration.as_millis() as u64;
-        let instruction = match self.kind {
-            Action::Kill => Instruction::Kill(millis),
-            Action::Pause => Instruction::Pause(millis),
-            Action::Memory(most) => Instruction::LimitMemory(most, millis),
-            Action::Disk(fault) => Instruction::Disk(fault, millis),
-            Action::PowerLoss => Instruction::PowerLoss(millis),
-        };
         self.injection.begin();
-        self.on = true;
-        let mut results = self
-            .hit
-            .iter()
-            .map(|victim| self.programs.send(victim.index, instruction));
-        results.try_for_each(|results| results.map_err(FaultError))
+        if self.is_at_startup() {
+            return Ok(());
+        }
+        if let Action::Stop(Stop { rolling: Some(_), .. }) = self.kind {
+            self.waiting = self.hit.split_off(1);
+        }
+        self.instruct()
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        let evidence: Vec<String> = match self.kind {
+        let evidence: Vec<String> = match self.kind.clone() {
             Action::Disk(fault) => {
                 // The disk reports its counts only when it is healed.
                 let limit = self.injection.duration + EFFECT;
@@ -321,13 +344,15 @@ impl Fault for ProgramFault<'_> {
                 hit.map(|(victim, view)| disk_hits(fault, &victim.label, view))
                     .collect::<Result<_, _>>()?
             }
-            Action::Kill | Action::PowerLoss => {
+            Action::PowerLoss(power) => return self.confirm_power_loss(&power),
+            Action::Stop(stop) => self.until_stopped(stop)?,
+            Action::Kill => {
                 let views = self.all("killed", EFFECT, |before, now| now.kills > before.kills)?;
                 let gone = self
                     .hit
                     .iter()
                     .zip(&views)
-                    .map(|(victim, view)| self.gone(victim, view));
+                    .map(|(victim, view)| Self::gone(victim, view));
                 gone.collect::<Result<_, _>>()?
             }
             Action::Pause => {
@@ -348,13 +373,19 @@ impl Fault for ProgramFault<'_> {
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
-        if matches!(self.kind, Action::Memory(_)) {
-            // The limit lasts until the end of the fault, so the program may be killed again.
-            self.injection.wait();
-            self.heal()?;
+        match self.kind.clone() {
+            Action::Memory(_) => {
+                // The limit lasts until the end of the fault, so the program may be killed again.
+                self.injection.wait();
+                self.heal()?;
+            }
+            Action::PowerLoss(power) if power.strikes_during(Moment::Recovery) => {
+                self.sequel = vec![self.until_struck(&power)?.evidence];
+            }
+            Action::Stop(stop) => self.roll(stop)?,
+            _ => {}
         }
-        self.all("brought back", self.injection.duration + EFFECT, self.is_back())
-            .map(|_| ())
+        self.until_back()
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
@@ -372,16 +403,24 @@ impl Fault for ProgramFault<'_> {
             let now = self.programs.view(victim.index);
             let process = now.process.unwrap_or(0);
             let how = match self.kind {
-                Action::Kill | Action::Memory(_) | Action::PowerLoss => "was started again",
+                Action::Kill | Action::Memory(_) | Action::PowerLoss(_) | Action::Stop(_) => {
+                    "was started again"
+                }
                 Action::Disk(_) if now.starts > victim.before.starts => "ended by itself, was started again",
                 Action::Pause | Action::Disk(_) => "goes on",
             };
             format!("`{}` {how} as process {process} and is ready", victim.label)
         });
+        let mut evidence: Vec<String> = back.collect();
+        evidence.splice(..0, self.sequel.drain(..));
         Ok(Effect {
             at,
-            evidence: back.collect::<Vec<_>>().join("; "),
+            evidence: evidence.join("; "),
         })
+    }
+
+    fn aftermath(&mut self) -> Aftermath {
+        std::mem::take(&mut self.aftermath)
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
@@ -389,6 +428,13 @@ impl Fault for ProgramFault<'_> {
             return Ok(());
         }
         self.heal()?;
-        self.all("brought back", EFFECT, self.is_back()).map(|_| ())
+        // A power loss whose call never came has not ended the program.
+        let is_back: fn(&View, &View) -> bool = match self.kind {
+            Action::PowerLoss(PowerLoss { trigger: Some(_), .. }) => {
+                |_, now| matches!(now.phase, Phase::Running | Phase::Ended)
+            }
+            _ => self.is_back(),
+        };
+        self.all("brought back", EFFECT, is_back).map(|_| ())
     }
 }

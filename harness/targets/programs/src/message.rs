@@ -5,8 +5,11 @@ use std::os::unix::process::CommandExt as _;
 use std::process::Command;
 
 use serde::{Deserialize, Serialize};
+use tally_core::Stop;
 use tally_disk::{DiskFault, Loss};
 use tally_supervisor::CommandLine;
+
+use crate::outage::{Outage, PowerPlan};
 
 /// This same executable, even if its file has been replaced or removed, and the arguments that make it a supervisor.
 pub(crate) const OWN_COMMAND: [&str; 4] = ["/proc/self/exe", "tally", "serve", "keeper"];
@@ -39,6 +42,7 @@ pub(crate) struct Config {
     pub(crate) data: Option<OsString>,
     /// Whether `data` is to be on a disk that faults can hit.
     pub(crate) breakable_disk: bool,
+    pub(crate) power: PowerPlan,
     /// The port that must be closed once all its processes are gone.
     pub(crate) port: Option<u16>,
     pub(crate) log: OsString,
@@ -74,7 +78,7 @@ pub(crate) enum FaultNotice {
 }
 
 /// An instruction to the supervisor of a program: every line after the first. When the input ends, the supervisor ends the program and exits.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Instruction {
     /// Kill all its processes, and restart it after this many milliseconds.
@@ -86,7 +90,9 @@ pub(crate) enum Instruction {
     /// Make its disk fail for this many milliseconds.
     Disk(DiskFault, u64),
     /// Like `Kill`, and discard what was not synced to its disk.
-    PowerLoss(u64),
+    PowerLoss(Outage),
+    /// Ask it to shut down, and restart it this many milliseconds after it is gone.
+    Stop(Stop, u64),
     /// End all active faults at once.
     Heal,
 }
@@ -109,6 +115,12 @@ pub(crate) enum Event {
     DiskHealed(u64),
     /// It ended by itself on a disk that failed, and will be started again: how it ended.
     GaveUp(String),
+    /// The call that a power loss waited for has come.
+    Struck,
+    /// That call did not come in time; the value is the number of matching calls before it.
+    Missed(u32),
+    /// Its shutdown is over: how long it took, and whether it is killed for taking too long. Sent before `Killed`.
+    ShutDown(std::time::Duration, bool),
     /// What its disk lost in the power loss, or why the loss failed; sent before `Killed`.
     PowerLost(Result<Loss, String>),
     /// All its processes are stopped; the value is their number.

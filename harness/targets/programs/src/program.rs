@@ -9,6 +9,7 @@ use rustix::fs::{Access, access};
 use tally_supervisor::CommandLine;
 
 use crate::sandbox::Sandbox;
+use crate::outage::PowerPlan;
 
 /// One instance of a program.
 #[derive(Clone, PartialEq, Eq)]
@@ -23,8 +24,10 @@ pub struct Program {
     pub folder: Option<PathBuf>,
     /// Its data directory, which stays as the program left it.
     pub data: Option<PathBuf>,
-    /// Whether faults of the disk can hit `data`, which must be an empty folder then.
+    /// Whether faults of the disk can hit `data`.
     pub breakable_disk: bool,
+    /// The power losses that its disk must be prepared for.
+    pub power: PowerPlan,
     /// The port it listens on, as [`crate::reserve_port`] gave it; it must be closed after a kill.
     pub port: Option<u16>,
     /// Its user and network.

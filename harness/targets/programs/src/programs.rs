@@ -131,6 +131,7 @@ impl Programs {
                 port: program
                     .port
                     .filter(|port| is_alone(programs, *port) && program.sandbox.namespace.is_none()),
+                power: program.power.clone(),
                 log: log.clone().into(),
             };
             let trouble = |source| StartError::Supervisor {
@@ -199,6 +200,11 @@ impl Programs {
         crashed
             .filter_map(|(instance, view)| instance.crash(view))
             .collect()
+    }
+
+    /// Whether a power loss has struck any instance.
+    pub fn has_lost_power(&self) -> bool {
+        self.shared.views().iter().any(|view| view.power.strikes > 0)
     }
 
     /// Polls every instance until it is ready. `ready` returns why an instance is not; it may block, but not forever.
@@ -271,7 +277,15 @@ impl Programs {
                 return Err(NotReady::Ended(crash));
             }
             tries += 1;
-            let answer = ready(&self.state(index, &[]));
+            let view = self.view(index);
+            let answer = if instance.program.power.hits_startup() && view.kills + view.power.misses == 0 {
+                Err(
+                    "its `power-loss` still waits for its call; `ready_timeout` must be longer than `within`"
+                        .to_owned(),
+                )
+            } else {
+                ready(&self.state(index, &[]))
+            };
             let crash = self.shared.wait(
                 index,
                 if answer.is_ok() {

@@ -8,6 +8,7 @@ mod disk;
 mod log;
 mod once;
 mod program;
+mod stop;
 
 use std::fs::File;
 use std::io;

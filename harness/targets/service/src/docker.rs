@@ -117,8 +117,10 @@ impl Container {
                 ("kill", "start", "exited")
             }
             ProcessFault::Pause => ("pause", "unpause", "paused"),
-            ProcessFault::LimitMemory(_) => {
-                return Err(TrialError::Setup("Docker has no `memory`".to_owned()));
+            ProcessFault::LimitMemory(_) | ProcessFault::Stop(_) => {
+                return Err(TrialError::Setup(
+                    "Docker has no `memory` and no `stop`".to_owned(),
+                ));
             }
         };
         // The id is the argument `$0`, never a part of the script.

@@ -93,11 +93,11 @@ struct OwnPrograms<'a, R> {
 
 impl<F, R> Injector<F> for OwnPrograms<'_, R>
 where
-    F: Copy + Into<Action>,
+    F: Clone + Into<Action>,
     R: Fn(&State) -> Result<(), String> + Send + Sync,
 {
     fn fault<'a>(&'a self, fault: &F, injection: Injection<'a>) -> Built<'a> {
-        let fault = ProgramFault::new(self.programs, *fault, injection, &self.is_ready);
+        let fault = ProgramFault::new(self.programs, fault.clone(), injection, &self.is_ready);
         Ok(Box::new(fault.ready_within(self.restart_limit)))
     }
 }

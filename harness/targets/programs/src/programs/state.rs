@@ -2,6 +2,8 @@
 
 use std::fmt;
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use tally_disk::Loss;
 
@@ -105,6 +107,7 @@ pub(crate) struct View {
     pub(crate) refused: Option<String>,
     pub(crate) starts: u32,
     pub(crate) kills: u32,
+    pub(crate) killed_at: Option<Instant>,
     pub(crate) pauses: u32,
     pub(crate) resumes: u32,
     /// How often it was killed because it held too much in memory, and how many bytes that were the last time.
@@ -113,13 +116,26 @@ pub(crate) struct View {
     /// How often its disk was healed, and how many calls it had hit the last time.
     pub(crate) disk_heals: u32,
     pub(crate) disk_hits: u64,
-    /// What the last loss of power took.
-    pub(crate) loss: Option<Result<Loss, String>>,
+    pub(crate) power: PowerView,
+    /// How long its shutdown took and whether it had to be killed, with the value of `kills` before it.
+    pub(crate) shutdown: Option<(u32, Duration, bool)>,
     /// Processes that the last pause stopped.
     pub(crate) stopped: usize,
     /// Its port was still open after the last kill.
     pub(crate) is_open: bool,
     pub(crate) left: Vec<(u32, String)>,
+}
+
+/// The power losses of an instance.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PowerView {
+    /// What each took. The plan limits their number.
+    pub(crate) losses: Vec<Arc<Result<Loss, String>>>,
+    /// How many triggers have struck, and how many have not.
+    pub(crate) strikes: u32,
+    pub(crate) misses: u32,
+    /// The calls that the last trigger to miss had counted.
+    pub(crate) calls: u32,
 }
 
 impl View {
@@ -137,6 +153,7 @@ impl View {
             Event::Ended(how, lines) => self.end(how, lines),
             Event::Killed(how, is_open) => {
                 self.kills += 1;
+                self.killed_at = Some(Instant::now());
                 self.is_open = is_open;
                 self.phase = Phase::Killed;
                 self.process = None;
@@ -155,7 +172,13 @@ impl View {
                 self.process = None;
                 self.ended = Some(how);
             }
-            Event::PowerLost(loss) => self.loss = Some(loss),
+            Event::PowerLost(loss) => self.power.losses.push(Arc::new(loss)),
+            Event::Struck => self.power.strikes += 1,
+            Event::Missed(calls) => {
+                self.power.misses += 1;
+                self.power.calls = calls;
+            }
+            Event::ShutDown(took, killed) => self.shutdown = Some((self.kills, took, killed)),
             Event::Paused(stopped) => {
                 self.pauses += 1;
                 self.stopped = stopped;

@@ -2,12 +2,16 @@
 //! the supervisor.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use tally_core::Moment;
 use tally_disk::{Disk, DiskFault, Power};
 use tally_supervisor::child::report;
+use tokio::sync::Notify;
 
 use crate::message::{Config, Event};
+use crate::outage::Outage;
 
 /// A program that exits this soon after a disk fault is taken to have exited because of it.
 const BLAME_WINDOW: Duration = Duration::from_secs(1);
@@ -25,7 +29,13 @@ pub(super) struct ProgramDisk {
     /// Until when an exit of the program is attributed to a disk fault that has ended.
     blamed_until: Option<Instant>,
     /// The disk loses power as soon as the program is gone.
-    loses_power: bool,
+    loses_power: Option<Outage>,
+    /// A power loss that waits for its call, and until when.
+    armed: Option<(Outage, Instant)>,
+    /// A power loss that is armed when the program next starts.
+    at_start: Option<Outage>,
+    /// Notified when the awaited call comes.
+    pub(super) struck: Arc<Notify>,
 }
 
 impl ProgramDisk {
@@ -33,8 +43,17 @@ impl ProgramDisk {
     pub(super) fn mount(config: &Config) -> Result<Self, String> {
         let folder = config.data.as_ref().filter(|_| config.breakable_disk);
         let disk = folder.map(|folder| Disk::mount(Path::new(folder))).transpose();
+        let disk = disk.map_err(|error| format!("its disk was not mounted: {error}"))?;
+        if let Some(disk) = &disk {
+            config
+                .power
+                .states
+                .iter()
+                .for_each(|state| disk.prepare_for(*state));
+        }
         Ok(Self {
-            disk: disk.map_err(|error| format!("its disk was not mounted: {error}"))?,
+            disk,
+            at_start: config.power.startup.clone(),
             ..Self::default()
         })
     }
@@ -51,12 +70,40 @@ impl ProgramDisk {
         }
     }
 
-    /// When the disk must be healed.
-    pub(super) const fn due(&self) -> Option<Instant> {
-        self.fault_ends
+    /// When [`Self::poll`] must be called at the latest.
+    pub(super) fn due(&self) -> Option<Instant> {
+        self.armed
+            .iter()
+            .map(|(_, until)| *until)
+            .chain(self.fault_ends)
+            .min()
     }
 
+    /// Ends the faults whose time is over. If the power has failed, returns for how long the program is to be killed.
+    pub(super) fn poll(&mut self, now: Instant) -> Option<Duration> {
+        if self.fault_ends.is_some_and(|due| now >= due) {
+            self.end_fault(now);
+        }
+        if self.armed.as_ref().is_some_and(|(_, until)| now >= *until) {
+            self.disarm();
+        }
+        let (outage, _) = self
+            .armed
+            .take_if(|_| self.disk.as_ref().is_some_and(Disk::is_struck))?;
+        report(&Event::Struck);
+        Some(self.cut_power(outage))
+    }
+
+    /// Ends all faults at once.
     pub(super) fn heal(&mut self, now: Instant) {
+        self.end_fault(now);
+        self.disarm();
+        if self.at_start.take().is_some() {
+            report(&Event::Missed(0));
+        }
+    }
+
+    fn end_fault(&mut self, now: Instant) {
         if let (Some(disk), Some(_)) = (&self.disk, self.fault_ends.take()) {
             let hits = disk.heal();
             self.blamed_until = (hits > 0).then(|| now + BLAME_WINDOW);
@@ -70,27 +117,66 @@ impl ProgramDisk {
         self.fault_ends.or(is_blamed.then_some(now))
     }
 
-    /// Returns when the program is to be killed.
-    pub(super) fn cut_power(&mut self) {
-        self.loses_power = true;
+    /// Begins a power loss. Returns for how long the program is to be killed now, if at all.
+    pub(super) fn lose_power(&mut self, outage: Outage) -> Option<Duration> {
+        if outage.power.strikes_during(Moment::Load) {
+            self.arm(outage);
+            return None;
+        }
+        if outage.power.strikes_during(Moment::Recovery) {
+            self.at_start = Some(Outage {
+                seed: !outage.seed,
+                ..outage.clone()
+            });
+        }
+        Some(self.cut_power(outage))
+    }
+
+    /// To be called before each start of the program.
+    pub(super) fn program_starts(&mut self) {
+        if let Some(outage) = self.at_start.take() {
+            self.arm(outage);
+        }
+    }
+
+    fn arm(&mut self, outage: Outage) {
+        self.disarm();
+        if let (Some(disk), Some(trigger), None) = (&self.disk, outage.power.trigger.clone(), &self.armed) {
+            let struck = Arc::clone(&self.struck);
+            self.armed = Some((outage, Instant::now() + trigger.within));
+            disk.arm(trigger, move || struck.notify_one());
+        }
+    }
+
+    /// A trigger that has already struck is left to [`Self::poll`].
+    fn disarm(&mut self) {
+        if let Some(calls) = self.disk.as_ref().and_then(Disk::disarm) {
+            self.armed = None;
+            report(&Event::Missed(calls));
+        }
+    }
+
+    fn cut_power(&mut self, outage: Outage) -> Duration {
+        self.disarm();
         if let Some(disk) = &self.disk {
             disk.set_power(Power::Failing);
             std::thread::sleep(LAST_SYNC);
         }
+        self.loses_power.insert(outage).down
     }
 
     /// To be called after SIGKILL: a process cannot exit while its sync hangs.
     pub(super) fn program_is_killed(&self) {
-        if let (Some(disk), true) = (&self.disk, self.loses_power) {
+        if let (Some(disk), true) = (&self.disk, self.loses_power.is_some()) {
             disk.set_power(Power::Off);
         }
     }
 
     /// To be called when no process of the program is left.
     pub(super) fn program_is_gone(&mut self) {
-        if let (Some(disk), true) = (&self.disk, std::mem::take(&mut self.loses_power)) {
+        if let (Some(disk), Some(outage)) = (&self.disk, self.loses_power.take()) {
             report(&Event::PowerLost(
-                disk.lose_power(Default::default(), 0)
+                disk.lose_power(outage.power.state, outage.seed)
                     .map_err(|error| error.to_string()),
             ));
         }

@@ -14,6 +14,7 @@ use tokio::sync::mpsc::Receiver;
 
 use super::disk::ProgramDisk;
 use super::log::Log;
+use super::stop::Stopping;
 use crate::message::{Config, Event, Instruction};
 use crate::port;
 
@@ -35,6 +36,8 @@ enum Goal {
     Run,
     /// All its processes are stopped until `until`; `acked` is set once that was reported.
     Pause { until: Instant, acked: bool },
+    /// Asked to shut down; `Down` follows.
+    Stop(Stopping),
     /// Killed, and restarted at `until`.
     Down { until: Instant, acked: bool },
     /// The program exited by itself or could not be started, so there is no desired state.
@@ -97,6 +100,7 @@ pub(super) async fn supervise(
             instruction = instructions.recv(), if !ends => supervisor.apply(instruction),
             _ = terminate.recv(), if !ends => supervisor.apply(None),
             _ = children.recv() => {}
+            () = supervisor.disk.struck.notified() => {}
             output = supervisor.output.readable() => {
                 output?;
                 supervisor.log.copy(|buffer| supervisor.output.try_read(buffer));
@@ -130,6 +134,7 @@ impl Supervisor {
         self.log.copy(|buffer| self.pipe.read(buffer));
         self.log.clear_recent();
         self.exit = None;
+        self.disk.program_starts();
         // `reconcile` reaps the child, and the program's orphans.
         let command = self.tree.command(&self.config.command);
         match command.and_then(|mut command| Ok(command.process_group(0).spawn()?.id())) {
@@ -160,15 +165,24 @@ impl Supervisor {
                 }
                 self.goal = Goal::End { until: now + GRACE };
             }
-            (Some(Instruction::Kill(millis)), Goal::Run | Goal::Pause { .. }) => {
+            (Some(Instruction::Kill(millis)), Goal::Run | Goal::Stop(_) | Goal::Pause { .. }) => {
                 self.goal = Goal::Down {
                     until: until(millis),
                     acked: false,
                 };
             }
-            (Some(Instruction::PowerLoss(millis)), Goal::Run | Goal::Pause { .. }) => {
-                self.disk.cut_power();
-                self.apply(Some(Instruction::Kill(millis)));
+            (Some(Instruction::PowerLoss(outage)), Goal::Run | Goal::Stop(_) | Goal::Pause { .. }) => {
+                if let Some(down) = self.disk.lose_power(outage) {
+                    self.power_off(down);
+                }
+            }
+            (Some(Instruction::Stop(stop, millis)), Goal::Run | Goal::Pause { .. }) => {
+                self.log.note(&format!("sending {}", stop.signal.name()));
+                self.goal = Goal::Stop(Stopping::begin(stop, Duration::from_millis(millis), self.first));
+            }
+            (Some(Instruction::Heal), Goal::Stop(mut stopping)) => {
+                (stopping.until, stopping.down) = (now, Duration::ZERO);
+                self.goal = Goal::Stop(stopping);
             }
             (Some(Instruction::Disk(fault, millis)), Goal::Run | Goal::Pause { .. }) => {
                 self.disk.inject(fault, until(millis));
@@ -197,7 +211,21 @@ impl Supervisor {
                 self.memory_limit = None;
                 self.goal = Goal::Down { until: now, acked };
             }
-            (Some(_), Goal::Down { .. } | Goal::Exited | Goal::End { .. }) => {}
+            (Some(_), Goal::Stop(_) | Goal::Down { .. } | Goal::Exited | Goal::End { .. }) => {}
+        }
+    }
+
+    /// Kills the program after its disk has lost power.
+    fn power_off(&mut self, down: Duration) {
+        // Stopped first, so that no process sees another one die and reacts to that.
+        self.tree.signal(Signal::STOP);
+        self.tree.signal(Signal::KILL);
+        self.disk.program_is_killed();
+        if !matches!(self.goal, Goal::Exited | Goal::End { .. }) {
+            self.goal = Goal::Down {
+                until: Instant::now() + down,
+                acked: false,
+            };
         }
     }
 
@@ -208,6 +236,7 @@ impl Supervisor {
             Goal::Run if fails => Some(Instant::now() + POLL_INTERVAL),
             Goal::Run if self.memory_limit.is_some() => Some(Instant::now() + MEMORY_INTERVAL),
             Goal::Run | Goal::Exited => None,
+            Goal::Stop(stopping) => Some(stopping.until),
             Goal::Pause { acked: false, .. } | Goal::Down { acked: false, .. } => {
                 Some(Instant::now() + POLL_INTERVAL)
             }
@@ -224,8 +253,8 @@ impl Supervisor {
             }
         });
         let now = Instant::now();
-        if self.disk.due().is_some_and(|due| now >= due) {
-            self.disk.heal(now);
+        if let Some(down) = self.disk.poll(now) {
+            self.power_off(down);
         }
         let goal = self.goal;
         match goal {
@@ -243,6 +272,16 @@ impl Supervisor {
                 }
             }
             Goal::Run if self.memory_limit.is_some() => self.enforce_memory_limit(now),
+            Goal::Stop(mut stopping) => {
+                self.goal = if stopping.is_over(&self.tree, self.first, is_empty, now) {
+                    Goal::Down {
+                        until: now + stopping.down,
+                        acked: false,
+                    }
+                } else {
+                    Goal::Stop(stopping)
+                };
+            }
             Goal::Down { until, acked } if is_empty => {
                 if !acked {
                     self.disk.program_is_gone();
@@ -255,10 +294,7 @@ impl Supervisor {
                     self.start();
                 }
             }
-            Goal::Down { .. } => {
-                self.tree.signal(Signal::KILL);
-                self.disk.program_is_killed();
-            }
+            Goal::Down { .. } => self.tree.signal(Signal::KILL),
             Goal::End { .. } if is_empty => return true,
             Goal::End { until } if now >= until + KILL_TIMEOUT => {
                 report(&Event::Left(super::describe(&self.tree.processes())));

@@ -36,6 +36,7 @@ pub(crate) fn shell(name: &str, script: &str, folder: &Path) -> Program {
         folder: Some(folder.to_owned()),
         data: Some(folder.join("stored/data")),
         breakable_disk: false,
+        power: Default::default(),
         port: None,
         sandbox: tally_programs::Sandbox::default(),
     }

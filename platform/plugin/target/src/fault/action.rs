@@ -66,7 +66,7 @@ impl Action {
         match fault {
             ProcessFault::Kill => Some(Self::Signal(Signal::Kill)),
             ProcessFault::Pause => Some(Self::Signal(Signal::Pause)),
-            ProcessFault::LimitMemory(_) => None,
+            ProcessFault::LimitMemory(_) | ProcessFault::Stop(_) => None,
         }
     }
 

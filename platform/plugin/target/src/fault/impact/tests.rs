@@ -11,6 +11,7 @@ fn fault(role: &str, target: &str) -> FaultRecord {
         role: role.into(),
         target: target.into(),
         scope: tally_history::FaultScope::default(),
+        aftermath: tally_history::Aftermath::default(),
         recovered_by_load: [].into(),
         planned: 90,
         duration: 1_000,

@@ -1,0 +1,44 @@
+//! What a fault did to its victims' files and requests.
+
+use serde::{Deserialize, Serialize};
+
+/// The details of a fault that are known once it is over.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Aftermath {
+    /// What each file lost in a power loss.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub files: Vec<FileLoss>,
+    /// How each victim of a `stop` shut down.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shutdowns: Vec<Shutdown>,
+}
+
+/// What a power loss did to one file.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FileLoss {
+    /// The node.
+    pub node: String,
+    /// The path within its data directory.
+    pub path: String,
+    /// Written bytes that are lost.
+    pub bytes: u64,
+    /// What is lost, in words.
+    pub detail: String,
+}
+
+/// The shutdown of one node. Times are nanoseconds since the start of the trial.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Shutdown {
+    /// The node.
+    pub node: String,
+    /// When it was asked to stop.
+    pub signalled: u64,
+    /// When its last process was gone.
+    pub exited: u64,
+    /// Whether it outlasted its grace period and was killed.
+    pub killed: bool,
+    /// The requests that were in flight between the two times.
+    pub in_flight: u64,
+    /// Those of them that ended in a reset, a timeout or a server error.
+    pub dropped: u64,
+}

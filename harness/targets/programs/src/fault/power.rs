@@ -1,0 +1,134 @@
+//! The proof of a power loss, and what each file lost.
+
+use std::time::Duration;
+
+use tally_core::{FaultError, Moment, PowerLoss};
+use tally_disk::Loss;
+use tally_history::{Effect, FileLoss};
+
+use super::{EFFECT, ProgramFault, Victim};
+use crate::crash::sanitize;
+use crate::programs::View;
+
+/// How long a disk may take to build its crash state.
+const ROLL_BACK: Duration = Duration::from_secs(30);
+
+impl ProgramFault<'_> {
+    /// Takes all candidates as victims, as they were at their first start.
+    pub(super) fn set_up_startup(&mut self) -> String {
+        let states = self.programs.states().into_iter().enumerate();
+        let victims = states.filter(|(_, state)| self.injection.selector.among.contains(&state.program));
+        let victims = victims.map(|(index, state)| Victim {
+            index,
+            label: state.label,
+            before: View {
+                starts: 1,
+                ..View::default()
+            },
+            tree: Vec::new(),
+        });
+        self.hit = victims.collect();
+        self.injection.selector.among.join(", ")
+    }
+
+    pub(super) fn confirm_power_loss(&mut self, power: &PowerLoss) -> Result<Effect, FaultError> {
+        if power.trigger.is_some() && !power.strikes_during(Moment::Recovery) {
+            return self.until_struck(power);
+        }
+        let evidence = self.until_lost()?;
+        Ok(self.injection.effect(evidence))
+    }
+
+    /// Waits for the call at which the power fails, and for the loss.
+    pub(super) fn until_struck(&mut self, power: &PowerLoss) -> Result<Effect, FaultError> {
+        let trigger = power.trigger.as_ref().ok_or("it waits for no call")?;
+        let limit = self.injection.duration + trigger.within + EFFECT;
+        let views = self.all("struck", limit, |before, now| {
+            now.power.strikes > before.power.strikes || now.power.misses > before.power.misses
+        })?;
+        // Of several victims, the first may have been struck much earlier.
+        let at = if self.hit.len() == 1 {
+            self.injection.cx.now()
+        } else {
+            self.instructed
+        };
+        for (Victim { label, before, .. }, now) in self.hit.iter().zip(views) {
+            if now.power.strikes == before.power.strikes {
+                return Err(FaultError(format!(
+                    "`{label}` did not reach {trigger} within {:?}: it made {} such call(s)",
+                    trigger.within, now.power.calls
+                )));
+            }
+        }
+        Ok(Effect {
+            at,
+            evidence: format!("at {trigger}: {}", self.until_lost()?),
+        })
+    }
+
+    /// Waits until every victim is gone and its disk is in its crash state. Losing nothing is valid evidence too: the program
+    /// synced all its writes.
+    fn until_lost(&mut self) -> Result<String, FaultError> {
+        let views = self.all("killed", ROLL_BACK, |before, now| now.kills > before.kills)?;
+        let mut evidence = Vec::new();
+        for (victim, now) in self.hit.iter_mut().zip(views) {
+            let gone = Self::gone(victim, &now)?;
+            let Victim {
+                label, before, tree, ..
+            } = victim;
+            let reported = now
+                .power
+                .losses
+                .get(before.power.losses.len())
+                .ok_or("it was killed, but its disk did not lose power")?;
+            let loss = (**reported)
+                .as_ref()
+                .map_err(|error| format!("the disk of `{label}` was not rolled back: {error}"))?;
+            if loss.written + loss.names == 0 && loss.struck.is_none() {
+                return Err(FaultError(format!(
+                    "`{label}` had written nothing to its folder, so this was only a kill"
+                )));
+            }
+            evidence.push(if tree.is_empty() {
+                format!("`{label}` was killed")
+            } else {
+                gone
+            });
+            evidence.push(describe(loss));
+            self.aftermath
+                .files
+                .extend(loss.damage.iter().map(|damage| FileLoss {
+                    node: label.clone(),
+                    path: sanitize(&damage.path),
+                    bytes: damage.bytes,
+                    detail: sanitize(&damage.detail),
+                }));
+            // A second loss, during recovery, is counted from here.
+            before.kills += 1;
+            before.power.losses.push(reported.clone());
+            tree.clear();
+        }
+        Ok(evidence.join("; "))
+    }
+}
+
+fn describe(
+    Loss {
+        written,
+        bytes,
+        files,
+        names,
+        struck,
+        ..
+    }: &Loss,
+) -> String {
+    let mut text =
+        format!("of {written} bytes written, {bytes} in {files} file(s) were not synced and are lost");
+    if *names > 0 {
+        text += &format!("; {names} directory operation(s) were undone");
+    }
+    if let Some(path) = struck {
+        text += &format!("; the call was for ./{}", sanitize(path));
+    }
+    text
+}

@@ -1,0 +1,70 @@
+//! The proof of a graceful shutdown, and the turns of a rolling restart.
+
+use std::time::Instant;
+
+use tally_core::{Fault as _, FaultError, Stop, sleep_until};
+use tally_history::Shutdown;
+
+use super::{EFFECT, ProgramFault};
+
+impl ProgramFault<'_> {
+    /// Waits until every victim is gone, and returns how each ended.
+    pub(super) fn until_stopped(&mut self, stop: Stop) -> Result<Vec<String>, FaultError> {
+        let views = self.all("stopped", stop.grace + EFFECT, |before, now| {
+            now.kills > before.kills
+        })?;
+        let mut evidence = Vec::new();
+        for (victim, now) in self.hit.iter().zip(views) {
+            let (label, signal) = (&victim.label, stop.signal.name());
+            Self::gone(victim, &now)?;
+            let shutdown = now.shutdown.filter(|(kills, ..)| *kills == victim.before.kills);
+            let (_, took, killed) =
+                shutdown.ok_or_else(|| format!("another fault killed `{label}` before it had shut down"))?;
+            evidence.push(if killed {
+                format!("`{label}` still ran {took:.1?} after {signal}, and was killed")
+            } else {
+                format!(
+                    "`{label}` exited {took:.1?} after {signal} ({})",
+                    now.ended.unwrap_or_default()
+                )
+            });
+            self.aftermath.shutdowns.push(Shutdown {
+                node: label.clone(),
+                signalled: self.instructed,
+                // Not `signalled + took`: that could be too early, and leave out the last requests.
+                exited: self
+                    .injection
+                    .cx
+                    .now()
+                    .saturating_sub(now.killed_at.map_or(0, |at| at.elapsed().as_nanos() as u64)),
+                killed,
+                ..Shutdown::default()
+            });
+        }
+        Ok(evidence)
+    }
+
+    /// Stops each waiting victim once the one before is ready again. One that does not come back halts the restart.
+    pub(super) fn roll(&mut self, stop: Stop) -> Result<(), FaultError> {
+        for mut next in std::mem::take(&mut self.waiting) {
+            self.until_back()?;
+            self.sequel = vec![self.confirm_recovery()?.evidence];
+            let cx = self.injection.cx;
+            sleep_until(Instant::now() + stop.rolling.unwrap_or_default(), &|| {
+                cx.is_cancelled()
+            });
+            if cx.is_cancelled() {
+                return Err(FaultError(format!(
+                    "the trial ended before the turn of `{}`",
+                    next.label
+                )));
+            }
+            (next.before, next.tree) = (self.programs.view(next.index), self.programs.tree(next.index));
+            self.hit = vec![next];
+            self.instruct()?;
+            let stopped = self.until_stopped(stop)?;
+            self.sequel.extend(stopped);
+        }
+        Ok(())
+    }
+}

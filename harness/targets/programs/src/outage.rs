@@ -1,0 +1,49 @@
+//! What the supervisor of a program is told about power losses.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tally_core::{CrashState, DiskFault, FaultSpec, Moment, PowerLoss, Primitive};
+
+/// One power loss of one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Outage {
+    pub(crate) power: PowerLoss,
+    pub(crate) seed: u64,
+    /// How long the node stays down.
+    pub(crate) down: Duration,
+}
+
+/// What must be known about a node's power losses before it starts.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PowerPlan {
+    pub(crate) states: Vec<CrashState>,
+    pub(crate) startup: Option<Outage>,
+}
+
+impl PowerPlan {
+    /// Collects those of `faults` that can hit `node`.
+    pub fn of(node: &str, faults: &[FaultSpec]) -> Self {
+        let mut plan = Self::default();
+        for fault in faults {
+            if let Some(position) = fault.selector.among.iter().position(|name| name == node)
+                && let Some(Primitive::Disk(DiskFault::Crash(power))) = fault.kind.primitive()
+            {
+                plan.states.push(power.state);
+                if power.strikes_during(Moment::Startup) {
+                    let (seed, down) = (
+                        fault.seed ^ position as u64,
+                        Duration::from_nanos(fault.end - fault.start),
+                    );
+                    plan.startup = Some(Outage { power, seed, down });
+                }
+            }
+        }
+        plan
+    }
+
+    /// Whether the power fails during the node's first start.
+    pub const fn hits_startup(&self) -> bool {
+        self.startup.is_some()
+    }
+}

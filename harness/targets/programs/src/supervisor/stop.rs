@@ -1,0 +1,63 @@
+//! Shuts a program down gracefully.
+
+use std::time::{Duration, Instant};
+
+use rustix::process::{Pid, kill_process};
+use tally_core::{Stop, StopSignal};
+use tally_supervisor::child::report;
+use tally_supervisor::{ProcessTree, Signal};
+
+use crate::message::Event;
+
+/// A shutdown in progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Stopping {
+    signal: Signal,
+    begun: Instant,
+    /// When the grace period ends.
+    pub(super) until: Instant,
+    /// How long the program stays down afterwards.
+    pub(super) down: Duration,
+    has_signalled_all: bool,
+}
+
+impl Stopping {
+    /// Signals only the `first` process, as Docker and Kubernetes do: a server stops its workers itself.
+    pub(super) fn begin(stop: Stop, down: Duration, first: Option<u32>) -> Self {
+        let signal = match stop.signal {
+            StopSignal::Term => Signal::TERM,
+            StopSignal::Int => Signal::INT,
+            StopSignal::Quit => Signal::QUIT,
+        };
+        let begun = Instant::now();
+        if let Some(first) = first.and_then(|first| Pid::from_raw(first as i32)) {
+            let _already_gone = kill_process(first, signal);
+        }
+        Self {
+            signal,
+            begun,
+            until: begun + stop.grace,
+            down,
+            has_signalled_all: false,
+        }
+    }
+
+    /// Whether the shutdown is over, because no process is left or the grace period has ended.
+    pub(super) fn is_over(
+        &mut self,
+        tree: &ProcessTree,
+        first: Option<u32>,
+        is_empty: bool,
+        now: Instant,
+    ) -> bool {
+        if is_empty || now >= self.until {
+            report(&Event::ShutDown(now - self.begun, !is_empty));
+            return true;
+        }
+        // The server has daemonised, or was started by a shell that did not pass the signal on.
+        if first.is_none() && !std::mem::replace(&mut self.has_signalled_all, true) {
+            tree.signal(self.signal);
+        }
+        false
+    }
+}

@@ -1,0 +1,66 @@
+//! What faults did to files and to requests in flight.
+
+use tally_history::FaultRecord;
+
+use crate::document::Document;
+use crate::run_report::TrialReport;
+use crate::table::{Layout, Table, Text};
+use crate::unit;
+
+/// How many files a terminal lists.
+const FILES_IN_TERMINAL: usize = 12;
+
+pub(super) fn tables(doc: &mut Document, trial: &TrialReport) {
+    shutdowns(doc, trial);
+    files(doc, trial);
+}
+
+fn shutdowns(doc: &mut Document, trial: &TrialReport) {
+    let rows = trial.faults.iter().flat_map(|fault| {
+        fault.aftermath.shutdowns.iter().map(|shutdown| {
+            let took = unit::nanos(shutdown.exited.saturating_sub(shutdown.signalled));
+            [
+                format!("{}: {}", fault.name, shutdown.node),
+                unit::moment(shutdown.signalled),
+                if shutdown.killed {
+                    format!("killed after {took}")
+                } else {
+                    took
+                },
+                unit::count(shutdown.in_flight),
+                unit::count(shutdown.dropped),
+            ]
+        })
+    });
+    doc.table(Table::new(["shutdown", "at", "took", "in flight", "dropped"], rows).source("faults.jsonl"));
+}
+
+fn files(doc: &mut Document, trial: &TrialReport) {
+    let is_blamed = |fault: &FaultRecord| {
+        fault.healed.is_none()
+            || trial
+                .correctness
+                .as_ref()
+                .is_some_and(|found| found.by_fault.contains_key(&fault.name))
+    };
+    // The list may be cut, so the faults that did harm come first.
+    let mut faults: Vec<&FaultRecord> = trial.faults.iter().collect();
+    faults.sort_by_key(|fault| !is_blamed(fault));
+    let rows = faults.iter().flat_map(|fault| {
+        fault.aftermath.files.iter().map(|file| {
+            [
+                Text::from(fault.name.clone()),
+                Text::code(format!("{}/{}", file.node, file.path)),
+                Text::from(format!("lost {}", file.detail)),
+            ]
+        })
+    });
+    let count: usize = faults.iter().map(|fault| fault.aftermath.files.len()).sum();
+    let limit = doc.limit(FILES_IN_TERMINAL, count);
+    doc.table(
+        Table::new(["power loss", "file", "damage"], rows.take(limit))
+            .layout(Layout::Words)
+            .source("faults.jsonl"),
+    );
+    doc.omitted(count.saturating_sub(limit), "faults.jsonl");
+}
