@@ -1,0 +1,111 @@
+//! Counts the requests that were in flight while a node shut down, and those that it dropped.
+
+use std::sync::{Mutex, PoisonError};
+
+use tally_core::{Capability, FaultSpec};
+use tally_history::{Cause, FaultRecord, Outcome, RequestRecord, Shutdown};
+
+#[derive(Debug)]
+struct Flight {
+    sent: u64,
+    end: u64,
+    node: Option<u16>,
+    /// The connection was refused, so the service never had the request.
+    is_refused: bool,
+    is_dropped: bool,
+}
+
+#[derive(Debug)]
+pub(crate) struct Flights {
+    /// When the first `stop` is due. Requests that end earlier are not kept.
+    from: u64,
+    all: Mutex<Vec<Flight>>,
+}
+
+impl Flights {
+    pub(crate) fn new(faults: &[FaultSpec]) -> Self {
+        let stops = faults.iter().filter(|fault| fault.kind.info().needs == Capability::Shutdown);
+        Self { from: stops.map(|fault| fault.start).min().unwrap_or(u64::MAX), all: Mutex::default() }
+    }
+
+    pub(crate) fn add(&self, RequestRecord { op, done }: &RequestRecord) {
+        let Some(end) = done.timing.done.or(done.timing.gave_up).filter(|end| *end >= self.from) else { return };
+        let (is_refused, is_dropped) = match done.cause {
+            Some(Cause::Stopped) => return,
+            // The outcome is unknown only if an earlier attempt was cut off.
+            Some(Cause::Refused | Cause::NoConnection | Cause::Tls) => (done.outcome != Outcome::Unknown, true),
+            Some(Cause::Reset | Cause::Timeout) => (false, true),
+            _ => (false, done.outcome != Outcome::Ok && done.status >= 500),
+        };
+        let flight = Flight { sent: done.timing.sent.unwrap_or(end), end, node: op.node, is_refused, is_dropped };
+        self.all.lock().unwrap_or_else(PoisonError::into_inner).push(flight);
+    }
+
+    /// Fills in the counts of every shutdown. `targets` are the nodes that requests are sent to directly; any request may depend on
+    /// the others. A request that spans several shutdowns counts for the last.
+    pub(crate) fn count(&self, faults: &mut [FaultRecord], targets: &[&str]) {
+        let flights = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut shutdowns: Vec<&mut Shutdown> = faults.iter_mut().flat_map(|fault| &mut fault.aftermath.shutdowns).collect();
+        for flight in flights.iter().filter(|flight| !flight.is_refused) {
+            let target = flight.node.and_then(|node| targets.get(usize::from(node)));
+            let found = shutdowns.iter_mut().rev().find(|shutdown| {
+                flight.sent < shutdown.exited
+                    && flight.end > shutdown.signalled
+                    && target.is_none_or(|target| *target == shutdown.node || !targets.contains(&shutdown.node.as_str()))
+            });
+            if let Some(shutdown) = found {
+                shutdown.in_flight += 1;
+                shutdown.dropped += u64::from(flight.is_dropped);
+            }
+        }
+        let last = flights.iter().map(|flight| flight.end).max().unwrap_or(0);
+        for fault in faults {
+            if let Some(late) = fault.aftermath.shutdowns.iter().find(|shutdown| shutdown.signalled > last) {
+                fault.problem.get_or_insert(format!("the load had ended before `{}` was stopped; lengthen `measure`", late.node));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_history::{Completion, Op, Timing};
+
+    use super::*;
+
+    /// Counts a shutdown of `node` that takes 100 ns, beside requests to the nodes `a` and `b`.
+    fn counted(node: &str, signalled: u64) -> (u64, u64, bool) {
+        let flights = Flights { from: 0, all: Mutex::default() };
+        for (node, sent, end, outcome, cause, status) in [
+            (0, 10, 90, Outcome::Unknown, Some(Cause::Reset), 0),
+            (0, 90, 150, Outcome::Ok, None, 200),
+            (0, 90, 150, Outcome::Fail, Some(Cause::Status), 404),
+            (0, 90, 210, Outcome::Unknown, Some(Cause::Reset), 0),
+            (0, 150, 151, Outcome::Fail, Some(Cause::Refused), 0),
+            (1, 150, 160, Outcome::Unknown, Some(Cause::Status), 502),
+            (1, 210, 220, Outcome::Unknown, Some(Cause::Status), 502),
+        ] {
+            let timing = Timing { sent: Some(sent), done: Some(end), ..Timing::default() };
+            flights.add(&RequestRecord {
+                op: Op { node: Some(node), ..Op::new(0, 0, "GET /", sent) },
+                done: Completion { cause, ..Completion::new(outcome, status, timing) },
+            });
+        }
+        let mut faults = [FaultRecord::planned("deploy", "stop", node, 0, 0)];
+        faults[0].aftermath.shutdowns.push(Shutdown { node: node.into(), signalled, exited: signalled + 100, ..Shutdown::default() });
+        flights.count(&mut faults, &["a", "b"]);
+        let shutdown = &faults[0].aftermath.shutdowns[0];
+        (shutdown.in_flight, shutdown.dropped, faults[0].problem.is_some())
+    }
+
+    #[test]
+    fn a_target_answers_for_its_own_requests_and_a_dependency_for_all() {
+        assert_eq!(counted("a", 100), (3, 1, false));
+        assert_eq!(counted("database", 100), (4, 2, false));
+    }
+
+    #[test]
+    fn a_shutdown_after_the_load_proves_nothing() {
+        assert_eq!(counted("a", 300), (0, 0, true));
+    }
+}
