@@ -10,8 +10,12 @@ mod agents;
 mod check;
 #[path = "commands/comparisons.rs"]
 mod comparisons;
+#[path = "commands/crash_states.rs"]
+mod crash_states;
 #[path = "commands/custom_autoscaler.rs"]
 mod custom_autoscaler;
+#[path = "commands/deploys.rs"]
+mod deploys;
 #[path = "commands/disk.rs"]
 mod disk;
 #[path = "commands/disk_full.rs"]

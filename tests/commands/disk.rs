@@ -7,7 +7,7 @@ use rustix::process::Signal;
 use super::program::{Sandbox, send, service_turn, skip, until};
 use super::service::{are_there, run};
 
-fn can_run(programs: &[&str]) -> bool {
+pub(crate) fn can_run(programs: &[&str]) -> bool {
     let mounted = tally_disk::probe().inspect_err(|why| skip(format_args!("no FUSE: {why}")));
     mounted.is_ok() && are_there(programs)
 }

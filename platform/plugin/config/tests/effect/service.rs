@@ -95,6 +95,23 @@ at = "9s"
 for = "1s"
 [[expect]]
 that = "responses > 0"
+[[fault]]
+name = "deploy"
+kind = "stop"
+program = ["store", "service"]
+pick = "all"
+at = "11s"
+for = "100ms"
+[[fault]]
+name = "blackout"
+kind = "power-loss"
+program = "disk"
+on = "write"
+at = "11s"
+for = "100ms"
+[[program]]
+name = "disk"
+command = ["./disk", "{{ folder }}"]
 [safety]
 max_rate = "100/s"
 hosts = ["a.example"]
@@ -165,6 +182,16 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("fault.jitter", "jitter = \"5ms\"", "jitter = \"6ms\""),
     ("fault.bandwidth", "\"64KiB\"", "\"65KiB\""),
     ("fault.loss", "loss = 0.01", "loss = 0.02"),
+    ("fault.signal", "kind = \"stop\"", "kind = \"stop\"\nsignal = 'SIGINT'"),
+    ("fault.grace", "kind = \"stop\"", "kind = \"stop\"\ngrace = '1s'"),
+    ("fault.rolling", "kind = \"stop\"", "kind = \"stop\"\nrolling = '1s'"),
+    ("fault.state", "kind = \"power-loss\"", "kind = \"power-loss\"\nstate = 'torn'"),
+    ("fault.names", "kind = \"power-loss\"", "kind = \"power-loss\"\nnames = 'any'"),
+    ("fault.nth", "kind = \"power-loss\"", "kind = \"power-loss\"\nnth = 2"),
+    ("fault.file", "kind = \"power-loss\"", "kind = \"power-loss\"\nfile = 'db'"),
+    ("fault.during", "kind = \"power-loss\"", "kind = \"power-loss\"\nduring = 'recovery'"),
+    ("fault.within", "kind = \"power-loss\"", "kind = \"power-loss\"\nwithin = '1s'"),
+    ("fault.on", "on = \"write\"", "on = \"sync\""),
     ("fault.limit", "64MiB", "65MiB"),
     ("fault.do", "./fill", "./other"),
     ("fault.undo", "./empty", "./other"),

@@ -1,0 +1,199 @@
+//! Crash states, triggers and `tally hunt`, on a store whose defect is chosen by an argument.
+
+use serde_json::Value;
+
+use super::disk::can_run;
+use super::program::{Done, Sandbox, service_turn};
+
+/// Appends records of 1 KiB to a log, and rewrites the log at every start.
+const STORE: &str = r#"
+import http.server, os, sys
+port, folder, defect = sys.argv[1:]
+os.chdir(folder)
+old = open("log", "rb").read() if os.path.exists("log") else b"header".ljust(1024)
+assert defect != "never-starts" and (defect != "trusts-its-log" or len(old) % 1024 == 0)
+old = old[: len(old) // 1024 * 1024]
+keys = set(old.decode().split())
+log = open("log" if defect == "rewrites-in-place" else "new", "wb", buffering=0)
+log.write(old)
+os.fsync(log)
+os.rename(log.name, "log")
+if defect != "no-directory-sync":
+    os.fsync(os.open(".", os.O_RDONLY))
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_PUT(self):
+        log.write(self.path.encode().ljust(1024))
+        os.fsync(log)
+        keys.add(self.path)
+        self.do_GET()
+    def do_GET(self):
+        self.send_response(200 if self.path in keys | {"/"} else 404)
+        self.send_header("content-length", "0")
+        self.end_headers()
+
+http.server.HTTPServer.request_queue_size = 256
+http.server.HTTPServer(("127.0.0.1", int(port)), Handler).serve_forever()
+"#;
+
+fn experiment(sandbox: &Sandbox, defect: &str, keys: &str) -> String {
+    sandbox.write("store.py", STORE);
+    let at = if keys.contains("at =") { "" } else { "at = '1s'" };
+    let text = format!(
+        "version = 1\nname = 'store'\nphases.measure = '2s'\n\
+         target.command = ['python3', 'store.py', '{{{{ port }}}}', '{{{{ folder }}}}', '{defect}']\n\
+         [[load]]\nname = 'put'\npattern = 'constant'\nrate = '15/s'\nrequest = 'PUT /{{{{ id }}}}'\n\
+         [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /{{{{ id }}}}'\nthat = 'status == 200'\nwithin = '100ms'\n\
+         [[fault]]\nname = 'blackout'\nkind = 'power-loss'\nfor = '10ms'\n{at}\n{}\n",
+        keys.replace("; ", "\n")
+    );
+    sandbox.write("store.toml", &text)
+}
+
+fn run(sandbox: &Sandbox, defect: &str, keys: &str) -> Done {
+    sandbox.tally(&["run", "--json", &experiment(sandbox, defect, keys)])
+}
+
+pub(crate) fn first_fault(done: &Done) -> Value {
+    done.json()["experiments"][0]["report"]["trials"][0]["faults"][0].clone()
+}
+
+/// The store with `defect` ends with `code` and this damage to its log, and the correct store passes.
+fn catches(defect: &str, keys: &str, code: i32, damage: &str) {
+    if !can_run(&["python3"]) {
+        return;
+    }
+    let _turn = service_turn();
+    let files = &first_fault(&run(&Sandbox::new(), defect, keys).expect(code))["files"];
+    let is_named = |file: &Value| file["path"] == "log" && file["detail"].as_str().unwrap().contains(damage);
+    assert!(files.as_array().unwrap().iter().any(is_named), "{files}");
+    run(&Sandbox::new(), "none", keys).expect_of_run(0);
+}
+
+#[test]
+fn a_torn_write_stops_a_store_that_trusts_its_log() {
+    catches(
+        "trusts-its-log",
+        "state = 'torn'; on = 'write'; nth = 2",
+        1,
+        "torn after 512 of 1024 bytes",
+    );
+}
+
+#[test]
+fn a_missing_directory_sync_loses_writes() {
+    catches("no-directory-sync", "names = 'any'", 4, "its rename from new");
+}
+
+#[test]
+fn a_power_loss_during_recovery_finds_a_rewrite_in_place() {
+    catches(
+        "rewrites-in-place",
+        "state = 'torn'; on = 'write'; during = 'recovery'",
+        4,
+        "was torn",
+    );
+}
+
+#[test]
+fn a_program_that_never_starts_is_not_blamed_on_a_power_loss_at_startup() {
+    if !can_run(&["python3"]) {
+        return;
+    }
+    let (_turn, keys) = (
+        service_turn(),
+        "state = 'torn'; on = 'write'; during = 'startup'; at = '0s'",
+    );
+    run(&Sandbox::new(), "never-starts", keys).expect(6);
+    let sandbox = Sandbox::new();
+    assert_eq!(
+        first_fault(&run(&sandbox, "none", keys).expect_of_run(0))["files"][0]["path"],
+        "new"
+    );
+}
+
+#[test]
+fn a_call_that_never_comes_is_inconclusive() {
+    if !can_run(&["python3"]) {
+        return;
+    }
+    let _turn = service_turn();
+    for during in ["'load'", "'recovery'", "'startup'; at = '0s'"] {
+        let keys = format!("on = 'sync'; file = 'nothing'; within = '200ms'; during = {during}");
+        let problem = first_fault(&run(&Sandbox::new(), "none", &keys).expect(3))["problem"].to_string();
+        assert!(problem.ends_with("it made 0 such call(s)\""), "{problem}");
+    }
+}
+
+#[test]
+fn a_trigger_that_cannot_work_is_refused() {
+    let sandbox = Sandbox::new();
+    for (keys, help) in [
+        ("nth = 2", "add the call"),
+        ("on = 'write'; file = '/data/db'", "write a name such as"),
+        ("on = 'write'; during = 'startup'", "before the measure phase"),
+        (
+            "on = 'write'; during = 'startup'; at = '0s'; every = '1s'",
+            "happens once",
+        ),
+    ] {
+        let done = run(&sandbox, "none", keys).expect(2);
+        assert!(done.out.contains(help), "{}", done.out);
+    }
+}
+
+#[test]
+fn a_hunt_finds_a_crash_state_that_the_file_does_not_name_and_writes_an_experiment() {
+    if !can_run(&["python3"]) {
+        return;
+    }
+    let (_turn, sandbox) = (service_turn(), Sandbox::new());
+    let file = experiment(
+        &sandbox,
+        "rewrites-in-place",
+        "on = 'write'; nth = 1; during = 'recovery'",
+    );
+    let taken = sandbox.write("store-shrunk.toml", "mine");
+    let result = sandbox
+        .tally(&["hunt", "--json", "--shrink-for", "0s", &file])
+        .expect(4)
+        .json();
+    let found = &result["found"];
+    assert!(result["coverage"]["runs"].as_u64() > Some(1), "{result}");
+    assert!(
+        found["kind"] == "lost" && found["runs"] == 10 && found["reproduced"] != 0,
+        "{found}"
+    );
+    sandbox
+        .tally(&["validate", found["file"].as_str().unwrap()])
+        .expect(0);
+    assert_eq!(std::fs::read_to_string(sandbox.path(&taken)).unwrap(), "mine");
+}
+
+#[test]
+fn a_hunt_that_finds_nothing_says_what_it_covered() {
+    if !can_run(&["python3"]) {
+        return;
+    }
+    let (_turn, sandbox) = (service_turn(), Sandbox::new());
+    let hunt = |keys| {
+        sandbox.tally(&[
+            "hunt",
+            "--for",
+            "0s",
+            "--seed",
+            "7",
+            &experiment(&sandbox, "none", keys),
+        ])
+    };
+    let done = hunt("state = 'torn'").expect(0);
+    for part in [
+        "does not show that there is none",
+        "power-loss: 1",
+        "torn: 1",
+        "--seed 8",
+    ] {
+        assert!(done.out.contains(part), "{}", done.out);
+    }
+    hunt("on = 'sync'; file = 'nothing'; within = '10ms'").expect(3);
+}
