@@ -10,8 +10,8 @@ use tally_output::{Exit, Output};
 use crate::global::Global;
 use crate::unused_flags::{self, Rule};
 use crate::{
-    check, compare, completions, doctor, explain, export, hpa_cases, hpa_replay, hunt, import, init, latest, load,
-    manual, report, run, schema, serve, validate, workload,
+    check, compare, completions, doctor, explain, export, hpa_cases, hpa_replay, hunt, import, init, latest,
+    load, manual, report, run, schema, serve, validate, workload,
 };
 
 /// What a plug-in adds to the command line.

@@ -182,8 +182,8 @@ impl Evaluator<'_> {
             let vacuous = vacuous || missed;
             return share_or_count(function, count, window.counts.offered).filter(|_| !vacuous);
         }
-        // A late generator affects every number except how many requests were due.
-        let known = what == Metric::Offered || self.validity.counts();
+        // A late generator affects every number except how many requests were due, and how many a shutdown dropped.
+        let known = matches!(what, Metric::Offered | Metric::DroppedInFlight) || self.validity.counts();
         let vacuous = window.counts.offered == 0 && what.is_of_requests() && what != Metric::Offered;
         if vacuous || !known {
             return None;

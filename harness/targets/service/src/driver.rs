@@ -67,6 +67,7 @@ pub(crate) fn start_client(
             .filter(|folder| !folder.as_os_str().is_empty()),
         data: None,
         breakable_disk: false,
+        power: Default::default(),
         port: Some(*port),
         sandbox: tally_programs::Sandbox::default(),
     };

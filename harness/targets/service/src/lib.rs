@@ -33,6 +33,7 @@ mod schema;
 mod scope;
 mod secrets;
 mod sender;
+mod shutdowns;
 mod transcript;
 mod users;
 mod validate;

@@ -22,6 +22,7 @@ use crate::recovery::{self, Availability};
 use crate::requests::{BoundLoad, contracts};
 use crate::scenario::untimed;
 use crate::sender::{Sender, connections_for_load};
+use crate::shutdowns::Flights;
 
 /// Time limit for the read-back if the trial was cancelled.
 const GRACE: Duration = Duration::from_secs(4);
@@ -44,6 +45,7 @@ impl ServiceClient<'_> {
             started: AtomicU64::new(0),
             teardown: OnceLock::new(),
             availability: Mutex::default(),
+            flights: Flights::new(&self.trial.plan.faults),
         }))
     }
 }
@@ -60,6 +62,7 @@ struct ServiceLoad<'a> {
     teardown: OnceLock<Vec<String>>,
     /// Collected only if there are faults.
     availability: Mutex<Vec<Availability>>,
+    flights: Flights,
 }
 
 impl ServiceLoad<'_> {
@@ -67,6 +70,7 @@ impl ServiceLoad<'_> {
         if !self.trial.plan.faults.is_empty() {
             let mut availability = self.availability.lock().unwrap_or_else(PoisonError::into_inner);
             availability.extend(Availability::of(&done.record));
+            self.flights.add(&done.record);
         }
         self.recorder.request(done.which, done.record, done.captured);
     }
@@ -201,6 +205,7 @@ impl Load for ServiceLoad<'_> {
         let mut requests =
             std::mem::take(&mut *self.availability.lock().unwrap_or_else(PoisonError::into_inner));
         let loads = contracts(self.trial.experiment, &self.client.service);
+        self.flights.count(faults, &[]);
         recovery::explain(faults, &mut requests, &loads);
     }
 

@@ -24,34 +24,62 @@ pub(crate) struct Flights {
 
 impl Flights {
     pub(crate) fn new(faults: &[FaultSpec]) -> Self {
-        let stops = faults.iter().filter(|fault| fault.kind.info().needs == Capability::Shutdown);
-        Self { from: stops.map(|fault| fault.start).min().unwrap_or(u64::MAX), all: Mutex::default() }
+        let stops = faults
+            .iter()
+            .filter(|fault| fault.kind.info().needs == Capability::Shutdown);
+        Self {
+            from: stops.map(|fault| fault.start).min().unwrap_or(u64::MAX),
+            all: Mutex::default(),
+        }
     }
 
     pub(crate) fn add(&self, RequestRecord { op, done }: &RequestRecord) {
-        let Some(end) = done.timing.done.or(done.timing.gave_up).filter(|end| *end >= self.from) else { return };
+        let Some(end) = done
+            .timing
+            .done
+            .or(done.timing.gave_up)
+            .filter(|end| *end >= self.from)
+        else {
+            return;
+        };
         let (is_refused, is_dropped) = match done.cause {
             Some(Cause::Stopped) => return,
             // The outcome is unknown only if an earlier attempt was cut off.
-            Some(Cause::Refused | Cause::NoConnection | Cause::Tls) => (done.outcome != Outcome::Unknown, true),
+            Some(Cause::Refused | Cause::NoConnection | Cause::Tls) => {
+                (done.outcome != Outcome::Unknown, true)
+            }
             Some(Cause::Reset | Cause::Timeout) => (false, true),
             _ => (false, done.outcome != Outcome::Ok && done.status >= 500),
         };
-        let flight = Flight { sent: done.timing.sent.unwrap_or(end), end, node: op.node, is_refused, is_dropped };
-        self.all.lock().unwrap_or_else(PoisonError::into_inner).push(flight);
+        let flight = Flight {
+            sent: done.timing.sent.unwrap_or(end),
+            end,
+            node: op.node,
+            is_refused,
+            is_dropped,
+        };
+        self.all
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .push(flight);
     }
 
     /// Fills in the counts of every shutdown. `targets` are the nodes that requests are sent to directly; any request may depend on
     /// the others. A request that spans several shutdowns counts for the last.
     pub(crate) fn count(&self, faults: &mut [FaultRecord], targets: &[&str]) {
         let flights = self.all.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut shutdowns: Vec<&mut Shutdown> = faults.iter_mut().flat_map(|fault| &mut fault.aftermath.shutdowns).collect();
+        let mut shutdowns: Vec<&mut Shutdown> = faults
+            .iter_mut()
+            .flat_map(|fault| &mut fault.aftermath.shutdowns)
+            .collect();
         for flight in flights.iter().filter(|flight| !flight.is_refused) {
             let target = flight.node.and_then(|node| targets.get(usize::from(node)));
             let found = shutdowns.iter_mut().rev().find(|shutdown| {
                 flight.sent < shutdown.exited
                     && flight.end > shutdown.signalled
-                    && target.is_none_or(|target| *target == shutdown.node || !targets.contains(&shutdown.node.as_str()))
+                    && target.is_none_or(|target| {
+                        *target == shutdown.node || !targets.contains(&shutdown.node.as_str())
+                    })
             });
             if let Some(shutdown) = found {
                 shutdown.in_flight += 1;
@@ -60,8 +88,16 @@ impl Flights {
         }
         let last = flights.iter().map(|flight| flight.end).max().unwrap_or(0);
         for fault in faults {
-            if let Some(late) = fault.aftermath.shutdowns.iter().find(|shutdown| shutdown.signalled > last) {
-                fault.problem.get_or_insert(format!("the load had ended before `{}` was stopped; lengthen `measure`", late.node));
+            if let Some(late) = fault
+                .aftermath
+                .shutdowns
+                .iter()
+                .find(|shutdown| shutdown.signalled > last)
+            {
+                fault.problem.get_or_insert(format!(
+                    "the load had ended before `{}` was stopped; lengthen `measure`",
+                    late.node
+                ));
             }
         }
     }
@@ -75,7 +111,10 @@ mod tests {
 
     /// Counts a shutdown of `node` that takes 100 ns, beside requests to the nodes `a` and `b`.
     fn counted(node: &str, signalled: u64) -> (u64, u64, bool) {
-        let flights = Flights { from: 0, all: Mutex::default() };
+        let flights = Flights {
+            from: 0,
+            all: Mutex::default(),
+        };
         for (node, sent, end, outcome, cause, status) in [
             (0, 10, 90, Outcome::Unknown, Some(Cause::Reset), 0),
             (0, 90, 150, Outcome::Ok, None, 200),
@@ -85,14 +124,29 @@ mod tests {
             (1, 150, 160, Outcome::Unknown, Some(Cause::Status), 502),
             (1, 210, 220, Outcome::Unknown, Some(Cause::Status), 502),
         ] {
-            let timing = Timing { sent: Some(sent), done: Some(end), ..Timing::default() };
+            let timing = Timing {
+                sent: Some(sent),
+                done: Some(end),
+                ..Timing::default()
+            };
             flights.add(&RequestRecord {
-                op: Op { node: Some(node), ..Op::new(0, 0, "GET /", sent) },
-                done: Completion { cause, ..Completion::new(outcome, status, timing) },
+                op: Op {
+                    node: Some(node),
+                    ..Op::new(0, 0, "GET /", sent)
+                },
+                done: Completion {
+                    cause,
+                    ..Completion::new(outcome, status, timing)
+                },
             });
         }
         let mut faults = [FaultRecord::planned("deploy", "stop", node, 0, 0)];
-        faults[0].aftermath.shutdowns.push(Shutdown { node: node.into(), signalled, exited: signalled + 100, ..Shutdown::default() });
+        faults[0].aftermath.shutdowns.push(Shutdown {
+            node: node.into(),
+            signalled,
+            exited: signalled + 100,
+            ..Shutdown::default()
+        });
         flights.count(&mut faults, &["a", "b"]);
         let shutdown = &faults[0].aftermath.shutdowns[0];
         (shutdown.in_flight, shutdown.dropped, faults[0].problem.is_some())

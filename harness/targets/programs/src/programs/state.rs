@@ -59,7 +59,7 @@ pub struct State {
     /// Resident bytes of all its processes; shared memory counts once per process.
     pub resident: u64,
     /// The CPU time of all its processes, including those that have exited.
-    pub cpu: std::time::Duration,
+    pub cpu: Duration,
 }
 
 /// Why an instance is not ready.
