@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use rustix::fs::{Access, access};
 use tally_supervisor::CommandLine;
 
-use crate::sandbox::Sandbox;
 use crate::outage::PowerPlan;
+use crate::sandbox::Sandbox;
 
 /// One instance of a program.
 #[derive(Clone, PartialEq, Eq)]

@@ -10,8 +10,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use tally_config::SetupNodes;
-use tally_core::Context as _;
-use tally_programs::{NotReady, Programs, State, last_lines};
+use tally_core::{Context as _, FaultSpec};
+use tally_programs::{NotReady, PowerPlan, Programs, State, last_lines};
 use tally_trial::{Trial, TrialError};
 
 use crate::address;
@@ -37,21 +37,24 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Fills in the values of every node, and starts none.
+    /// Fills in the values of every node, and starts none. Their disks are prepared for `faults`.
     pub(crate) fn new(
         client: &ServiceClient<'_>,
         routes: &ProxiedRoutes,
         data: &Path,
+        faults: &[FaultSpec],
     ) -> Result<Self, TrialError> {
         let bind = |spec| {
-            Node::bind(
+            let mut node = Node::bind(
                 spec,
                 client.trial.experiment,
                 &client.service,
                 routes,
                 &client.scope,
                 data,
-            )
+            )?;
+            node.program.power = PowerPlan::of(&node.spec.name, faults);
+            Ok::<_, TrialError>(node)
         };
         let nodes: Arc<[Node]> = client
             .service

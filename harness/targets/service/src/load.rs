@@ -205,7 +205,11 @@ impl Load for ServiceLoad<'_> {
         let mut requests =
             std::mem::take(&mut *self.availability.lock().unwrap_or_else(PoisonError::into_inner));
         let loads = contracts(self.trial.experiment, &self.client.service);
-        self.flights.count(faults, &[]);
+        let targets = self.client.nodes.targets().iter();
+        self.flights.count(
+            faults,
+            &targets.map(|node| node.name.as_str()).collect::<Vec<_>>(),
+        );
         recovery::explain(faults, &mut requests, &loads);
     }
 

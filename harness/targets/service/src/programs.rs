@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 
 use tally_config::Service;
-use tally_core::{Capabilities, Context as _};
-use tally_history::{DataAccess, FaultRecord, Sample};
+use tally_core::{Capabilities, Context as _, FaultSpec};
+use tally_history::{DataAccess, FaultRecord, Sample, remove_data};
 use tally_programs::{NotReady, State};
 use tally_trial::{Crash, Deployment, Load, Memory, Target, Trial, TrialError};
 
@@ -18,6 +18,26 @@ pub struct ProgramsTarget<'a>(pub &'a Service);
 
 impl Target for ProgramsTarget<'_> {
     fn start<'a>(&'a self, trial: &'a Trial<'a>) -> Result<Box<dyn Deployment + 'a>, TrialError> {
+        if disks::at_startup(trial.experiment).is_some() {
+            // A service that cannot start at all must not be blamed on the fault.
+            let mut control = self.deploy(trial, &[])?;
+            control
+                .cluster
+                .start(&control.service.client, &control.service.routes)?;
+            control.stop().map_err(TrialError::Setup)?;
+            remove_data(&trial.run.data_directory(trial.number))?;
+            trial.step("the service starts without a power loss; starting it afresh");
+        }
+        Ok(self.deploy(trial, &trial.plan.faults)?)
+    }
+}
+
+impl ProgramsTarget<'_> {
+    fn deploy<'a>(
+        &'a self,
+        trial: &'a Trial<'a>,
+        faults: &[FaultSpec],
+    ) -> Result<Box<RunningPrograms<'a>>, TrialError> {
         let (service, data) = (self.0, trial.run.data_directory(trial.number));
         let access = DataAccess::open(&data)?;
         disks::must_be_possible(trial.experiment)?;
@@ -29,7 +49,8 @@ impl Target for ProgramsTarget<'_> {
         address::must_be_free(service, &addresses)?;
         let local = LocalService::new(trial, service, url, addresses, scope)?;
         Ok(Box::new(RunningPrograms {
-            cluster: Cluster::new(&local.client, &local.routes, &data)?,
+            cluster: Cluster::new(&local.client, &local.routes, &data, faults)?,
+            failed_start: None,
             service: local,
             _access: access,
         }))
@@ -39,6 +60,8 @@ impl Target for ProgramsTarget<'_> {
 struct RunningPrograms<'a> {
     cluster: Cluster,
     service: LocalService<'a>,
+    /// Why the service did not come up after a power loss during its start.
+    failed_start: Option<String>,
     _access: DataAccess,
 }
 
@@ -54,8 +77,16 @@ impl RunningPrograms<'_> {
 
 impl Deployment for RunningPrograms<'_> {
     fn wait_until_ready(&mut self) -> Result<(), TrialError> {
-        self.cluster.start(&self.service.client, &self.service.routes)?;
-        self.service.client.on_ready()
+        match self.cluster.start(&self.service.client, &self.service.routes) {
+            // The trial goes on, so that its report shows the fault and the damaged files.
+            Err(TrialError::Setup(why))
+                if self.cluster.programs.has_lost_power() && !self.service.client.trial.is_cancelled() =>
+            {
+                self.failed_start = Some(why);
+                Ok(())
+            }
+            started => started.and_then(|()| self.service.client.on_ready()),
+        }
     }
 
     fn endpoints(&self) -> Vec<SocketAddr> {
@@ -91,6 +122,18 @@ impl Deployment for RunningPrograms<'_> {
     }
 
     fn check_recovery(&self, faults: &[FaultRecord]) -> Option<Crash> {
+        if let Some(why) = self
+            .failed_start
+            .as_ref()
+            .filter(|_| self.cluster.programs.crashed().is_empty())
+        {
+            let name = disks::at_startup(self.service.client.trial.experiment)?;
+            return Some(stayed_down(
+                "the service",
+                faults.iter().find(|fault| fault.name == name)?,
+                why,
+            ));
+        }
         let timeout = self.service.client.service.ready_timeout;
         let wait = || match self.until_ready() {
             Err(NotReady::Silent {

@@ -69,6 +69,7 @@ impl Node {
             name: name.clone(),
             data: scope.folder.as_ref().map(PathBuf::from),
             breakable_disk: disks::may_be_hit(experiment, name),
+            power: Default::default(),
             command: scope::words(&spec.command, &scope, &place("the command"))?,
             environment: environment.collect::<Result<_, TrialError>>()?,
             folder: (!folder.as_os_str().is_empty()).then_some(folder),
