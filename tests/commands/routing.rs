@@ -83,3 +83,16 @@ fn a_diverging_replica_is_found_only_by_reading_every_node() {
     run(&sandbox, &experiment("NO ONE", "any")).expect_of_run(0);
     run(&sandbox, &experiment("127.0.0.1 {{ port.kv-2 }}", "all")).expect_of_run(0);
 }
+
+#[test]
+fn a_scenario_and_its_setup_follow_the_role() {
+    if !installed(&["redis-server"]) {
+        return;
+    }
+    let load = "follow = 'leader'\n[[load]]\nname = 'a'\nrate = '9/s'\nsetup = [{ request = 'SET k 7' }]\n\
+        steps = [{ name = 'get', request = 'GET k' }]\n[[check]]\nname = 'c'\nthat = 'body == 7'";
+    says(
+        &run(&Sandbox::new(), &format!("{CLUSTER}{load}")).expect_of_run(0),
+        "9 responses checked",
+    );
+}

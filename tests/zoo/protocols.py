@@ -8,7 +8,6 @@ its history and its report. Needs an optimised build, Redis and PostgreSQL. Exit
 import argparse
 import json
 import os
-import re
 import resource
 import socket
 import subprocess
@@ -87,7 +86,7 @@ def compare(args: argparse.Namespace, work: Path, url: str, request: str, check:
         ours.append(each * CLIENTS / cpu)
         theirs.append(each * CLIENTS / timed(peer.format(each=each, all=each * CLIENTS).split(), work)[1])
     ratio = float(median(ours) / median(theirs))
-    name = re.split("[ :]", request)[0]
+    name = request.split()[0]
     print(f"| `{name}` | {peer.split()[0]} | {median(theirs):,.0f} | {median(ours):,.0f} | {ratio:.2f} |", flush=True)
     return ratio >= AIM
 
@@ -111,8 +110,8 @@ def main() -> int:
         subprocess.run(initdb, cwd=work, user=SERVER_USER, stdout=subprocess.DEVNULL, check=True)
         (work / "select.sql").write_text("\\set n random(1, 1000000)\nSELECT :n::bigint AS n\n")
         with serving(f"postgres -D data -h 127.0.0.1 -k {work} -p", "pg_isready -h 127.0.0.1 -p", work) as port:
-            peer = f"pgbench -n -h 127.0.0.1 -p {port} -U postgres -M prepared -f select.sql -c {CLIENTS} -t {{each}}"
-            url = f"postgres://127.0.0.1:{port}"
+            url = f"postgres://127.0.0.1:{port}/postgres"
+            peer = f"pgbench -n -U postgres -M prepared -f select.sql -c {CLIENTS} -t {{each}} {url}"
             met &= compare(args, work, url, "SELECT {{ n }}::bigint AS n", "json('$.value') == n", peer)
         (work / "echo.py").write_text(ECHO)
         print("\n| load on a driver in Python | operations per second | p50 | p99 |\n|---|--:|--:|--:|")

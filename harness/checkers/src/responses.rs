@@ -44,7 +44,11 @@ impl Checker for Responses {
         self.examined[load] += u64::from(done.outcome == Outcome::Ok || done.failed_check.is_some());
         let example = || {
             let step = step("request", op, done);
-            let line: Vec<&str> = step.transcript.request.split(' ').take(2).collect();
+            let mut line: Vec<&str> = step.transcript.request.split(' ').collect();
+            // Method and path identify an HTTP request; a command needs its arguments.
+            if line.get(1).is_some_and(|path| path.starts_with(['/', '{'])) {
+                line.truncate(2);
+            }
             let check = done.failed_check.as_ref().map(|name| format!("{name}: "));
             let reason = done.reason.as_deref().unwrap_or_default();
             Example::new(

@@ -137,7 +137,11 @@ fn load_variant(
             if let Some(service) = experiment.service_mut() {
                 service.folder = folder_of(file);
                 with_contents(service, output)?;
-                if let Some(url) = service.url.as_ref().filter(|url| url.path != "/") {
+                if let Some(url) = service
+                    .url
+                    .as_ref()
+                    .filter(|url| url.path != "/" && url.scheme.is_none())
+                {
                     output.note_once(&format!(
                         "`url` names only the server: `{}` is not put before the paths of requests",
                         url.path

@@ -5,10 +5,11 @@
 
 mod host;
 
+use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;
 
 use tally_config::{DRIVER_PORT_VARIABLE, Service};
-use tally_programs::{Program, Programs, last_lines};
+use tally_programs::{Program, Programs, State, last_lines};
 use tally_request::Scope;
 use tally_trial::TrialError;
 
@@ -75,9 +76,15 @@ pub(crate) fn start_client(
         program.environment.push((name.clone(), render(value)?));
     }
     host(&mut program)?;
-    Programs::start(&[program], logs)
-        .map(Some)
-        .map_err(|error| TrialError::Setup(error.to_string()))
+    let host = Programs::start(&[program], logs).map_err(|error| TrialError::Setup(error.to_string()))?;
+    let listens = |_: &State| {
+        TcpStream::connect((Ipv4Addr::LOCALHOST, *port))
+            .map(drop)
+            .map_err(|error| error.to_string())
+    };
+    host.until_ready(service.ready_timeout, &listens, &|| false)
+        .map_err(|error| TrialError::Setup(error.to_string()))?;
+    Ok(Some(host))
 }
 
 /// The last lines of a driver that is a client, to append to an error; empty if there are none.

@@ -132,7 +132,7 @@ impl Load for ServiceLoad<'_> {
         self.trial.write(|writer| writer.contract(&contract));
         untimed::set_up(
             &self.client.loads,
-            &self.client.probe.options(),
+            &self.client.options(),
             self.client.scope.timeout,
         )
     }
