@@ -7,10 +7,11 @@ from collections import defaultdict
 from contextlib import suppress
 from typing import Any
 
-from nats import NATS, connect
+from nats import connect
+from nats.aio.client import Client
 from nats.js.errors import NotFoundError
 
-clients: dict[str, NATS] = {}
+clients: dict[str, Client] = {}
 connecting: dict[str, asyncio.Lock] = defaultdict(asyncio.Lock)
 
 
@@ -35,7 +36,7 @@ async def run(id: int, op: str, args: list[str], address: str) -> None:
             case _:
                 raise ValueError(f"unknown operation: {op}")
         result["outcome"] = "ok"
-    except Exception as error:
+    except Exception as error:  # noqa: BLE001 - every operation must complete
         result["error"] = repr(error)
     print(json.dumps(result), flush=True)
 

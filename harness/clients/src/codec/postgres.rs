@@ -146,7 +146,7 @@ impl Postgres {
                 }
             }
             (Message::ParseComplete | Message::ParameterDescription(_) | Message::BindComplete, _) => {
-                self.progress.has_begun = true
+                self.progress.has_begun = true;
             }
             (Message::NoData, _) => self.on_described(Vec::new()),
             (Message::RowDescription(body), _) => self.on_described(Column::all(&body)?),

@@ -58,7 +58,7 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
             _ if !has_parameter => statement.sql.push_str(token),
             None if !statement.is_in_word() => statement.bind(token.to_owned()),
             Some("'") if !statement.is_in_word() => {
-                statement.bind(token[1..token.len() - 1].replace("''", "'"))
+                statement.bind(token[1..token.len() - 1].replace("''", "'"));
             }
             _ => {
                 let help = "to insert a value into the statement's text, unescaped, write `{{ NAME | raw }}`";
