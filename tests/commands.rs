@@ -8,6 +8,8 @@
 mod agents;
 #[path = "commands/check.rs"]
 mod check;
+#[path = "commands/cluster.rs"]
+mod cluster;
 #[path = "commands/comparisons.rs"]
 mod comparisons;
 #[path = "commands/crash_states.rs"]

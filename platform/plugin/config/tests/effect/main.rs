@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod cluster;
 mod grpc;
 mod protocols;
 mod rows;
@@ -103,12 +104,21 @@ fn every_key_makes_another_experiment() {
     for (key, one, other) in at_the_top().into_iter().chain(of_services()) {
         differ(key, one, other);
     }
-    for (key, one, other) in scenario::rows() {
+    for (key, one, other) in scenario::rows().into_iter().chain(cluster::rows()) {
         differ(&key, one, other);
     }
 
-    // Not covered: `version` has one value, `live` is read only for a live autoscaler, and tables are tested through their keys.
-    let apart = ["version", "live", "phases", "platform", "target", "load"];
+    // Not covered: `version` has one value, only setup steps take `on`, `live` is read only for a live autoscaler, and tables are tested through their keys.
+    let apart = [
+        "version",
+        "live",
+        "phases",
+        "platform",
+        "target",
+        "load",
+        "program.ready.on",
+        "program.roles.on",
+    ];
     let keys = vocabulary(format())
         .into_iter()
         .filter(|meaning| meaning.is_key())
