@@ -226,3 +226,17 @@ fn walk(
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Two structs that are flattened into one table would each refuse the other's use of a shared key.
+    #[test]
+    fn no_key_is_declared_twice() {
+        let mut seen = std::collections::BTreeSet::new();
+        for key in everything(&Format::default()).into_iter().filter(Meaning::is_key) {
+            assert!(seen.insert((key.topic, key.place.clone())), "{}", key.place);
+        }
+    }
+}

@@ -32,8 +32,9 @@ keys! {
     pub struct Topology in "[target]" {
         /// The `[[program]]` whose nodes receive the load. Default: the last one.
         program: Option<String> = Kind::Name;
-        /// The name of its port that receives the load. Default: the first.
-        port: Option<String> = Kind::Name;
+        /// The name of its port that receives the load. Default: the first. workload: the name or number of the Service's
+        /// port, if it has several.
+        port: Option<String>;
         /// Servers that already run on this host, by name and port: `{ db = 5432 }`. Network faults can hit your programs'
         /// connections to them.
         dependencies: Ports = FIXED_PORTS;
@@ -164,7 +165,11 @@ impl Service {
 
     /// Reports the keys of [`Topology`] that refer to nothing or have no effect.
     pub(super) fn check_topology(&self, table: &Reader, diagnostics: &mut Diagnostics) {
-        for other in ["url", "command", "workload"]
+        if table.has("workload") {
+            let help = "a workload is already running, so Tally starts no programs: remove it";
+            return table.refuse(&["program", "dependencies", "links"], help, diagnostics);
+        }
+        for other in ["url", "command", "container"]
             .into_iter()
             .filter(|key| table.has(key))
             .take(1)

@@ -128,7 +128,11 @@ pub(crate) fn read_target(
         workload,
         managed,
         programs,
-        topology: keys.topology.0.clone(),
+        topology: if target.has("workload") {
+            Topology::default()
+        } else {
+            keys.topology.0.clone()
+        },
         ready: keys.ready.clone(),
         ready_timeout: keys.ready_timeout.unwrap_or(wait),
         headers: keys.headers.clone(),

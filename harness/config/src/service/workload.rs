@@ -80,8 +80,6 @@ keys! {
         workload: Option<WorkloadName>;
         /// workload: the Service to use, if several select its pods.
         service: Option<String>;
-        /// workload: the name or number of the Service's port, if it has several.
-        port: Option<String>;
         /// workload: a file with a HorizontalPodAutoscaler or a KEDA ScaledObject that replaces its autoscaler during a trial.
         manifest: Option<PathBuf>;
         /// workload: a merge patch or JSON patch that is applied to its autoscaler during a trial: `spec: {maxReplicas: 9}`.
@@ -130,7 +128,10 @@ pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagn
     target.refuse(&autoscalers.skip(1).collect::<Vec<_>>(), help, diagnostics);
     Some(Workload {
         service: keys.service.clone(),
-        port: keys.port.clone(),
+        port: target
+            .node("port")
+            .and_then(|port| port.text())
+            .map(str::to_owned),
         manifest: keys.manifest.clone(),
         patch: keys.patch.clone(),
         port_forward: keys.port_forward,
