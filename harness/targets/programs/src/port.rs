@@ -18,7 +18,7 @@ const REFUSE: Duration = Duration::from_secs(1);
 /// Below the ports that Linux assigns by itself (32768 and up by default) and the node ports of Kubernetes (30000 and up).
 const PORTS: Range<u16> = 20_000..30_000;
 /// How many reservations a process keeps. Older ones belong to programs that have long bound their port.
-const KEPT: usize = 128;
+const KEPT: usize = 256;
 
 /// The locks on the ports that this process reserved.
 static LOCKS: Mutex<VecDeque<UnixDatagram>> = Mutex::new(VecDeque::new());

@@ -145,7 +145,15 @@ impl Roles {
                     Some(Err(Failure::Refused(_))) => {
                         state.claims.remove(&(index, role.clone()));
                     }
-                    _ => observation.unreachable.push(spec.name.clone()),
+                    _ => {
+                        // One slow probe of the new leader must not send clients back to a deposed one.
+                        let claim = state
+                            .claims
+                            .get(&(index, role.clone()))
+                            .filter(|_| reading.is_some_and(|reading| !reading.roles.is_empty()));
+                        *newest = (*newest).max(claim.map(|since| (*since, spec.name.as_str())));
+                        observation.unreachable.push(spec.name.clone());
+                    }
                 }
             }
         }
