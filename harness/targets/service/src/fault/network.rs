@@ -256,6 +256,10 @@ impl Fault for ProxyFault<'_> {
     fn scope(&self) -> FaultScope {
         let mut links = BTreeSet::new();
         for ((_, link), (_, direction)) in self.links().zip(&self.hit) {
+            // Clients are not cut off by the loss of a port that the load does not use.
+            if link.from == LOAD && !link.can_redirect {
+                continue;
+            }
             let (client, server) = (node_name(&link.from), link.to.as_str());
             let ways = [
                 (client, server, tally_core::Direction::Downstream),
