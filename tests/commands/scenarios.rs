@@ -51,9 +51,9 @@ fn run(sandbox: &Sandbox, server: &MockServer, rest: &str, flags: &[&str]) -> Do
     sandbox.tally(&[&["run", &sandbox.write("case.toml", &text)], flags].concat())
 }
 
-fn correctness(done: &Done) -> &Value {
-    assert!(!done.reports.is_empty(), "{}", done.err);
-    &done.reports[0]["trials"][0]["correctness"]
+fn correctness(sandbox: &Sandbox) -> Value {
+    let results = std::fs::read(sandbox.path("runs/latest/results.json")).unwrap();
+    serde_json::from_slice::<Value>(&results).unwrap()["trials"][0]["correctness"].take()
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -208,7 +208,7 @@ fn a_correct_store_passes_whatever_it_does_with_sessions_and_ids() {
         } else {
             40 + deletes
         };
-        assert_eq!(correctness(&done)["reads"], acknowledged, "{quirk:?}");
+        assert_eq!(correctness(&sandbox)["reads"], acknowledged, "{quirk:?}");
         assert_eq!(count(&server, "DELETE") == 0, quirk == Quirk::UnsureUpdates);
         assert_no_secret(&sandbox, &done);
     }
@@ -228,8 +228,8 @@ fn lost_items_updates_and_deletes_are_found() {
             (Quirk::LosesUpdates, deletes) => 20 - deletes,
             (_, deletes) => 2 * (20 - deletes),
         };
-        assert_eq!(correctness(&done)["lost"], lost, "{quirk:?}");
-        assert!(done.reports[0].to_string().contains(why), "{}", done.out);
+        assert_eq!(correctness(&sandbox)["lost"], lost, "{quirk:?}");
+        assert!(correctness(&sandbox).to_string().contains(why), "{}", done.out);
         assert_no_secret(&sandbox, &done);
     }
 }
@@ -238,7 +238,7 @@ fn lost_items_updates_and_deletes_are_found() {
 fn a_missing_capture_fails_its_step_without_recording_the_token() {
     let (sandbox, server) = (Sandbox::new(), store(Quirk::None));
     let done = run(&sandbox, &server, &CRUD.replace("$.token", "$.jwt"), &[]);
-    assert_eq!(correctness(&done)["unmet"], 20);
+    assert_eq!(correctness(&sandbox)["unmet"], 20);
     assert_eq!((done.code, count(&server, "POST /items")), (1, 0));
     assert_no_secret(&sandbox, &done);
 }
@@ -390,10 +390,9 @@ fn a_scenario_runs_against_redis() {
         ]
     "#;
     let (_turn, sandbox) = (service_turn(), Sandbox::new());
-    let done = sandbox
-        .tally(&["run", &sandbox.write("kept.toml", text)])
+    sandbox.tally(&["run", &sandbox.write("kept.toml", text)])
         .expect_of_run(0);
-    assert!(correctness(&done)["reads"].as_u64() > Some(40));
+    assert!(correctness(&sandbox)["reads"].as_u64() > Some(40));
     sandbox
         .tally(&[
             "run",
@@ -449,8 +448,7 @@ fn an_imported_recording_gets_its_own_cookies_and_tokens() {
         !text.contains("old-") && !text.contains("env.") && text.contains("think = \"1.2s\""),
         "{text}"
     );
-    let done = sandbox
-        .tally(&["run", &sandbox.write("site.toml", &text)])
+    sandbox.tally(&["run", &sandbox.write("site.toml", &text)])
         .expect_of_run(0);
-    assert_eq!(correctness(&done)["answered"], 12);
+    assert_eq!(correctness(&sandbox)["answered"], 12);
 }
