@@ -67,6 +67,7 @@ enum Quirk {
     UnsureUpdates,
     ReusesIds,
     LosesUpdates,
+    /// It also hides items, which must not pass for their deletion.
     LosesDeletes,
     LosesItems,
 }
@@ -102,7 +103,9 @@ fn store(quirk: Quirk) -> MockServer {
             return reply(201, &format!(r#"{{"id": {last}}}"#));
         }
         let id: u32 = target[7..].parse().unwrap();
-        let is_hidden = is_final && (quirk == Quirk::LosesItems || (quirk == Quirk::HidesItems && *uses > 0));
+        let is_hidden = is_final
+            && (quirk == Quirk::LosesItems
+                || (matches!(quirk, Quirk::HidesItems | Quirk::LosesDeletes) && *uses > 0));
         let Some((_, title)) = items
             .get_mut(&id)
             .filter(|(owner, _)| owner == user && !is_hidden)
@@ -192,13 +195,15 @@ fn a_correct_store_passes_whatever_it_does_with_sessions_and_ids() {
         if quirk == Quirk::None {
             deletes = count(&server, "DELETE");
             let requests = server.requests();
-            let users: BTreeSet<_> = requests
+            let load = requests
                 .iter()
+                .take_while(|request| !request.starts_with("GET /final"));
+            let logins: Vec<_> = load
                 .filter(|request| request.starts_with("POST /token"))
                 .collect();
             assert_eq!(
-                users.len(),
-                count(&server, "POST /token"),
+                BTreeSet::from_iter(&logins).len(),
+                logins.len(),
                 "each user logs in once"
             );
         }
@@ -342,6 +347,36 @@ fn setup_and_teardown_run_once_around_the_load() {
 }
 
 #[test]
+fn a_body_file_cannot_use_a_later_capture() {
+    let (sandbox, server) = (Sandbox::new(), MockServer::on("127.0.0.1:0", |_| reply(200, "7")));
+    sandbox.write("order.json", "[\n{{ item }}]");
+    let (uses, captures) = (
+        "{ request = 'POST /', body_file = 'order.json' }",
+        "{ request = '/', capture.item = 'body' }",
+    );
+    let refused = run(
+        &sandbox,
+        &server,
+        &format!("rate = '1/s'\nsteps = [{uses}, {captures}]"),
+        &[],
+    )
+    .expect(2);
+    assert!(
+        refused.err.contains("order.json: line 2") && server.requests().is_empty(),
+        "{}",
+        refused.err
+    );
+    run(
+        &sandbox,
+        &server,
+        &format!("rate = '1/s'\nsteps = [{captures}, {uses}]"),
+        &[],
+    )
+    .expect_of_run(0);
+    assert!(server.requests().pop().unwrap().ends_with("[\n7]"));
+}
+
+#[test]
 fn an_upload_is_sent_byte_for_byte() {
     let (sandbox, server) = (Sandbox::new(), MockServer::on("127.0.0.1:0", |_| reply(200, "")));
     let file = b"\x89PNG\r\n\0{{ id }}";
@@ -390,7 +425,8 @@ fn a_scenario_runs_against_redis() {
         ]
     "#;
     let (_turn, sandbox) = (service_turn(), Sandbox::new());
-    sandbox.tally(&["run", &sandbox.write("kept.toml", text)])
+    sandbox
+        .tally(&["run", &sandbox.write("kept.toml", text)])
         .expect_of_run(0);
     assert!(correctness(&sandbox)["reads"].as_u64() > Some(40));
     sandbox
@@ -448,7 +484,8 @@ fn an_imported_recording_gets_its_own_cookies_and_tokens() {
         !text.contains("old-") && !text.contains("env.") && text.contains("think = \"1.2s\""),
         "{text}"
     );
-    sandbox.tally(&["run", &sandbox.write("site.toml", &text)])
+    sandbox
+        .tally(&["run", &sandbox.write("site.toml", &text)])
         .expect_of_run(0);
     assert_eq!(correctness(&sandbox)["answered"], 12);
 }

@@ -57,6 +57,15 @@ impl RequestSpec {
         steps.map(|step| step.name.clone()).collect()
     }
 
+    /// The variables that the `body_file` of the request with this `index` may use.
+    pub fn file_variables(&self, index: usize) -> Vec<String> {
+        let steps = self.scenario.iter().map(|scenario| &scenario.steps[index]);
+        steps
+            .flat_map(|step| step.file_variables.split_whitespace())
+            .map(str::to_owned)
+            .collect()
+    }
+
     /// Records what its files contain. The fingerprint then covers their contents instead of their paths.
     pub fn set_contents(&mut self, parts: impl Iterator<Item = String>) {
         let mut hash = Fingerprint::default();

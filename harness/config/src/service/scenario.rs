@@ -59,6 +59,8 @@ pub struct Step {
     pub think: Option<Think>,
     /// What it does to the item that is read back.
     pub effect: Option<Effect>,
+    /// The variables that its `body_file` may use, separated by spaces.
+    pub file_variables: String,
 }
 
 /// A variable that is taken from a response.

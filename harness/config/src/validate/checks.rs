@@ -143,7 +143,7 @@ fn read_back(
         .request
         .templates()
         .flat_map(Template::names)
-        .any(|name| is_unique(name, &unique));
+        .any(|name| !matches!(name, Name::Generated(_)) && is_unique(name, &unique));
     let in_list =
         !check.that.singles_out_a_request() && check.that.names().iter().any(|name| is_unique(name, &unique));
     if !in_request && !in_list && diagnostics.count() == before {

@@ -36,11 +36,11 @@ pub fn execute(
     let plan = Arc::new(Plan::expand(experiment, &crate::registry().format));
     let mut progress = output.progress();
     progress.step(&format!(
-        "{}: seed {}, plan {}, {} request(s), {} fault(s)",
+        "{}: seed {}, plan {}, {}, {} fault(s)",
         experiment.name,
         experiment.seed,
         plan.fingerprint,
-        plan.schedule.len(),
+        amount(experiment, &plan),
         plan.faults.len()
     ));
     let run = match create(source, experiment, &plan, settings) {
@@ -148,4 +148,27 @@ fn create(
             .map_err(|error| format!("{}: {error}", copies.display()))?;
     }
     Ok(run)
+}
+
+/// How much load a plan has: `200 request(s), 8 user(s)`.
+fn amount(experiment: &Experiment, plan: &Plan) -> String {
+    let specs = experiment
+        .service()
+        .into_iter()
+        .flat_map(|service| &service.loads);
+    let scenarios = specs.zip(&plan.loads).filter(|(spec, _)| spec.scenario.is_some());
+    let iterations: u64 = scenarios.map(|(_, load)| load.requests).sum();
+    let users = plan.closed.iter().map(|load| u64::from(load.users)).sum();
+    let counts = [
+        (plan.schedule.len() as u64 - iterations, "request"),
+        (iterations, "iteration"),
+        (users, "user"),
+    ];
+    let parts = counts
+        .iter()
+        .filter(|(count, _)| *count > 0)
+        .map(|(count, noun)| format!("{count} {noun}(s)"));
+    parts
+        .reduce(|all, part| format!("{all}, {part}"))
+        .unwrap_or_else(|| "no request".to_owned())
 }

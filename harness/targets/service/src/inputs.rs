@@ -55,7 +55,11 @@ fn input(
         requests: match &ask.targets {
             Some(file) => targets(service, file, authority)?,
             None => {
-                let all = ask.requests.iter().map(|request| with_body(service, request));
+                let all = ask
+                    .requests
+                    .iter()
+                    .enumerate()
+                    .map(|(index, request)| with_body(service, request, &ask.file_variables(index)));
                 all.collect::<Result<_, _>>()?
             }
         },
@@ -113,7 +117,7 @@ fn check_size(file: &Path, limit: u64) -> Result<(), TrialError> {
 }
 
 /// The request, with the content of its `body_file` as its body, and with that of its uploads.
-fn with_body(service: &Service, request: &Request) -> Result<Request, TrialError> {
+fn with_body(service: &Service, request: &Request, variables: &[String]) -> Result<Request, TrialError> {
     let mut request = request.clone();
     for part in &mut request.parts {
         if let Some(named) = part.file.take() {
@@ -138,7 +142,13 @@ fn with_body(service: &Service, request: &Request) -> Result<Request, TrialError
     match body_text(&bytes) {
         None => request.binary = Some(bytes.into()),
         Some(text) => {
-            let body = Template::parse(text).map_err(|error| {
+            let body = Template::parse(text).and_then(|body| {
+                body.unknown_variables(variables)
+                    .into_iter()
+                    .next()
+                    .map_or(Ok(body), Err)
+            });
+            let body = body.map_err(|error| {
                 let line = text[..error.start].matches('\n').count() + 1;
                 let help = format!("{}; literal braces are written `{{{{ \"{{{{\" }}}}`", error.help);
                 TrialError::input(

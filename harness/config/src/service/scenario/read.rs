@@ -211,12 +211,13 @@ impl Builder<'_> {
             captures: captures.collect(),
             think: keys.think,
             effect: keys.effect,
+            ..Step::default()
         };
         require_in_conditions(&["check", "capture"], table, &self.known, self.diagnostics);
         self.add(step, keys.request.as_ref(), &keys.content.0, table);
     }
 
-    fn add(&mut self, step: Step, request: Option<&Request>, content: &Content, table: &Reader) {
+    fn add(&mut self, mut step: Step, request: Option<&Request>, content: &Content, table: &Reader) {
         let (scenario, diagnostics) = (&mut self.scenario, &mut *self.diagnostics);
         if !table.has("request") {
             return table.lacks(
@@ -239,6 +240,9 @@ impl Builder<'_> {
             .any(|other| other.name == step.name)
         {
             diagnostics.same_name(&table.place_of("name"), "step", &step.name);
+        }
+        if content.body_file.is_some() {
+            step.file_variables = self.known.join(" ");
         }
         require_in_request(table, &self.known, diagnostics);
         let request = content

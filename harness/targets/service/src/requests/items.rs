@@ -1,6 +1,6 @@
 //! What the iterations of a scenario wrote, and with which credentials, for the read-back.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tally_config::Effect;
@@ -72,10 +72,23 @@ pub(crate) struct Table {
     by_iteration: BTreeMap<u32, Arc<Item>>,
     /// When each key was last given to a new item.
     created: BTreeMap<String, u64>,
-    /// The users who logged in again for the read-back, with their new session unless that failed.
-    pub(crate) logins: BTreeMap<u32, Option<Session>>,
-    /// The users who have to.
-    pub(crate) logged_out: BTreeSet<u32>,
+    /// By user.
+    pub(crate) readers: BTreeMap<u32, Reader>,
+}
+
+/// What the read-back knows about the credentials of a user.
+#[derive(Debug, Default)]
+pub(crate) struct Reader {
+    /// Its new session, if it has logged in again.
+    pub(crate) session: Option<Session>,
+    pub(crate) has_tried_login: bool,
+    /// One of its reads was denied, or missed an item.
+    pub(crate) needs_login: bool,
+    /// One of its reads found an item, so its credentials work.
+    pub(crate) has_seen_item: bool,
+    /// One of its reads counts only once it is decided, after the round, whether it has to log in again.
+    pub(crate) needs_review: bool,
+    pub(crate) is_reviewed: bool,
 }
 
 impl Items {

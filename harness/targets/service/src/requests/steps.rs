@@ -185,7 +185,9 @@ impl BoundScenario {
     pub(super) fn reader(&self, iteration: u32) -> Option<Session> {
         let item = self.items.get(iteration)?;
         let mut session = item.versions[item.latest].session.clone();
-        if let Some(Some(login)) = self.items.lock().logins.get(&item.user) {
+        if let Some(reader) = self.items.lock().readers.get(&item.user)
+            && let Some(login) = &reader.session
+        {
             session.cookies = login.cookies.clone();
             for step in &self.steps[self.spec.login.clone()] {
                 let set = step.set.iter().map(|(index, _)| *index);

@@ -48,29 +48,51 @@ pub(crate) fn found(
         .collect();
     let own = item.versions.iter().position(|version| version.n == which.n)?;
     let (found, why) = judge(steps, &item, own, &seen);
-    if found == Found::Kept {
+    if is_early {
+        return Some((
+            if found == Found::Kept {
+                found
+            } else {
+                Found::Unknown
+            },
+            why,
+        ));
+    } else if scenario.spec.login.is_empty() {
         return Some((found, why));
-    } else if is_early {
-        return Some((Found::Unknown, why));
     }
-    // A service may hide an item from an expired session instead of refusing the request.
-    let is_hidden = seen
-        .iter()
-        .all(|(found, _)| matches!(found, Found::Gone | Found::Changed));
+    // A service may hide an item from an expired session instead of refusing the request, so an absence needs a valid session.
     let status = exchange
         .response
         .as_ref()
         .map(|response| check.request.protocol.status(response).http());
     let is_denied = found == Found::Unknown && matches!(status, Some(200..=403));
     let mut table = scenario.items.lock();
-    let login = table.logins.get(&item.user).map(Option::is_some);
-    if !scenario.spec.login.is_empty() && (is_denied || (is_hidden && login != Some(true))) {
-        table.logged_out.insert(item.user);
-        if login.is_none() {
-            return Some((Found::Unknown, why));
-        }
+    let reader = table.readers.entry(item.user).or_default();
+    if !is_denied && !is_absent(&seen) {
+        reader.has_seen_item |= found != Found::Unknown;
+        return Some((found, why));
     }
-    Some((found, why))
+    let is_settled = if found == Found::Kept {
+        reader.is_reviewed
+    } else {
+        reader.has_tried_login
+    };
+    reader.needs_review |= !is_settled;
+    reader.needs_login |= is_denied || (found != Found::Kept && reader.session.is_none());
+    Some(if is_settled || is_denied {
+        (found, why)
+    } else {
+        (
+            Found::Unknown,
+            "the item is absent, but its user's session may have expired".to_owned(),
+        )
+    })
+}
+
+/// Whether the response shows no version of the item.
+fn is_absent(seen: &[(Found, String)]) -> bool {
+    seen.iter()
+        .all(|(found, _)| matches!(found, Found::Gone | Found::Changed))
 }
 
 /// `seen` is the result of the check with the values of each version; `own` is the index of the write in question.
@@ -78,16 +100,14 @@ fn judge(steps: Steps<'_>, item: &Item, own: usize, seen: &[(Found, String)]) ->
     let (scenario, versions) = (steps.scenario, &item.versions);
     let name = |index: usize| &scenario.spec.steps[versions[index].step].name;
     let first = |wanted: Found| seen.iter().position(|(found, _)| *found == wanted);
-    let is_absent = seen
-        .iter()
-        .all(|(found, _)| matches!(found, Found::Gone | Found::Changed));
+
     let mut allowed = versions
         .iter()
         .enumerate()
         .filter(|(index, version)| *index >= own || version.may_be_late);
     if allowed.any(|(index, version)| match version.effect {
         Effect::Write => seen[index].0 == Found::Kept,
-        Effect::Delete => is_absent || scenario.items.is_reused(item, version.span.0),
+        Effect::Delete => is_absent(seen) || scenario.items.is_reused(item, version.span.0),
     }) {
         return (Found::Kept, String::new());
     }
@@ -126,15 +146,25 @@ fn judge(steps: Steps<'_>, item: &Item, own: usize, seen: &[(Found, String)]) ->
     }
 }
 
-/// Logs in the users whose credentials a read-back has put in doubt. Returns whether that was the first time for any of them.
+/// Logs in the users whose credentials a read-back has put in doubt. Returns whether any read was waiting for that, which
+/// happens at most twice per user.
 pub(crate) fn log_in_again(loads: &BoundLoads, cx: &dyn Context) -> Result<bool, TrialError> {
-    let mut is_first = false;
+    let mut was_waiting = false;
     for steps in Steps::all(loads) {
         let scenario = steps.scenario;
         let Some((_, options)) = scenario.prepared.get() else {
             continue;
         };
-        let users = Vec::from_iter(std::mem::take(&mut scenario.items.lock().logged_out));
+        let mut users = Vec::new();
+        for (user, reader) in &mut scenario.items.lock().readers {
+            let needs_review = std::mem::take(&mut reader.needs_review);
+            if std::mem::take(&mut reader.needs_login) || (needs_review && !reader.has_seen_item) {
+                reader.has_tried_login = true;
+                users.push(*user);
+            }
+            reader.is_reviewed |= needs_review;
+            was_waiting |= needs_review;
+        }
         for users in users.chunks(LOGINS).take_while(|_| !cx.is_cancelled()) {
             let sessions = users.iter().map(|user| {
                 let mut session = steps.new_session();
@@ -143,9 +173,9 @@ pub(crate) fn log_in_again(loads: &BoundLoads, cx: &dyn Context) -> Result<bool,
             });
             let sessions = untimed::run(steps, scenario.spec.login.clone(), sessions.collect(), options)?;
             for (user, session) in users.iter().zip(sessions) {
-                is_first |= scenario.items.lock().logins.insert(*user, session.ok()).is_none();
+                scenario.items.lock().readers.entry(*user).or_default().session = session.ok();
             }
         }
     }
-    Ok(is_first)
+    Ok(was_waiting)
 }
