@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox, installed, service_turn};
+use super::protocols::records;
 
 fn reply(status: u16, body: &str) -> Vec<u8> {
     response(&format!("{status} X"), "", body.as_bytes())
@@ -314,6 +315,25 @@ fn choices_follow_their_weights_and_the_seed_beside_other_loads() {
 }
 
 #[test]
+fn a_step_is_due_after_the_think_time_and_users_follow_their_stages() {
+    const MS: u64 = 1_000_000;
+    let load = r#"
+        stages = [{ for = "200ms", users = 0 }, { for = "0s", users = 1 }, { for = "400ms", users = 1 }, { for = "0s", users = 0 }]
+        steps = [{ request = "/a", think = "10ms..30ms" }, { request = "/b", think = "7ms" }, { request = "/c" }]
+    "#;
+    let (sandbox, server) = (Sandbox::new(), MockServer::on("127.0.0.1:0", |_| reply(200, "")));
+    run(&sandbox, &server, load, &[]).expect_of_run(0);
+    let records = records(&sandbox, 0);
+    assert_eq!(records[0].op.intended, 200 * MS);
+    for iteration in records.chunks(3) {
+        let pause = |step: usize| iteration[step + 1].op.intended - iteration[step].done.timing.done.unwrap();
+        assert!(iteration[0].op.intended < 600 * MS);
+        assert!((10 * MS + 1..30 * MS).contains(&pause(0)));
+        assert_eq!(pause(1), 7 * MS);
+    }
+}
+
+#[test]
 fn setup_and_teardown_run_once_around_the_load() {
     let load = r#"
         rate = "2/s"
@@ -453,7 +473,7 @@ fn an_imported_recording_gets_its_own_cookies_and_tokens() {
     let server = MockServer::on("127.0.0.1:0", move |request| {
         let own = line(request, "Cookie: s=").split(';').next().unwrap();
         match parts(request) {
-            (_, "/form", _) => {
+            (_, "/form", _) if own.is_empty() => {
                 let new = sessions.fetch_add(1, Ordering::Relaxed);
                 let form = format!(r#"<input name="csrf_token" type="hidden" value="c{new}">"#);
                 response(
@@ -487,5 +507,5 @@ fn an_imported_recording_gets_its_own_cookies_and_tokens() {
     sandbox
         .tally(&["run", &sandbox.write("site.toml", &text)])
         .expect_of_run(0);
-    assert_eq!(correctness(&sandbox)["answered"], 12);
+    assert_eq!(correctness(&sandbox)["answered"], 24);
 }

@@ -54,7 +54,7 @@ pub(super) fn experiment(
         .map(|(key, value)| (key.to_owned(), text(value)))
         .into_iter()
         .collect();
-    let mut drain = 10;
+    let mut phases = table([("measure", text(&args.length)), ("drain", text("10s"))]);
     match requests {
         [single] => load.extend(one(single)),
         several if is_session => {
@@ -63,8 +63,15 @@ pub(super) fn experiment(
                 "rate".to_owned(),
                 text(&steps::iteration_rate(&args.rate, all.len())),
             );
+            load.insert("clear_cookies".to_owned(), Value::Boolean(true));
             load.insert("steps".to_owned(), Value::Array(all));
-            drain += thinking.as_secs();
+            // The last step is first reached after all the pauses.
+            let [warmup, drain] = [0, 10].map(|more| text(&format!("{}s", thinking.as_secs() + more)));
+            phases = table([
+                ("warmup", warmup),
+                ("measure", text(&args.length)),
+                ("drain", drain),
+            ]);
         }
         several => {
             let all = several.iter().map(|recorded| Value::Table(one(recorded)));
@@ -75,13 +82,7 @@ pub(super) fn experiment(
     file([
         ("version", Value::Integer(1)),
         ("name", text(&name(&args.file))),
-        (
-            "phases",
-            table([
-                ("measure", text(&args.length)),
-                ("drain", text(&format!("{drain}s"))),
-            ]),
-        ),
+        ("phases", phases),
         ("target", target(origin, &common, wishes)?),
         ("load", Value::Array(vec![Value::Table(load)])),
         ("expect", Value::Array(vec![table([("that", text(USUAL))])])),

@@ -196,6 +196,7 @@ keys! {
 impl RequestKeys {
     /// Combines the keys of `load`.
     pub(crate) fn to_spec(&self, load: &Reader, diagnostics: &mut Diagnostics) -> Option<RequestSpec> {
+        load.only_with(&["clear_cookies"], "steps", diagnostics);
         load.only_with(&["rows"], "data", diagnostics);
         if load.scheme.is_some() {
             load.refuse(

@@ -28,6 +28,8 @@ pub struct Scenario {
     pub teardown: usize,
     /// The variables that are set at the start of each iteration.
     pub set: Vec<(String, Template)>,
+    /// Whether each iteration begins without cookies.
+    pub clear_cookies: bool,
     /// The load's headers. Its requests have them already; its read-backs get them too.
     pub headers: Vec<(String, Template)>,
     /// The variables that are certainly set after every step with an effect; for validation.

@@ -162,3 +162,33 @@ impl Source for Requests<'_> {
         self.loads.write(which, bytes);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tally_config::Format;
+
+    use super::*;
+
+    #[test]
+    fn closed_loads_have_distinct_numbers_for_a_day_at_the_default_rate_limit() {
+        let text = "version = 1\nname = 'x'\nphases.measure = '1s'\ntarget.url = 'http://127.0.0.1:1'\nload = [\
+            { name = 'a', rate = '5/s', request = '/' }, { name = 'b', users = 1, request = '/' }, { name = 'c', users = 1, request = '/' }]";
+        let experiment = tally_config::parse(text, &Format::default()).unwrap();
+        let (service, plan) = (
+            experiment.service().unwrap(),
+            Plan::expand(&experiment, &Format::default()),
+        );
+        let loads =
+            BoundLoads::at(&experiment, service, &plan, service.url.as_ref().unwrap(), "run").unwrap();
+        let numbers = Numbers::of(&plan, &loads);
+        let runs = Requests::all(&loads, &numbers, Share::ALL);
+        for load in [1, 2] {
+            let run = &runs[usize::from(load)];
+            assert!(run.len() > 86_400 * 20_000);
+            for index in [0, run.len() - 1] {
+                let which = numbers.which(run.scheduled(index).n);
+                assert_eq!((which.load, which.ordinal as usize), (load, index));
+            }
+        }
+    }
+}

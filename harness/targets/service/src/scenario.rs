@@ -159,6 +159,9 @@ impl Behavior for ScenarioUsers<'_> {
         }
         let user = &mut self.users[turn.user as usize];
         if turn.is_first {
+            if scenario.spec.clear_cookies {
+                user.session.cookies = scenario.blank.cookies.clone();
+            }
             let iteration = Iteration {
                 first: turn,
                 branch: 0..0,

@@ -20,6 +20,8 @@ keys! {
         setup: Option<Steps>;
         /// One step or a list, taken once after the read-back, with the variables and cookies of `setup`.
         teardown: Option<Steps>;
+        /// Begin each iteration without cookies, as a new visitor. Not with `login`.
+        clear_cookies: bool, default false;
         /// Variables that are set at the start of each iteration: `set.sku = "{{ uuid }}"`.
         set: Vec<Variable<Template>> = Kind::Pairs;
     }

@@ -36,9 +36,18 @@ pub(crate) fn read(
     if load.scheme.is_some() && load.has("steps") {
         load.refuse(&["headers"], "it only applies to HTTP", diagnostics);
     }
+    if keys.clear_cookies {
+        load.not_both(
+            ["login", "clear_cookies"],
+            "`clear_cookies` would log the users out",
+            "make the login a step, or keep the cookies",
+            diagnostics,
+        );
+    }
     let mut builder = Builder {
         scenario: Scenario {
             headers: content.headers.clone(),
+            clear_cookies: keys.clear_cookies,
             ..Scenario::default()
         },
         requests: Vec::new(),

@@ -50,7 +50,12 @@ fn file(load: &str) -> String {
 
 /// Each key with two files that differ in it alone.
 pub(super) fn rows() -> Vec<(String, String, String)> {
-    let mut rows = Vec::new();
+    let clearing = |flag| {
+        file(&format!(
+            "users = 1, steps = [{{ request = '/' }}], clear_cookies = {flag}"
+        ))
+    };
+    let mut rows = vec![("load.clear_cookies".to_owned(), clearing(true), clearing(false))];
     for (key, load) in LOAD {
         rows.push((
             format!("load.{key}"),
