@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox, installed, service_turn};
-use super::protocols::records;
+use super::protocols;
 
 fn reply(status: u16, body: &str) -> Vec<u8> {
     response(&format!("{status} X"), "", body.as_bytes())
@@ -323,7 +323,7 @@ fn a_step_is_due_after_the_think_time_and_users_follow_their_stages() {
     "#;
     let (sandbox, server) = (Sandbox::new(), MockServer::on("127.0.0.1:0", |_| reply(200, "")));
     run(&sandbox, &server, load, &[]).expect_of_run(0);
-    let records = records(&sandbox, 0);
+    let records = protocols::requests(&sandbox, 0);
     assert_eq!(records[0].op.intended, 200 * MS);
     for iteration in records.chunks(3) {
         let pause = |step: usize| iteration[step + 1].op.intended - iteration[step].done.timing.done.unwrap();

@@ -19,7 +19,7 @@ pub(crate) fn declared(file: &Reader) -> Vec<String> {
                 for entry in entries {
                     match (entry.key.as_str(), &entry.node.value) {
                         ("capture" | "set", Value::Table(own)) => {
-                            names.extend(own.iter().map(|entry| entry.key.clone()))
+                            names.extend(own.iter().map(|entry| entry.key.clone()));
                         }
                         ("model", _) => names.extend(OF_MODELS.map(str::to_owned)),
                         _ => open.push(&entry.node),
