@@ -56,6 +56,8 @@ mod lifecycle;
 mod load;
 #[path = "support/mock_server.rs"]
 mod mock_server;
+#[path = "commands/models.rs"]
+mod models;
 #[path = "commands/offline.rs"]
 mod offline;
 #[path = "commands/policies.rs"]

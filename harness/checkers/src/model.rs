@@ -154,31 +154,46 @@ fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Re
         });
     }
     report.reads += found.examined;
-    let written = history
-        .operations()
-        .iter()
-        .filter(|op| op.is_acknowledged_write())
-        .map(|op| op.end as u64);
-    let doubt = recorded
-        .doubt
-        .clone()
-        .or_else(|| trial.untested_fault(written.min()?))
-        .or_else(|| {
-            // The checkers of sets and queues notice this themselves.
-            let unread = recorded
-                .final_reads
-                .iter()
-                .filter(|read| read.done.output.is_none())
-                .count();
-            (unread > 0 && matches!(history.model(), Model::Register | Model::Append { .. })).then(|| Doubt {
-                cause: format!(
-                    "keys of the load `{}` could not be read after the load",
-                    recorded.load
-                ),
-                remedy: "check that the service recovers, or lengthen the drain phase".to_owned(),
-            })
-        });
+    let doubt = recorded.doubt.clone().or_else(|| untested(recorded, trial));
     let name = format!("{}: {}", recorded.load, history.model());
     report.checkers.push(model_result(&name, &found, doubt));
     Ok(())
+}
+
+/// The doubt if there was nothing to lose before a fault, or nothing to show a loss after it.
+fn untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
+    let (ops, load) = (recorded.history.operations(), &recorded.load);
+    let written = || ops.iter().filter(|op| op.is_acknowledged_write());
+    trial
+        .untested_fault(written().map(|op| op.end as u64).min()?)
+        .or_else(|| {
+            let cause = match recorded.history.model() {
+                Model::Lock { .. } => {
+                    let last = written()
+                        .filter(|op| op.function() == "acquire")
+                        .map(|op| op.end as u64)
+                        .max()?;
+                    let fault = trial
+                        .faults
+                        .iter()
+                        .find(|fault| fault.effective.as_ref().is_some_and(|effect| last < effect.at))?;
+                    format!(
+                        "the load `{load}` acquired no lock after the fault `{}`",
+                        fault.name
+                    )
+                }
+                Model::Register | Model::Append { .. }
+                    if ops.iter().filter(|op| op.is_final).count() < recorded.final_reads.len().max(1) =>
+                {
+                    format!("some keys of the load `{load}` could not be read at the end")
+                }
+                // The checkers of sets and queues notice this themselves.
+                _ => return None,
+            };
+            Some(Doubt {
+                cause,
+                remedy: "check that the service recovers, and give it more time after the last fault"
+                    .to_owned(),
+            })
+        })
 }

@@ -3,6 +3,7 @@
 mod check;
 pub(crate) mod client;
 mod content;
+pub(crate) mod model;
 mod program;
 mod request;
 mod route;
@@ -141,6 +142,13 @@ const fn is_zero(count: &u32) -> bool {
 
 fn max_response() -> u64 {
     Connection::default().max_response
+}
+
+impl Connection {
+    /// The longest that a request takes: every attempt, and the wait for a free connection.
+    pub fn deadline(&self) -> Duration {
+        self.timeout * u32::from(self.attempts) + Duration::from_secs(1)
+    }
 }
 
 impl Default for Connection {

@@ -8,7 +8,7 @@ mod versions;
 
 use self::graph::{Edge, Graph, Kind, Rule};
 use crate::budget::Budget;
-use crate::history::{History, MicroOp};
+use crate::history::History;
 use crate::model::Isolation;
 use crate::report::{Anomaly, Dependency, Report, Violation};
 use crate::symbol::Symbol;
@@ -53,12 +53,7 @@ pub(crate) fn check(history: &History, isolation: Isolation, budget: &Budget<'_>
             }
         }
     }
-    let mut steps = history
-        .operations
-        .iter()
-        .filter(|op| op.is_ok())
-        .flat_map(|op| op.micro_ops());
-    if !steps.any(|step| matches!(step, MicroOp::Read(_, list) if !list.is_empty())) {
+    if !history.operations.iter().any(|op| op.has_read_a_value()) {
         report.untested("no transaction read an appended element");
     }
 }

@@ -83,7 +83,8 @@ pub struct Operation {
     pub end: i64,
     /// How it ended.
     pub outcome: Outcome,
-    pub(crate) is_final: bool,
+    /// See [`Entry::is_final`].
+    pub is_final: bool,
     pub(crate) key: Symbol,
     pub(crate) action: Action,
 }
@@ -115,6 +116,19 @@ impl Operation {
             Action::Release => "release",
             Action::Transaction(_) => "txn",
         }
+    }
+
+    /// Whether it is a read or a dequeue that returned something.
+    pub fn has_read_a_value(&self) -> bool {
+        self.is_ok()
+            && match &self.action {
+                Action::Read(value) | Action::Dequeue(value) => *value != Symbol::NIL,
+                Action::ReadSet(list) | Action::Drain(list) => !list.is_empty(),
+                _ => self
+                    .micro_ops()
+                    .iter()
+                    .any(|step| matches!(step, MicroOp::Read(_, list) if !list.is_empty())),
+            }
     }
 
     /// Whether the service confirmed a change of its state.

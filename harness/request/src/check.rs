@@ -215,6 +215,14 @@ impl BoundCheck {
         evaluate::capture(&self.root, view, values)
     }
 
+    /// Like [`Self::extract`], but several matches are a JSON array, and no match is the empty text.
+    ///
+    /// # Errors
+    /// If the body is needed and cannot be decoded or is not JSON.
+    pub fn extract_all(&self, view: &ResponseView<'_>, values: &Values<'_>) -> Result<String, String> {
+        evaluate::extract_all(&self.root, view, values)
+    }
+
     /// Evaluates an expression without a comparison as a number: `json('$.total')`, `count('$.items')`.
     ///
     /// # Errors

@@ -18,6 +18,44 @@ pub(super) struct Recorded {
     /// Why operations are missing.
     pub(super) doubt: Option<Doubt>,
     deadline: u64,
+    /// For each function with a response, whether it ever took effect.
+    applied: BTreeMap<String, bool>,
+}
+
+impl Recorded {
+    fn add(&mut self, record: &RequestRecord, input: &Value) -> std::result::Result<(), String> {
+        let input = ModelInput::deserialize(input).map_err(|error| error.to_string())?;
+        let output = record
+            .done
+            .output
+            .as_deref()
+            .map(ModelOutput::deserialize)
+            .transpose();
+        let output = output.map_err(|error| error.to_string())?;
+        if let Some(output) = &output {
+            *self.applied.entry(input.f.clone()).or_default() |= *output != ModelOutput::NotApplied;
+        }
+        push(&mut self.history, record, input.key.into(), input, output)
+    }
+
+    /// A mistake in `applied` or `value` would make a correct service look as if it lost or invented every write.
+    fn suspicion(&self) -> Option<Doubt> {
+        let (load, history) = (&self.load, &self.history);
+        let has_read = matches!(history.model(), Model::Lock { .. })
+            || history.operations().iter().any(|op| op.has_read_a_value());
+        let (cause, key) = match self.applied.iter().find(|(_, is_applied)| !**is_applied) {
+            Some((function, _)) => (
+                format!("no `{function}` of the load `{load}` was applied"),
+                "applied",
+            ),
+            None if !has_read => (format!("no read of the load `{load}` returned a value"), "value"),
+            None => return None,
+        };
+        Some(Doubt {
+            cause,
+            remedy: format!("check the requests, the causes of their failures, and `{key}`"),
+        })
+    }
 }
 
 pub(super) struct Recordings {
@@ -37,6 +75,7 @@ impl Recordings {
                     history,
                     final_reads: Vec::new(),
                     doubt: None,
+                    applied: BTreeMap::new(),
                     deadline,
                 },
             ))
@@ -50,7 +89,7 @@ impl Recordings {
     pub(super) fn add(&mut self, record: &RequestRecord) {
         if let Some(input) = &record.op.input
             && let Some(recorded) = self.by_load.get_mut(&record.op.load)
-            && let Err(why) = decode(&mut recorded.history, record, input)
+            && let Err(why) = recorded.add(record, input)
         {
             recorded.doubt.get_or_insert(Doubt {
                 cause: format!("the record of request {} cannot be decoded: {why}", record.op.id),
@@ -69,8 +108,9 @@ impl Recordings {
                 .and_modify(|recorded| recorded.final_reads.push(record));
         }
         for recorded in self.by_load.values_mut() {
+            recorded.doubt = recorded.doubt.take().or_else(|| recorded.suspicion());
             if recorded.doubt.is_some() {
-                // Without one of the writes, correct reads would look wrong.
+                // With operations missing or misread, correct results would look wrong.
                 recorded.history.truncate(i64::MIN);
             } else if !is_finished {
                 // An operation is recorded when it ends, so only those that began a deadline earlier are certain to be there.
@@ -90,23 +130,6 @@ impl Recordings {
         }
         self.by_load.into_values().collect()
     }
-}
-
-fn decode(history: &mut History, record: &RequestRecord, input: &Value) -> std::result::Result<(), String> {
-    let input = ModelInput::deserialize(input).map_err(|error| error.to_string())?;
-    let output = record
-        .done
-        .output
-        .as_deref()
-        .map(ModelOutput::deserialize)
-        .transpose();
-    push(
-        history,
-        record,
-        input.key.into(),
-        input,
-        output.map_err(|error| error.to_string())?,
-    )
 }
 
 fn push(

@@ -99,6 +99,7 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
 /// Describes the requests of a load.
 fn spec(spec: &RequestSpec) -> String {
     let what = match (&spec.requests[..], &spec.targets) {
+        _ if let Some(model) = &spec.model => format!("operations of the model {}", model.model),
         _ if spec.scenario.is_some() => format!("a scenario of the steps {}", spec.step_names().join(", ")),
         (_, Some(file)) => format!("the requests of {}", file.display()),
         ([one], None) => one.line(),

@@ -7,6 +7,7 @@ use tally_request::{Check, Name, Request, Template};
 use tally_workloads::Fingerprint;
 
 use super::content::Content;
+use super::model::{ModelKeys, ModelSpec};
 use super::scenario::{self, Scenario, ScenarioKeys};
 use super::variables::{if_declared, located, require_in_request};
 use crate::diagnose::Diagnostics;
@@ -34,6 +35,9 @@ pub struct RequestSpec {
     /// How users go through the requests, if they are not sent in rotation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scenario: Option<Scenario>,
+    /// The model whose operations the requests are.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub model: Option<ModelSpec>,
     /// The think time, unless the load's pattern holds it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub think: Option<Think>,
@@ -53,6 +57,9 @@ impl RequestSpec {
 
     /// The names of the steps that are measured, in the order in which the history numbers them.
     pub fn step_names(&self) -> Vec<String> {
+        if let Some(model) = &self.model {
+            return model.step_names();
+        }
         let steps = self.scenario.iter().flat_map(Scenario::measured);
         steps.map(|step| step.name.clone()).collect()
     }
@@ -169,6 +176,8 @@ keys! {
         capture: Option<Check>;
         /// A file of requests in one of vegeta's formats, sent in rotation instead of `request`.
         targets: Option<PathBuf>;
+        /// A model.
+        model: Flat<ModelKeys>;
     }
 
     pub(crate) struct ListedRequest in "[[load.requests]]" {
@@ -196,6 +205,14 @@ keys! {
 impl RequestKeys {
     /// Combines the keys of `load`.
     pub(crate) fn to_spec(&self, load: &Reader, diagnostics: &mut Diagnostics) -> Option<RequestSpec> {
+        let model = self.model.0.to_spec(load, Self::SECTION, diagnostics);
+        if load.has("model") {
+            return model.map(|(model, requests)| RequestSpec {
+                requests,
+                model: Some(model),
+                ..RequestSpec::default()
+            });
+        }
         load.only_with(&["clear_cookies"], "steps", diagnostics);
         load.only_with(&["rows"], "data", diagnostics);
         if load.scheme.is_some() {

@@ -81,8 +81,15 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
 fn missing_check(service: &Service, metric: Metric) -> Option<&'static str> {
     let read_backs = || service.checks.iter().filter_map(|check| check.after.as_ref());
     let has_keys = service.loads.iter().any(|spec| spec.register.is_some());
+    let mut models = service.loads.iter().filter_map(|spec| spec.model.as_ref());
     match metric {
+        _ if models.any(|model| model.detects(metric)) => None,
         Metric::Wrong if has_keys => None,
+        Metric::Lost | Metric::Wrong | Metric::Duplicated | Metric::Conflicting
+            if !service.loads.is_empty() && service.loads.iter().all(|spec| spec.model.is_some()) =>
+        {
+            Some("leave this out: any violation of a model makes the run unsafe")
+        }
         Metric::Lost | Metric::Wrong if read_backs().next().is_none() => {
             Some("add a [[check]] with `when = \"after\"` that reads acknowledged writes back")
         }

@@ -85,6 +85,17 @@ fn group<'t>(pattern: &regex::Regex, text: &'t str) -> Option<&'t str> {
     found.map(|found| found.as_str())
 }
 
+pub(super) fn extract_all(
+    root: &Node<Bound>,
+    answer: &ResponseView<'_>,
+    values: &Values<'_>,
+) -> Result<String, String> {
+    match Context::new(answer, values).value(root) {
+        Ok(value) => Ok(value.text().into_owned()),
+        Err(unreadable) => Err(describe(unreadable, answer)),
+    }
+}
+
 fn describe(unreadable: Unreadable, answer: &ResponseView<'_>) -> String {
     match unreadable {
         Unreadable::Undecided(why) => why,

@@ -145,6 +145,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         return Ok(());
     };
     let sender = Sender {
+        models: &[],
         service,
         plan: &plan,
         numbers: &numbers,

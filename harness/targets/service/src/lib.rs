@@ -16,6 +16,7 @@ mod inputs;
 mod lane;
 mod load;
 mod local;
+mod model;
 mod nodes;
 mod outcome;
 mod probe;

@@ -8,13 +8,14 @@ use tally_agents::Data;
 use tally_clients::Limits;
 use tally_config::{Program, Service, Share};
 use tally_core::{Context, Silent};
-use tally_history::{Cause, Contract, FaultRecord, InitialState};
+use tally_history::{Cause, Contract, FINAL_READS, FaultRecord, InitialState};
 use tally_request::{Name, Template};
 use tally_trial::{LaneReport, Load, Trial, TrialError};
 
 use crate::agent;
 use crate::client::ServiceClient;
 use crate::lane::Numbers;
+use crate::model::{ModelLoad, read_final_state};
 use crate::outcome::Completed;
 use crate::read_back::{Network, Pace, Reader};
 use crate::recorder::Recorder;
@@ -38,6 +39,13 @@ impl ServiceClient<'_> {
         tally_clients::reserve_files(self.service.connection.max_connections as usize);
         Ok(Box::new(ServiceLoad {
             client: self,
+            models: ModelLoad::all(
+                self.trial.experiment,
+                &self.service,
+                &self.loads,
+                &self.scope,
+                initial_state(&self.service),
+            )?,
             trial: self.trial,
             numbers: Numbers::of(self.trial.plan, &self.loads),
             limits: self.probe.options().limits,
@@ -54,6 +62,7 @@ struct ServiceLoad<'a> {
     client: &'a ServiceClient<'a>,
     trial: &'a Trial<'a>,
     numbers: Numbers<'a>,
+    models: Vec<ModelLoad<'a>>,
     limits: Limits,
     recorder: Recorder,
     /// The requests that this process has started, including those in flight; 0 once the load is sent.
@@ -73,6 +82,27 @@ impl ServiceLoad<'_> {
             self.flights.add(&done.record);
         }
         self.recorder.request(done.which, done.record, done.captured);
+    }
+
+    fn read_models(&self, reader: &Reader<'_>, progress: &dyn Fn(usize, usize)) -> Result<(), TrialError> {
+        if !self.models.is_empty() {
+            let mut records = Vec::new();
+            for model in &self.models {
+                records.extend(read_final_state(
+                    model,
+                    reader.transport,
+                    self.trial.plan.phases.drain,
+                    reader.cx,
+                    progress,
+                )?);
+            }
+            self.trial.write(|writer| {
+                writer
+                    .flush()
+                    .and_then(|()| writer.document(FINAL_READS, &records))
+            });
+        }
+        Ok(())
     }
 
     fn with_reader<T>(
@@ -98,6 +128,12 @@ impl ServiceLoad<'_> {
 
 impl Load for ServiceLoad<'_> {
     fn agent_details(&self) -> Result<serde_json::Value, TrialError> {
+        if !self.models.is_empty() {
+            return Err(TrialError::input(
+                "agents cannot send a load with `model`",
+                "run it without agents: its checker needs a single clock",
+            ));
+        }
         let agents = self.trial.agents.map_or(0, |agents| agents.count);
         let connections = connections_for_load(self.trial.experiment, &self.client.service, true);
         if connections < agents {
@@ -139,6 +175,7 @@ impl Load for ServiceLoad<'_> {
 
     fn send(&self) -> Result<Vec<LaneReport>, TrialError> {
         let sender = Sender {
+            models: &self.models,
             service: &self.client.service,
             plan: self.trial.plan,
             numbers: &self.numbers,
@@ -218,6 +255,7 @@ impl Load for ServiceLoad<'_> {
         let trial = self.trial;
         let progress = |done, all| trial.show_counts(&format!("read back {done} of {all},"), &self.counts());
         let read = self.with_reader(faults, &trial.with_grace(GRACE), |reader| {
+            self.read_models(&reader, &progress)?;
             reader.read_all(trial.plan.phases.drain, &progress)
         });
         self.teardown
@@ -239,7 +277,7 @@ impl Load for ServiceLoad<'_> {
 }
 
 /// What may be assumed about the service's data before the first request.
-fn initial_state(service: &Service) -> InitialState {
+pub(crate) fn initial_state(service: &Service) -> InitialState {
     let mut names = service
         .programs
         .iter()

@@ -8,8 +8,8 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tally_config::{Experiment, Plan, Register, Scenario, Service, Url};
-use tally_history::{LoadContract, ReadBackContract, RegisterOp};
+use tally_config::{Experiment, Plan, Register, RequestSpec, Scenario, Service, Url};
+use tally_history::{LoadContract, ModelContract, ReadBackContract, RegisterOp};
 use tally_request::{
     BoundCheck, BoundRequest, BoundTemplate, Call, Draws, Name, ParseError, Request, Scope, Template, Values,
     Within, canonical,
@@ -144,11 +144,14 @@ fn messages(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), Pa
     if !request.is_made() {
         return Ok(());
     }
+    // A model's key, value and expected value.
+    let variables = &["k-0", "1", "1"].map(tally_request::Cell::from);
     let check = |row| {
         request.check(&Values {
             id: "0-0",
             row,
             captured: "0",
+            variables,
             ..Values::NONE
         })
     };
@@ -183,6 +186,15 @@ fn holds<'a>(
     }
 }
 
+/// `scope` with the placeholders of the load's model, if it has one.
+pub(crate) fn model_scope(spec: &RequestSpec, scope: &Scope) -> Scope {
+    let mut scope = scope.clone();
+    if spec.model.is_some() {
+        (scope.variables, scope.captures) = (["key", "value", "expected"].map(str::to_owned).into(), true);
+    }
+    scope
+}
+
 /// What the checkers have to examine of each load.
 pub fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadContract> {
     let loads = experiment.loads.iter().zip(&service.loads);
@@ -197,7 +209,10 @@ pub fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadContract
                         .next()
                         .is_some()
             }),
-        model: None,
+        model: spec.model.as_ref().map(|spec| ModelContract {
+            model: spec.model,
+            deadline: tally_base::nanos(service.connection.deadline()),
+        }),
         reads_keys: matches!(spec.register, Some(Register::Reads { .. })),
         read_backs: service
             .checks_of(&load.name, true)
@@ -264,7 +279,7 @@ impl BoundLoads {
             let scope = Scope {
                 columns: rows.columns.clone(),
                 draws: Draws::new(Stream::new(plan.seed, &load.name, "values").word()),
-                ..scope.clone()
+                ..model_scope(spec, scope)
             };
             if let Some(scenario) = &spec.scenario {
                 loads.push(steps::bind(
@@ -334,6 +349,7 @@ impl BoundLoads {
             }
             loads.push(BoundLoad {
                 has_users: spec.think.is_some()
+                    || spec.model.is_some()
                     || load.pattern.users().is_some() && !service.routed_nodes().is_empty()
                     || matches!(load.pattern, Pattern::Users { .. })
                     || reads_clock(&templates, service),

@@ -11,6 +11,7 @@ use tally_core::{Context, Silent};
 use tally_trial::{Lane, LaneReport, TrialError, run_lanes};
 
 use crate::lane::{Numbers, Requests};
+use crate::model::{ModelLoad, ModelUsers};
 use crate::outcome::{Completed, complete};
 use crate::requests::BoundLoads;
 use crate::scenario::{ScenarioUsers, Steps};
@@ -60,6 +61,7 @@ pub(crate) struct Sender<'a> {
     pub(crate) plan: &'a Plan,
     pub(crate) numbers: &'a Numbers<'a>,
     pub(crate) loads: &'a BoundLoads,
+    pub(crate) models: &'a [ModelLoad<'a>],
     /// See [`options`].
     pub(crate) options: Options,
     pub(crate) share: Share,
@@ -105,8 +107,7 @@ impl Sender<'_> {
             seed: self.plan.seed,
             connections_min: self.share.len(connection.preconnect.into()) as usize,
             life: self.service.workload.is_some().then_some(LIFE),
-            // Room for every attempt, and for waiting until a connection is free.
-            deadline: connection.timeout * u32::from(connection.attempts) + Duration::from_secs(1),
+            deadline: connection.deadline(),
             retry: RetryPolicy {
                 attempts: connection.attempts,
                 attempt_timeout: connection.timeout,
@@ -135,6 +136,9 @@ impl Sender<'_> {
     fn behavior(&self, load: u16) -> Box<dyn Behavior + '_> {
         if let Some(steps) = Steps::of(self.loads, load) {
             return Box::new(ScenarioUsers::new(steps));
+        }
+        if let Some(model) = self.models.iter().find(|model| model.load == load) {
+            return Box::new(ModelUsers::new(model));
         }
         Box::new(Single(self.loads))
     }

@@ -5,6 +5,8 @@ use tally_request::Scope;
 use tally_trial::TrialError;
 
 use crate::cluster::Node;
+use crate::load::initial_state;
+use crate::model::ModelLoad;
 use crate::requests::BoundLoads;
 use crate::routes::ProxiedRoutes;
 use crate::{disks, fault, inputs, scope};
@@ -51,5 +53,6 @@ pub fn check_files(experiment: &Experiment, service: &Service) -> Result<(), Tri
         )?;
     }
     let inputs = inputs::read(service, &plan, &authority)?;
-    BoundLoads::bind(experiment, service, &plan, inputs, &scope, &authority, "0").map(drop)
+    let loads = BoundLoads::bind(experiment, service, &plan, inputs, &scope, &authority, "0")?;
+    ModelLoad::all(experiment, service, &loads, &scope, initial_state(service)).map(drop)
 }

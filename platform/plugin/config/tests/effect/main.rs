@@ -4,6 +4,7 @@
 
 mod cluster;
 mod grpc;
+mod models;
 mod protocols;
 mod rows;
 mod scenario;
@@ -171,6 +172,7 @@ fn of_services() -> impl Iterator<Item = (&'static str, String, String)> {
             (*key, file.to_owned(), other)
         })
         .chain([workload::port_forward()])
+        .chain(models::pairs())
         .chain(
             RUNTIMES
                 .iter()

@@ -1,0 +1,474 @@
+//! `model` in `[[load]]`: the file says how each operation is sent, and Tally generates the operations.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tally_consistency::{Delivery, Isolation, Model};
+use tally_request::{Check, Name, Request, Template};
+
+use super::content::Content;
+use crate::diagnose::Diagnostics;
+use crate::document::Value;
+use crate::keys::{CustomKind, Field, Flat, FromValue, HOUR, Kind, Reader, Section, Table};
+use crate::{Metric, choices, keys};
+
+/// A load with a model.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ModelSpec {
+    /// The model, with what the service promises.
+    pub model: Model,
+    /// One for each of the load's requests.
+    pub operations: Vec<OperationSpec>,
+    /// How many keys are in use at a time.
+    pub keys: u32,
+    /// After how many acknowledged writes a set or list is replaced by a new one.
+    pub writes_per_key: u32,
+    /// How many values a register has; none if they are unique.
+    pub values: Option<u32>,
+    /// How long a lock is held.
+    pub hold: Duration,
+}
+
+/// How to read the response to an operation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OperationSpec {
+    /// What it does.
+    pub function: Function,
+    /// Extracts its result.
+    pub value: Option<Check>,
+    /// Whether it took effect.
+    pub applied: Option<Check>,
+    /// Extracts `{{ captured }}`.
+    pub capture: Option<Check>,
+}
+
+impl ModelSpec {
+    /// The index of an operation, and of its request.
+    pub fn position(&self, function: Function) -> Option<usize> {
+        self.operations
+            .iter()
+            .position(|operation| operation.function == function)
+    }
+
+    /// Whether its checker can count `metric`.
+    pub(crate) fn detects(&self, metric: Metric) -> bool {
+        match (self.model, metric) {
+            (Model::Register | Model::Lock { .. }, metric) => metric == Metric::Conflicting,
+            (Model::Queue { delivery, .. }, Metric::Lost) => delivery != Delivery::AtMostOnce,
+            (Model::Queue { delivery, .. }, Metric::Duplicated) => delivery != Delivery::AtLeastOnce,
+            (Model::Queue { fifo, .. }, Metric::Conflicting) => fifo,
+            (Model::Set { read_your_writes }, Metric::Conflicting) => read_your_writes,
+            _ => true,
+        }
+    }
+
+    /// The names under which results are reported.
+    pub fn step_names(&self) -> Vec<String> {
+        match self.model {
+            Model::Append { .. } => Vec::new(),
+            _ => self
+                .operations
+                .iter()
+                .map(|operation| operation.function.name().to_owned())
+                .collect(),
+        }
+    }
+}
+
+/// Declares each operation once: its key, its variant of [`Function`], its placeholders, and the keys of its table.
+macro_rules! functions {
+    ($($(#[doc = $help:literal])+ $key:ident: $variant:ident, $variables:expr, $results:expr;)+) => {
+        /// An operation of a model.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[serde(rename_all = "lowercase")]
+        pub enum Function { $($(#[doc = $help])+ $variant,)+ }
+
+        impl Function {
+            /// Its key in `[[load]]`.
+            pub const fn name(self) -> &'static str {
+                match self { $(Self::$variant => stringify!($key),)+ }
+            }
+
+            /// The placeholders that its request may have. One that ends in `?` is optional.
+            const fn variables(self) -> &'static [&'static str] {
+                match self { $(Self::$variant => &$variables,)+ }
+            }
+
+            const fn results(self) -> &'static [&'static str] {
+                match self { $(Self::$variant => &$results,)+ }
+            }
+        }
+
+        keys! {
+            pub(crate) struct FunctionKeys in "[[load]]" { $($(#[doc = $help])+ $key: Option<Operation>;)+ }
+        }
+
+        impl FunctionKeys {
+            fn given(&self) -> Vec<(Function, &Operation)> {
+                [$((Function::$variant, &self.$key)),+].into_iter().filter_map(|(function, given)| Some((function, given.as_ref()?))).collect()
+            }
+        }
+    };
+}
+
+functions! {
+    /// register, set, append: reads the value or the elements of `{{ key }}`.
+    read: Read, ["key"], ["value"];
+    /// register: sets `{{ key }}` to `{{ value }}`.
+    write: Write, ["key", "value"], ["applied"];
+    /// register: sets `{{ key }}` to `{{ value }}` if it holds `{{ expected }}`.
+    cas: Cas, ["key", "value", "expected"], ["applied"];
+    /// register: removes `{{ key }}`.
+    delete: Delete, ["key"], ["applied"];
+    /// set: adds `{{ value }}` to `{{ key }}`.
+    add: Add, ["key", "value"], ["applied"];
+    /// queue: puts `{{ value }}` into `{{ key }}`.
+    enqueue: Enqueue, ["key?", "value"], ["applied"];
+    /// queue: takes one element from `{{ key }}`, or nothing if it is empty.
+    dequeue: Dequeue, ["key?"], ["value", "capture"];
+    /// queue: acknowledges the dequeued `{{ value }}`, which would otherwise be delivered again.
+    ack: Ack, ["key?", "value?"], [];
+    /// lock: is sent before each `acquire`, to create a lease or a session.
+    prepare: Prepare, ["key?", "value?"], ["capture"];
+    /// lock: takes `{{ key }}` for the owner `{{ value }}`.
+    acquire: Acquire, ["key?", "value?"], ["applied", "value", "capture"];
+    /// lock: is sent as soon as the lock is granted, to extend its lease.
+    renew: Renew, ["key?", "value?"], [];
+    /// lock: releases `{{ key }}`.
+    release: Release, ["key?", "value?"], [];
+    /// append: appends `{{ value }}` to the list `{{ key }}`, and creates it if necessary.
+    append: Append, ["key", "value"], [];
+    /// append: starts a transaction: `BEGIN ISOLATION LEVEL SERIALIZABLE`, `MULTI`.
+    begin: Begin, [], [];
+    /// append: ends a transaction: `COMMIT`, `EXEC`.
+    commit: Commit, [], [];
+    /// append: sends a whole transaction, instead of `read` and `append`. `{{ value }}` is its steps as JSON.
+    transaction: Transaction, ["value"], ["value", "applied"];
+}
+
+choices! {
+    pub(crate) enum ModelKind {
+        /// Reads, writes, compare-and-sets and deletes of each key are linearizable.
+        Register = "register",
+        /// Elements that were added are found, once, and no others.
+        Set = "set",
+        /// Elements are delivered as `delivery` and `fifo` promise.
+        Queue = "queue",
+        /// A lock never has two holders, and its fencing tokens grow.
+        Lock = "lock",
+        /// Transactions that read lists and append to them satisfy `isolation`.
+        Append = "append",
+    }
+
+    pub(crate) enum DeliveryKind {
+        /// No element is lost.
+        AtLeast = "at-least-once",
+        /// No element is delivered twice.
+        AtMost = "at-most-once",
+        /// No element is lost or delivered twice.
+        Exactly = "exactly-once",
+    }
+
+    pub(crate) enum IsolationKind {
+        /// Transactions see only committed data.
+        ReadCommitted = "read-committed",
+        /// Each transaction reads from one snapshot, and concurrent ones write different keys.
+        Snapshot = "snapshot-isolation",
+        /// Transactions appear to run one at a time.
+        Serializable = "serializable",
+        /// Transactions appear to run one at a time, in real-time order.
+        Strict = "strict-serializable",
+    }
+    @instead { "repeatable-read" => "PostgreSQL's REPEATABLE READ is `snapshot-isolation`; Adya's is checked by `serializable`" }
+}
+
+keys! {
+    pub(crate) struct ModelKeys in "[[load]]" {
+        /// Tally generates the operations of this model, instead of sending `request`, and checks their history.
+        model: Option<ModelKind>;
+        /// How each operation is sent.
+        functions: Flat<FunctionKeys>;
+        /// model: how many keys are in use at a time; fewer keys mean more contention. Default: 4, or 1 for a queue or a lock.
+        keys: Option<u32> = Kind::integer(1, 10_000);
+        /// register: write only the values from 1 to this number. By default all values are unique, which reveals more.
+        values: Option<u32> = Kind::integer(2, 1_000_000);
+        /// set, append: after how many acknowledged writes a key is replaced by a new one. Default: 256 for a set, otherwise 16.
+        writes_per_key: Option<u32> = Kind::integer(1, 10_000);
+        /// set: every read must contain what was acknowledged before it, not just the read after the load.
+        read_your_writes: bool, default false;
+        /// queue: how often an element is delivered.
+        delivery: DeliveryKind, default "at-least-once";
+        /// queue: elements are delivered in the order in which they were enqueued.
+        fifo: bool, default false;
+        /// lock: how long a client holds the lock.
+        hold: Duration = Kind::duration(1, HOUR), default "10ms";
+        /// lock: after this time from a client's first request, the service may give its lock to another. Default: never.
+        lease: Option<Duration> = Kind::duration(10, HOUR);
+        /// append: the isolation level that the service promises.
+        isolation: IsolationKind, default "serializable";
+    }
+
+    pub(crate) struct OperationKeys in "an operation of a model" {
+        /// The request. A string in place of the table is short for this key.
+        request: Option<Request>, required;
+        /// Its headers and body.
+        content: Flat<Content>;
+        /// Where the response has what was read: `json('$.items[*].id')`. Default: the body, or the rows of a query. For
+        /// `acquire`: the fencing token.
+        value: Option<Check>;
+        /// The condition under which a successful response means that the operation took effect: `json('$.count') == 1`.
+        /// Required for `cas` and `acquire`.
+        applied: Option<Check>;
+        /// Extracts `{{ captured }}` for the requests that follow `dequeue`, `prepare` or `acquire`.
+        capture: Option<Check>;
+    }
+}
+
+/// A request, or a table with one.
+pub(crate) struct Operation {
+    request: Request,
+    table: Option<Table<OperationKeys>>,
+}
+
+impl FromValue for Operation {
+    const KIND: Kind = Kind::Custom(&CustomKind {
+        example: "\"GET {{ key }}\"",
+        words: &[],
+        tables: &[OperationKeys::SECTION],
+        schema: |tables| serde_json::json!({ "anyOf": [{ "type": "string" }, tables[0]] }),
+    });
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        if !matches!(field.node.value, Value::Table(_)) {
+            let request = Request::from_value(
+                &Field {
+                    kind: Kind::Text,
+                    ..*field
+                },
+                diagnostics,
+            )?;
+            return Some(Self { request, table: None });
+        }
+        let table = Table::<OperationKeys>::from_value(
+            &Field {
+                kind: OperationKeys::KIND,
+                ..*field
+            },
+            diagnostics,
+        )?;
+        let request = table
+            .keys
+            .content
+            .0
+            .complete(table.keys.request.as_ref(), &table, diagnostics)?;
+        Some(Self {
+            request,
+            table: Some(table),
+        })
+    }
+}
+
+/// Whether `request` has the placeholder of this name.
+pub fn has_placeholder(request: &Request, wanted: &str) -> bool {
+    request
+        .templates()
+        .flat_map(Template::names)
+        .any(|name| match name {
+            Name::Variable(name) => name == wanted,
+            Name::Captured => wanted == "captured",
+            _ => false,
+        })
+}
+
+impl Operation {
+    fn to_spec(
+        &self,
+        function: Function,
+        has_capture: bool,
+        load: &Reader,
+        diagnostics: &mut Diagnostics,
+    ) -> OperationSpec {
+        let name = function.name();
+        let mut refuse = |message: String, help: &str| {
+            load.invalid(name, "F0205", message, diagnostics)
+                .label("this operation")
+                .help(help.to_owned());
+        };
+        for variable in ["key", "value", "expected"] {
+            let declared = function
+                .variables()
+                .iter()
+                .find(|declared| declared.starts_with(variable));
+            match (has_placeholder(&self.request, variable), declared) {
+                (true, None) => refuse(format!("`{name}` has no `{variable}`"), "remove the placeholder"),
+                (false, Some(declared)) if *declared == variable && self.request.body_file.is_none() => {
+                    refuse(
+                        format!("`{name}` does not send `{{{{ {variable} }}}}`"),
+                        "put the placeholder into the request",
+                    );
+                }
+                _ => {}
+            }
+        }
+        if !has_capture && has_placeholder(&self.request, "captured") {
+            refuse(
+                format!("nothing is captured before `{name}`"),
+                "add `capture` to `dequeue`, `prepare` or `acquire`",
+            );
+        }
+        if matches!(function, Function::Cas | Function::Acquire)
+            && !self.table.as_ref().is_some_and(|table| table.has("applied"))
+        {
+            let help = format!(
+                "say which response means success: `{name} = {{ request = \"...\", applied = \"body == 1\" }}`"
+            );
+            refuse(format!("`applied` is missing in `{name}`"), &help);
+        }
+        let check = |key: &str, of: fn(&OperationKeys) -> &Option<Check>, diagnostics: &mut Diagnostics| {
+            let table = self.table.as_ref()?;
+            if !function.results().contains(&key) {
+                table.no_effect(&[key], &format!("for `{name}`"), "remove it", diagnostics);
+            }
+            of(&table.keys).clone()
+        };
+        OperationSpec {
+            function,
+            value: check("value", |keys| &keys.value, diagnostics),
+            applied: check("applied", |keys| &keys.applied, diagnostics),
+            capture: check("capture", |keys| &keys.capture, diagnostics),
+        }
+    }
+}
+
+impl ModelKeys {
+    /// The model and the requests of its operations; none if `load` has no valid model. It excludes the other keys of `outer`.
+    pub(super) fn to_spec(
+        &self,
+        load: &Reader,
+        outer: &Section,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<(ModelSpec, Vec<Request>)> {
+        let mut foreign: Vec<_> = Self::SECTION.all_keys(&[]).iter().map(|key| key.name).collect();
+        load.only_with(&foreign, "model", diagnostics);
+        let kind = self.model?;
+        let others: Vec<_> = outer
+            .all_keys(&[])
+            .iter()
+            .map(|key| key.name)
+            .filter(|key| !foreign.contains(key))
+            .collect();
+        load.no_effect(
+            &others,
+            "with `model`",
+            "each operation has its own request; common headers go into [target]",
+            diagnostics,
+        );
+        let (required, optional): (&[&str], &[&str]) = match kind {
+            ModelKind::Register => (&["read", "write"], &["cas", "delete", "values"]),
+            ModelKind::Set => (&["add", "read"], &["read_your_writes", "writes_per_key"]),
+            ModelKind::Queue => (&["enqueue", "dequeue"], &["ack", "delivery", "fifo"]),
+            ModelKind::Lock => (&["acquire", "release"], &["prepare", "renew", "hold", "lease"]),
+            ModelKind::Append if load.has("transaction") => {
+                (&["transaction"], &["isolation", "writes_per_key"])
+            }
+            ModelKind::Append => (
+                &["read", "append"],
+                &["begin", "commit", "isolation", "writes_per_key"],
+            ),
+        };
+        let context = format!("for `model = \"{}\"`", kind.name());
+        let own = [required, optional, &["keys"]].concat();
+        foreign.retain(|key| *key != "model" && !own.contains(key));
+        load.no_effect(
+            &foreign,
+            &context,
+            &format!("remove it; this load can have `{}`", own.join("`, `")),
+            diagnostics,
+        );
+        for key in required.iter().filter(|key| !load.has(key)) {
+            load.lacks(
+                format!("`{key}` is missing {context}"),
+                format!("say how it is sent: `{key} = \"...\"`"),
+                diagnostics,
+            );
+        }
+        self.check_combinations(load, diagnostics);
+        let (mut operations, mut requests) = (Vec::<OperationSpec>::new(), Vec::new());
+        for (function, operation) in self.functions.0.given() {
+            let has_capture = operations.iter().any(|earlier| earlier.capture.is_some());
+            operations.push(operation.to_spec(function, has_capture, load, diagnostics));
+            requests.push(operation.request.clone());
+        }
+        let spec = ModelSpec {
+            model: self.promise(kind),
+            operations,
+            keys: self
+                .keys
+                .unwrap_or(if matches!(kind, ModelKind::Queue | ModelKind::Lock) {
+                    1
+                } else {
+                    4
+                }),
+            writes_per_key: self
+                .writes_per_key
+                .unwrap_or(if kind == ModelKind::Set { 256 } else { 16 }),
+            values: self.values,
+            hold: self.hold,
+        };
+        Some((spec, requests))
+    }
+
+    fn check_combinations(&self, load: &Reader, diagnostics: &mut Diagnostics) {
+        if load.scheme.is_none() {
+            load.refuse(
+                &["begin", "commit"],
+                "over HTTP, send all steps in one `transaction`",
+                diagnostics,
+            );
+        } else {
+            load.only_with(&["begin"], "commit", diagnostics);
+            load.only_with(&["commit"], "begin", diagnostics);
+        }
+        if self.delivery != DeliveryKind::AtLeast {
+            let message = "a queue with `ack` delivers an element again if that request fails";
+            load.not_both(
+                ["ack", "delivery"],
+                message,
+                "write `delivery = \"at-least-once\"`",
+                diagnostics,
+            );
+        }
+    }
+
+    fn promise(&self, kind: ModelKind) -> Model {
+        match kind {
+            ModelKind::Register => Model::Register,
+            ModelKind::Set => Model::Set {
+                read_your_writes: self.read_your_writes,
+            },
+            ModelKind::Queue => Model::Queue {
+                delivery: match self.delivery {
+                    DeliveryKind::AtLeast => Delivery::AtLeastOnce,
+                    DeliveryKind::AtMost => Delivery::AtMostOnce,
+                    DeliveryKind::Exactly => Delivery::ExactlyOnce,
+                },
+                fifo: self.fifo,
+                redelivers: self.functions.0.ack.is_some(),
+            },
+            // The service's clock may run 1 % fast, and counts in whole milliseconds.
+            ModelKind::Lock => Model::Lock {
+                lease: self
+                    .lease
+                    .map(|lease| (lease.as_nanos() as u64 / 100 * 99).saturating_sub(2_000_000)),
+            },
+            ModelKind::Append => Model::Append {
+                isolation: match self.isolation {
+                    IsolationKind::ReadCommitted => Isolation::ReadCommitted,
+                    IsolationKind::Snapshot => Isolation::SnapshotIsolation,
+                    IsolationKind::Serializable => Isolation::Serializable,
+                    IsolationKind::Strict => Isolation::StrictSerializable,
+                },
+            },
+        }
+    }
+}

@@ -1,0 +1,159 @@
+//! After the load: reads every key of a model, or drains its queues. Missing elements get the drain phase to appear.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use serde_json::json;
+use tally_base::nanos;
+use tally_config::ModelFunction as Function;
+use tally_consistency::{Delivery, Model};
+use tally_core::Context;
+use tally_history::RequestRecord;
+use tally_trial::TrialError;
+
+use super::ModelLoad;
+use super::behavior::follow_up;
+use super::generator::Call;
+use super::result::Reply;
+use crate::read_back::{Pace, Transport};
+
+/// The pause after a round without progress.
+const PAUSE: Duration = Duration::from_millis(200);
+/// The most dequeues from one queue in a round; their acks wait for its end.
+const BATCH: usize = 64;
+
+struct Attempt {
+    record: RequestRecord,
+    reply: Option<Reply>,
+}
+
+/// Reads until everything is found, or nothing new has been for `drain`. `progress` gets the settled keys and their total.
+pub(crate) fn read_final_state(
+    model: &ModelLoad<'_>,
+    transport: &dyn Transport,
+    drain: Duration,
+    cx: &dyn Context,
+    progress: &dyn Fn(usize, usize),
+) -> Result<Vec<RequestRecord>, TrialError> {
+    let mut pending = model.generator().final_reads();
+    let (total, is_queue) = (pending.len(), model.has(Function::Dequeue));
+    let may_lose = matches!(
+        model.spec.model,
+        Model::Queue {
+            delivery: Delivery::AtMostOnce,
+            ..
+        }
+    );
+    // For each key: its latest attempt, and the fewest elements that have been missing.
+    let (mut latest, mut fewest) = (BTreeMap::<u32, Attempt>::new(), BTreeMap::new());
+    let (mut records, mut deadline) = (Vec::new(), transport.now() + nanos(drain));
+    while !pending.is_empty() && !cx.is_cancelled() {
+        progress(total - pending.len(), total);
+        let is_last = transport.now() >= deadline;
+        let calls = pending.iter().flat_map(|call| {
+            let reply = latest.get(&call.key).and_then(|attempt| attempt.reply.as_ref());
+            let has_more = is_queue && reply.is_some_and(|reply| !reply.elements().is_empty());
+            vec![
+                call.clone();
+                if has_more {
+                    model.generator().missing(call.key, &[]).clamp(4, BATCH)
+                } else {
+                    1
+                }
+            ]
+        });
+        let (calls, mut acks): (Vec<_>, _) = (calls.collect(), Vec::new());
+        for (call, attempt) in send(model, &calls, transport, cx)? {
+            acks.extend(
+                follow_up(model, call, &attempt.record.done, attempt.reply.as_ref()).map(|(ack, _)| ack),
+            );
+            records.extend(
+                latest
+                    .insert(call.key, attempt)
+                    .filter(|_| is_queue)
+                    .map(|earlier| earlier.record),
+            );
+        }
+        send(model, &acks, transport, cx)?;
+        let mut has_progress = false;
+        pending.retain(|call| {
+            let Some(Attempt {
+                record,
+                reply: Some(reply),
+            }) = latest.get_mut(&call.key)
+            else {
+                return true;
+            };
+            let missing = model.generator().missing(call.key, reply.elements());
+            let fewest = fewest.entry(call.key).or_insert(usize::MAX);
+            has_progress |= missing < *fewest;
+            *fewest = missing.min(*fewest);
+            !((missing == 0 || may_lose) && mark_final(record, reply, is_queue))
+        });
+        if has_progress {
+            deadline = transport.now() + nanos(drain);
+        } else if is_last && !cx.is_cancelled() {
+            for call in pending.drain(..) {
+                if let Some(Attempt {
+                    record,
+                    reply: Some(reply),
+                }) = latest.get_mut(&call.key)
+                    && record.done.timing.sent >= Some(deadline)
+                {
+                    mark_final(record, reply, is_queue);
+                }
+            }
+        } else if !pending.is_empty() {
+            transport.sleep(PAUSE, &|| cx.is_cancelled());
+        }
+    }
+    records.extend(latest.into_values().map(|attempt| attempt.record));
+    Ok(records)
+}
+
+/// Declares that a read shows the final state, unless it is of a queue that is not empty yet.
+fn mark_final(record: &mut RequestRecord, reply: &Reply, is_queue: bool) -> bool {
+    let is_final = reply.is_applied && (!is_queue || reply.elements().is_empty());
+    if let Some(input) = record.op.input.as_mut().filter(|_| is_final) {
+        input["final"] = json!(true);
+        if is_queue {
+            input["f"] = json!("drain");
+        }
+    }
+    is_final
+}
+
+/// Ends early after several requests without a response, each of which may take a timeout.
+fn send<'a>(
+    model: &ModelLoad<'_>,
+    calls: &'a [Call],
+    transport: &dyn Transport,
+    cx: &dyn Context,
+) -> Result<Vec<(&'a Call, Attempt)>, TrialError> {
+    const READERS: u32 = 4;
+    let (first, mut attempts, silent) = (model.generator().next_number, Vec::new(), std::cell::Cell::new(0));
+    if !calls.is_empty() {
+        transport.send(
+            calls.len(),
+            &|index, out| model.write(&calls[index], first + index as u32, out),
+            // One consumer sees the order of a queue.
+            Pace {
+                readers: if model.has(Function::Dequeue) { 1 } else { READERS },
+                think: Duration::ZERO,
+                node: None,
+            },
+            &mut |exchange| {
+                let call = &calls[exchange.sent.n as usize];
+                let (record, reply) = model.complete(call, first + exchange.sent.n as u32, None, exchange);
+                silent.set(if exchange.response.is_some() {
+                    0
+                } else {
+                    silent.get() + 1
+                });
+                attempts.push((call, Attempt { record, reply }));
+            },
+            &|| cx.is_cancelled() || silent.get() >= READERS,
+        )?;
+    }
+    Ok(attempts)
+}

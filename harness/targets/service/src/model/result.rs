@@ -1,0 +1,285 @@
+//! Reads the result of an operation from its response. Tally writes only numbers, so anything else cannot be evaluated.
+
+use std::time::Duration;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use serde_json::{Value, json};
+use tally_clients::Response;
+use tally_config::{ModelFunction as Function, OperationSpec};
+use tally_consistency::Model;
+use tally_history::{Completion, ModelOutput};
+use tally_request::{
+    BoundCheck, Check, CheckOutcome, Headers, ParseError, ResponseView, Scope, Status, Syntax,
+};
+
+use super::ModelLoad;
+use super::generator::Call;
+use crate::transcript::excerpt;
+
+/// See [`OperationSpec`].
+#[derive(Debug)]
+pub(super) struct Extractors {
+    value: Option<BoundCheck>,
+    applied: Option<BoundCheck>,
+    capture: Option<BoundCheck>,
+}
+
+impl Extractors {
+    pub(super) fn bind(
+        spec: &OperationSpec,
+        syntax: Option<Syntax>,
+        commands: usize,
+        scope: &Scope,
+    ) -> Result<Self, ParseError> {
+        let value = match (&spec.value, spec.function) {
+            (None, Function::Read | Function::Dequeue | Function::Transaction) if commands > 1 => {
+                let help = "say which one has the result: `value = \"json('$[1]')\"`".to_owned();
+                return Err(ParseError {
+                    start: 0,
+                    end: 0,
+                    message: "it has several commands".to_owned(),
+                    help,
+                });
+            }
+            (None, Function::Read | Function::Dequeue | Function::Transaction) => {
+                Some(Check::parse(if syntax == Some(Syntax::Sql) {
+                    "json('$.rows[*].*')"
+                } else {
+                    "body"
+                })?)
+            }
+            (value, _) => value.clone(),
+        };
+        let bind = |check: Option<&Check>| check.map(|check| check.bind(scope)).transpose();
+        Ok(Self {
+            value: bind(value.as_ref())?,
+            applied: bind(spec.applied.as_ref())?,
+            capture: bind(spec.capture.as_ref())?,
+        })
+    }
+}
+
+/// What a response shows.
+#[derive(Debug, Default)]
+pub(super) struct Reply {
+    pub(super) is_applied: bool,
+    /// The elements of each read. A value or a token is a list of at most one.
+    pub(super) reads: Vec<Vec<u64>>,
+    pub(super) captured: Option<String>,
+}
+
+impl Reply {
+    const fn applied(reads: Vec<Vec<u64>>) -> Self {
+        Self {
+            is_applied: true,
+            reads,
+            captured: None,
+        }
+    }
+
+    pub(super) fn elements(&self) -> &[u64] {
+        self.reads.first().map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn output(&self, call: &Call, model: Model) -> ModelOutput {
+        match model {
+            _ if !self.is_applied => ModelOutput::NotApplied,
+            _ if self.reads.is_empty() => ModelOutput::Applied,
+            Model::Set { .. } => ModelOutput::Value(json!(self.elements())),
+            Model::Append { .. } => {
+                let mut steps = call.micro_ops(Value::from);
+                for (step, list) in steps
+                    .as_array_mut()
+                    .into_iter()
+                    .flatten()
+                    .filter(|step| step[0] == "r")
+                    .zip(&self.reads)
+                {
+                    step[2] = json!(list);
+                }
+                ModelOutput::Value(steps)
+            }
+            _ => ModelOutput::Value(json!(self.elements().first())),
+        }
+    }
+}
+
+/// None if the response is an error, whose outcome `done` has. The error says why the response cannot be evaluated.
+pub(super) fn reply(
+    model: &ModelLoad<'_>,
+    call: &Call,
+    n: u32,
+    response: &Response,
+    done: &Completion,
+) -> Result<Option<Reply>, String> {
+    let (parts, request) = (model.parts(call), model.request(call));
+    let status = request.protocol.status(response);
+    match parts[0].function {
+        _ if done.failed_check.is_some() => Ok(None),
+        Function::Read | Function::Dequeue if status.is_gone() || status == Status::Http(204) => {
+            Ok(Some(Reply::applied(vec![Vec::new()])))
+        }
+        Function::Delete if status.is_gone() => Ok(Some(Reply::applied(Vec::new()))),
+        Function::Cas if status == Status::Http(412) => Ok(Some(Reply::default())),
+        Function::Acquire if matches!(status, Status::Http(409 | 412 | 423)) => Ok(Some(Reply::default())),
+        _ if !done.is_acknowledged() => Ok(None),
+        _ => request
+            .decode(response, Duration::ZERO, |view| match &parts[..] {
+                [one] => single(model, one, n, view),
+                parts => composite(model, parts, n, view),
+            })?
+            .map(Some),
+    }
+}
+
+fn single(model: &ModelLoad<'_>, call: &Call, n: u32, view: &ResponseView<'_>) -> Result<Reply, String> {
+    let extractors = &model.extractors[model.index(call)];
+    model.with_values(call, n, |values| {
+        match extractors
+            .applied
+            .as_ref()
+            .map(|applied| applied.judge(view, values))
+        {
+            Some(CheckOutcome::Gone(_) | CheckOutcome::Failed(_)) => return Ok(Reply::default()),
+            Some(CheckOutcome::NotJson(why) | CheckOutcome::Undecided(why)) => {
+                return Err(format!("`applied`: {why}"));
+            }
+            Some(CheckOutcome::Passed) | None => {}
+        }
+        let mut reply = Reply::applied(
+            match extractors
+                .value
+                .as_ref()
+                .map(|value| value.extract_all(view, values))
+                .transpose()?
+            {
+                None => Vec::new(),
+                Some(text) if call.function == Function::Transaction => completed_steps(call, &text)?,
+                Some(text) => vec![numbers(&text)?],
+            },
+        );
+        match (model.spec.model, reply.reads.first().map(Vec::len)) {
+            (Model::Set { .. } | Model::Append { .. }, _) => {}
+            (Model::Lock { .. }, Some(0)) => return Err("`value` finds no fencing token".to_owned()),
+            (_, Some(count @ 2..)) => {
+                return Err(format!("`value` finds {count} numbers where one is needed"));
+            }
+            (_, Some(0)) => return Ok(reply),
+            _ => {}
+        }
+        if let Some(capture) = &extractors.capture {
+            reply.captured = Some(
+                capture
+                    .extract(view, values)?
+                    .ok_or("the response has nothing to capture")?,
+            );
+        }
+        Ok(reply)
+    })
+}
+
+/// Splits the results of `begin`, the steps and `commit`.
+fn composite(
+    model: &ModelLoad<'_>,
+    parts: &[Call],
+    n: u32,
+    view: &ResponseView<'_>,
+) -> Result<Reply, String> {
+    let commands = |part: &Call| model.request(part).bound.commands().len();
+    let (begin, steps) = (commands(&parts[0]), &parts[1..parts.len() - 1]);
+    let end = begin + steps.iter().map(commands).sum::<usize>();
+    let results = view
+        .json()
+        .and_then(Value::as_array)
+        .and_then(|all| match all.get(begin..end)? {
+            // Redis returns the results of queued commands in the reply to EXEC.
+            [first, ..] if model.syntax == Some(Syntax::Resp) && first == "QUEUED" => {
+                let executed = all[end..].iter().find_map(Value::as_array)?;
+                executed
+                    .get(all[..begin].iter().filter(|reply| *reply == "QUEUED").count()..)?
+                    .get(..end - begin)
+            }
+            own => Some(own),
+        });
+    let mut results = results.ok_or("the response does not have a result for each step")?;
+    let mut reads = Vec::new();
+    for step in steps {
+        let own;
+        (own, results) = results.split_at(commands(step));
+        if step.function == Function::Read {
+            let body = if let [one] = own {
+                one.to_string()
+            } else {
+                json!(own).to_string()
+            };
+            let headers: &Headers<'_> = &|_| None;
+            let view = ResponseView::of_commands(view.status(), headers, body.as_bytes(), Duration::ZERO);
+            reads.extend(single(model, step, n, &view)?.reads);
+        }
+    }
+    Ok(Reply::applied(reads))
+}
+
+/// The reads in `[["append", key, 1], ["r", key, [1]]]`.
+fn completed_steps(call: &Call, text: &str) -> Result<Vec<Vec<u64>>, String> {
+    let steps = serde_json::from_str::<Vec<(String, Value, Value)>>(text)
+        .ok()
+        .filter(|steps| {
+            steps
+                .iter()
+                .map(|step| step.0 == "r")
+                .eq(call.steps.iter().map(|step| step.function == Function::Read))
+        });
+    let steps = steps.ok_or_else(|| {
+        format!(
+            "`{}` is not the transaction with its reads filled in",
+            excerpt(text)
+        )
+    })?;
+    steps
+        .iter()
+        .filter(|step| step.0 == "r")
+        .map(|step| numbers(&step.2.to_string()))
+        .collect()
+}
+
+/// The numbers of a JSON or SQL array, or of a text with separators. Each may be in Base64, which never begins with a digit here.
+fn numbers(text: &str) -> Result<Vec<u64>, String> {
+    let words = text.split(|c: char| c.is_whitespace() || "[]{},\"".contains(c));
+    let numbers = words.filter(|word| !["", "null"].contains(word)).map(|word| {
+        word.parse()
+            .ok()
+            .or_else(|| String::from_utf8(STANDARD.decode(word).ok()?).ok()?.parse().ok())
+    });
+    let numbers: Option<_> = numbers.collect();
+    numbers.ok_or_else(|| {
+        format!(
+            "`{}` is not a number or a list of numbers; set `value` to where the response has them",
+            excerpt(text)
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::numbers;
+
+    #[test]
+    fn lists_are_read_in_their_usual_forms_and_nothing_else_is() {
+        for text in [
+            "[1,23]",
+            "[[\"1\", \"23\"]]",
+            "{1,23}",
+            ",1,23",
+            "1 23\n",
+            "[\"MQ==\",\"MjM=\"]",
+        ] {
+            assert_eq!(numbers(text), Ok(vec![1, 23]), "{text}");
+        }
+        assert_eq!(numbers("[null]"), Ok(vec![]));
+        for text in ["{\"value\": 1}", "{\"1\": 2}", "1.5", "OK"] {
+            assert!(numbers(text).is_err(), "{text}");
+        }
+    }
+}
