@@ -40,7 +40,7 @@ fn experiment(sandbox: &Sandbox, defect: &str, keys: &str) -> String {
     sandbox.write("store.py", STORE);
     let at = if keys.contains("at =") { "" } else { "at = '1s'" };
     let text = format!(
-        "version = 1\nname = 'store'\nphases.measure = '2s'\n\
+        "version = 1\nname = 'store'\nseed = 2\nphases.measure = '2s'\n\
          target.command = ['python3', 'store.py', '{{{{ port }}}}', '{{{{ folder }}}}', '{defect}']\n\
          [[load]]\nname = 'put'\npattern = 'constant'\nrate = '15/s'\nrequest = 'PUT /{{{{ id }}}}'\n\
          [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /{{{{ id }}}}'\nthat = 'status == 200'\nwithin = '100ms'\n\
@@ -80,6 +80,7 @@ fn a_torn_write_stops_a_store_that_trusts_its_log() {
     );
 }
 
+/// With the seed of these tests, the rename is among the operations that are undone.
 #[test]
 fn a_missing_directory_sync_loses_writes() {
     catches("no-directory-sync", "names = 'any'", 4, "its rename from new");

@@ -2,7 +2,7 @@
 
 use tally_history::FaultRecord;
 
-use crate::document::Document;
+use crate::document::{Detail, Document};
 use crate::run_report::TrialReport;
 use crate::table::{Layout, Table, Text};
 use crate::unit;
@@ -43,6 +43,14 @@ fn files(doc: &mut Document, trial: &TrialReport) {
                 .as_ref()
                 .is_some_and(|found| found.by_fault.contains_key(&fault.name))
     };
+    // Lost files are normal, and worth the space only on a page or if they may explain a failure.
+    let is_violated = trial
+        .correctness
+        .as_ref()
+        .is_some_and(|found| !found.violations.is_empty());
+    if !doc.shows(Detail::Full) && !is_violated && !trial.faults.iter().any(is_blamed) {
+        return;
+    }
     // The list may be cut, so the faults that did harm come first.
     let mut faults: Vec<&FaultRecord> = trial.faults.iter().collect();
     faults.sort_by_key(|fault| !is_blamed(fault));

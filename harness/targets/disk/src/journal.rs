@@ -135,6 +135,12 @@ fn tear(changes: &[Change], content: &mut Content, unit: u64, random: &mut ChaCh
         kept.bytes += change.written() as u64;
     }
     if let Change::Write { offset, bytes } = last {
+        // File systems grow a file page by page.
+        let unit = if offset + bytes.len() as u64 > content.length() {
+            PAGE
+        } else {
+            unit
+        };
         let cuts = [unit, SECTOR].map(|unit| boundaries(*offset, bytes.len(), unit).collect::<Vec<_>>());
         if let Some(cuts) = cuts.iter().find(|cuts| !cuts.is_empty()) {
             let cut = cuts[random.random_range(0..cuts.len())];
@@ -280,6 +286,12 @@ mod tests {
                 .iter()
                 .any(|left| left.contains(&0) && left.contains(&2))
         );
+    }
+
+    #[test]
+    fn a_large_append_is_torn_between_pages() {
+        let lengths = (0..30).map(|seed| crash(&[write(0, 16_384, 1)], DataState::Torn, seed).1.len());
+        assert_eq!(lengths.collect::<BTreeSet<_>>(), [4_096, 8_192, 12_288].into());
     }
 
     #[test]
