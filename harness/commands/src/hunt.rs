@@ -178,7 +178,10 @@ fn present(
         .collect();
     let exit = runner.finish(first.exit);
     let (reproduced, runs) = (results.iter().filter(|did| **did).count(), results.len());
-    let remark = format!("It reproduced in {reproduced} of {runs} runs.");
+    let remark = match runs {
+        0 => "The search ended before it was confirmed.".to_owned(),
+        _ => format!("It reproduced in {reproduced} of {runs} runs."),
+    };
     output.line(&format!(
         "{}  {}\n\n{coverage}\n",
         first.exit.word(),
