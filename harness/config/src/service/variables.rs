@@ -7,7 +7,7 @@ use crate::document::{Node, Value};
 use crate::keys::Reader;
 
 /// The variables of a load with `model`.
-const OF_MODELS: [&str; 3] = ["key", "value", "expected"];
+pub(super) const OF_MODELS: [&str; 3] = ["key", "value", "expected"];
 
 /// The variables of all loads.
 pub(crate) fn declared(file: &Reader) -> Vec<String> {

@@ -47,7 +47,6 @@ struct Entry<'a> {
 
 #[derive(Deserialize)]
 struct HarResponse<'a> {
-    /// A number, which some programs write as a text or with a point.
     #[serde(default)]
     status: Value,
     #[serde(borrow)]
@@ -79,9 +78,7 @@ impl HarResponse<'_> {
     }
 
     fn status(&self) -> i64 {
-        let text = self.status.as_str().and_then(|text| text.trim().parse().ok());
-        text.or_else(|| self.status.as_f64())
-            .map_or(0, |status| status as i64)
+        integer(&self.status)
     }
 }
 
@@ -159,6 +156,12 @@ pub fn har(source: &str) -> Result<Imported, ParseError> {
     Ok(imported)
 }
 
+/// A number, which some programs write as a text or with a point; 0 if it is missing.
+fn integer(value: &Value) -> i64 {
+    let text = value.as_str().and_then(|text| text.trim().parse().ok());
+    text.or_else(|| value.as_f64()).map_or(0, |number| number as i64)
+}
+
 /// Where a line and column are, both from 1, in bytes.
 fn offset(source: &str, line: usize, column: usize) -> usize {
     let before = source.split_inclusive('\n').take(line.saturating_sub(1));
@@ -217,7 +220,7 @@ fn taken(entry: Entry<'_>, index: usize, secrets: &mut Secrets) -> Result<Record
         .as_str()
         .and_then(|text| text.parse().ok())
         .map(jiff::Timestamp::as_millisecond);
-    let took = entry.time.as_f64().unwrap_or(0.0).max(0.0) as i64;
+    let took = integer(&entry.time).max(0);
     Ok(Recorded {
         span: start.map(|start| (start, start.saturating_add(took))),
         ..recorded

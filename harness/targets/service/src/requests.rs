@@ -78,6 +78,99 @@ pub(crate) struct BoundLoad {
 }
 
 impl BoundLoad {
+    /// Binds the load with this `index`.
+    fn bind(
+        index: usize,
+        load: &tally_config::Load,
+        input: Input,
+        service: &Service,
+        plan: &Plan,
+        scope: &Scope,
+        authority: &str,
+    ) -> Result<Self, TrialError> {
+        let (spec, planned) = (&service.loads[index], &plan.loads[index]);
+        let scope = Scope {
+            columns: input.rows.columns.clone(),
+            draws: Draws::new(Stream::new(plan.seed, &load.name, "values").word()),
+            ..model_scope(spec, scope)
+        };
+        if let Some(scenario) = &spec.scenario {
+            return steps::bind(&load.name, scenario, input, service, plan, scope, authority);
+        }
+        let (templates, rows) = (input.requests, input.rows);
+        let place = |what: &str| format!("{what} of the load `{}`", load.name);
+        let requests = templates.iter().map(|request| {
+            let bound = PreparedRequest::new(request, service, &scope, authority);
+            bound.map_err(|error| flawed(&place("the request"), error))
+        });
+        let checks = service.checks_of(&load.name, false).map(|check| {
+            let bound = check.that.bind(&scope);
+            let bound = bound.map_err(|error| flawed(&place(&format!("the check `{}`", check.name)), error));
+            Ok((check.name.clone(), bound?))
+        });
+        let capture = spec
+            .capture
+            .as_ref()
+            .map(|capture| capture.bind(&scope))
+            .transpose();
+        let capture = capture.map_err(|error| flawed(&place("`capture`"), error))?;
+        let later = Scope {
+            captures: capture.is_some(),
+            ..scope.clone()
+        };
+        let read_backs = service.checks_of(&load.name, true).filter_map(|check| {
+            let bound = ReadBackCheck::bind(check, service, plan, &later, authority).transpose()?;
+            Some(bound.map_err(|error| flawed(&place(&format!("the check `{}`", check.name)), error)))
+        });
+        let requests: Vec<PreparedRequest> = requests.collect::<Result<_, _>>()?;
+        let mut read_backs: Vec<ReadBackCheck> = read_backs.collect::<Result<_, TrialError>>()?;
+        for check in &mut read_backs {
+            check
+                .request
+                .bound
+                .reads_back(requests.iter().map(|request| &request.bound), capture.as_ref());
+        }
+        for request in requests
+            .iter()
+            .chain(read_backs.iter().map(|check| &check.request))
+        {
+            let fits = messages(&request.bound, &rows, planned.requests);
+            fits.map_err(|error| flawed(&place("a request"), error))?;
+        }
+        for check in &read_backs {
+            holds(&check.name, &check.that, check.request.bound.call().into_iter())?;
+        }
+        let checks: Vec<_> = checks.collect::<Result<_, TrialError>>()?;
+        for (name, check) in &checks {
+            holds(
+                name,
+                check,
+                requests.iter().filter_map(|request| request.bound.call()),
+            )?;
+        }
+        Ok(Self {
+            has_users: spec.think.is_some()
+                || spec.model.is_some()
+                || load.pattern.users().is_some() && !service.routed_nodes().is_empty()
+                || matches!(load.pattern, Pattern::Users { .. })
+                || reads_clock(&templates, service),
+            requests,
+            lines: templates.iter().map(Request::line).collect(),
+            checks,
+            register: match &spec.register {
+                None => None,
+                Some(register) => {
+                    let bound = bind(register, &scope);
+                    Some(bound.map_err(|error| flawed(&place("`reads` or `writes`"), error))?)
+                }
+            },
+            scenario: None,
+            read_backs,
+            capture,
+            rows,
+        })
+    }
+
     /// Where a response has the value of the key, if this load reads keys.
     pub(crate) const fn read_value(&self) -> Option<&BoundCheck> {
         match &self.register {
@@ -264,111 +357,11 @@ impl BoundLoads {
         authority: &str,
         tag: &str,
     ) -> Result<Self, TrialError> {
-        let mut loads = Vec::new();
-        let all = experiment
-            .loads
-            .iter()
-            .zip(&service.loads)
-            .zip(&plan.loads)
-            .zip(inputs);
-        for (((load, spec), planned), input) in all {
-            let Input {
-                requests: templates,
-                rows,
-            } = input;
-            let scope = Scope {
-                columns: rows.columns.clone(),
-                draws: Draws::new(Stream::new(plan.seed, &load.name, "values").word()),
-                ..model_scope(spec, scope)
-            };
-            if let Some(scenario) = &spec.scenario {
-                loads.push(steps::bind(
-                    &load.name,
-                    scenario,
-                    Input {
-                        requests: templates,
-                        rows,
-                    },
-                    service,
-                    plan,
-                    scope,
-                    authority,
-                )?);
-                continue;
-            }
-            let place = |what: &str| format!("{what} of the load `{}`", load.name);
-            let requests = templates.iter().map(|request| {
-                let bound = PreparedRequest::new(request, service, &scope, authority);
-                bound.map_err(|error| flawed(&place("the request"), error))
-            });
-            let checks = service.checks_of(&load.name, false).map(|check| {
-                let bound = check.that.bind(&scope);
-                let bound =
-                    bound.map_err(|error| flawed(&place(&format!("the check `{}`", check.name)), error));
-                Ok((check.name.clone(), bound?))
-            });
-            let capture = spec
-                .capture
-                .as_ref()
-                .map(|capture| capture.bind(&scope))
-                .transpose();
-            let capture = capture.map_err(|error| flawed(&place("`capture`"), error))?;
-            let later = Scope {
-                captures: capture.is_some(),
-                ..scope.clone()
-            };
-            let read_backs = service.checks_of(&load.name, true).filter_map(|check| {
-                let bound = ReadBackCheck::bind(check, service, plan, &later, authority).transpose()?;
-                Some(bound.map_err(|error| flawed(&place(&format!("the check `{}`", check.name)), error)))
-            });
-            let requests: Vec<PreparedRequest> = requests.collect::<Result<_, _>>()?;
-            let mut read_backs: Vec<ReadBackCheck> = read_backs.collect::<Result<_, TrialError>>()?;
-            for check in &mut read_backs {
-                check
-                    .request
-                    .bound
-                    .reads_back(requests.iter().map(|request| &request.bound), capture.as_ref());
-            }
-            for request in requests
-                .iter()
-                .chain(read_backs.iter().map(|check| &check.request))
-            {
-                let fits = messages(&request.bound, &rows, planned.requests);
-                fits.map_err(|error| flawed(&place("a request"), error))?;
-            }
-            for check in &read_backs {
-                holds(&check.name, &check.that, check.request.bound.call().into_iter())?;
-            }
-            let checks: Vec<_> = checks.collect::<Result<_, TrialError>>()?;
-            for (name, check) in &checks {
-                holds(
-                    name,
-                    check,
-                    requests.iter().filter_map(|request| request.bound.call()),
-                )?;
-            }
-            loads.push(BoundLoad {
-                has_users: spec.think.is_some()
-                    || spec.model.is_some()
-                    || load.pattern.users().is_some() && !service.routed_nodes().is_empty()
-                    || matches!(load.pattern, Pattern::Users { .. })
-                    || reads_clock(&templates, service),
-                requests,
-                lines: templates.iter().map(Request::line).collect(),
-                checks,
-                register: match &spec.register {
-                    None => None,
-                    Some(register) => {
-                        let bound = bind(register, &scope);
-                        Some(bound.map_err(|error| flawed(&place("`reads` or `writes`"), error))?)
-                    }
-                },
-                scenario: None,
-                read_backs,
-                capture,
-                rows,
-            });
-        }
+        let loads = experiment.loads.iter().zip(inputs).enumerate();
+        let loads = loads.map(|(index, (load, input))| {
+            BoundLoad::bind(index, load, input, service, plan, scope, authority)
+        });
+        let loads = loads.collect::<Result<_, _>>()?;
         let bound = Self {
             loads,
             authority: authority.to_owned(),
