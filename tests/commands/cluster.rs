@@ -456,3 +456,16 @@ fn what_nothing_declares_is_refused_with_its_place() {
         assert_has(&done.err, &[message, "own.toml:"]);
     }
 }
+
+#[test]
+fn explain_shows_every_command_that_would_run() {
+    let done = cluster("init = [['format', '{{ node }}']]\nsetup = [['join', 'all']]")
+        .tally(&["explain", "own.toml"]);
+    assert_has(
+        &done.expect(0).out,
+        &[
+            "init: format n-0 setup: join all role leader: GET /n-0.leads",
+            "requests go to n-0, n-1, n-2",
+        ],
+    );
+}

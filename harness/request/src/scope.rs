@@ -116,7 +116,7 @@ pub(crate) fn unknown(word: &str, start: usize, others: &[&str]) -> ParseError {
     let help = match tally_base::did_you_mean(first, others.iter().copied().chain(known)) {
         Some(name) if name != first => format!("did you mean `{name}`?"),
         _ => "there is id, n, row.COLUMN, env.VARIABLE, port, folder, uuid, now, random(1, 9), choice('a', 'b'), text(8), and \
-              what a step defines with `capture.NAME` or `set.NAME`"
+              what a step defines with `capture.NAME` or `set.NAME`; a [[program]] has node, index and its `vars`"
             .to_owned(),
     };
     ParseError::new(

@@ -3,8 +3,10 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
+use tally_request::Template;
+
 use crate::units::format_duration;
-use crate::{Explanation, MAX_CLOSED_SERVICE, RequestSpec, RowOrder, Service};
+use crate::{Explanation, MAX_CLOSED_SERVICE, NodeCall, Program, RequestSpec, RowOrder, Service};
 
 /// The default stabilization window of a HorizontalPodAutoscaler, plus the reconciles that it needs after
 /// that.
@@ -32,12 +34,7 @@ pub(super) fn explain(
 fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> std::fmt::Result {
     writeln!(out, "Service")?;
     for program in &service.programs {
-        let words: Vec<&str> = program
-            .command
-            .iter()
-            .map(tally_request::Template::text)
-            .collect();
-        writeln!(out, "  {} is started: {}", program.name, words.join(" "))?;
+        write_program(program, out)?;
     }
     match (&service.url, &service.workload) {
         (Some(url), _) => writeln!(out, "  requests go to {url}")?,
@@ -47,6 +44,20 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
         (None, Some(_)) => writeln!(out, "  requests go to the node port of its Service")?,
         (None, None) if service.managed.is_some() => {
             writeln!(out, "  its address is looked up when a trial begins")?;
+        }
+        (None, None) if service.programs.len() > 1 => {
+            let nodes: Vec<&str> = service.targets().iter().map(|node| node.name.as_str()).collect();
+            let role = service
+                .client
+                .follow
+                .as_ref()
+                .map(|role| format!("the {role} among "));
+            writeln!(
+                out,
+                "  requests go to {}{}",
+                role.unwrap_or_default(),
+                nodes.join(", ")
+            )?;
         }
         (None, None) => writeln!(out, "  requests go to the port that Tally assigns to it")?,
     }
@@ -92,6 +103,38 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
             (None, None) => "every response".to_owned(),
         };
         writeln!(out, "  {}: {} ({about})", check.name, check.that.text())?;
+    }
+    Ok(())
+}
+
+fn write_program(program: &Program, out: &mut String) -> std::fmt::Result {
+    let line = |words: &[Template]| words.iter().map(Template::text).collect::<Vec<_>>().join(" ");
+    writeln!(out, "  {} is started: {}", program.name, line(&program.command))?;
+    // The other nodes of a cluster have the same steps.
+    if program.cluster.is_some() && !program.name.ends_with("-0") {
+        return Ok(());
+    }
+    for command in &program.init {
+        writeln!(out, "    init: {}", line(command))?;
+    }
+    let actions = (program.ready.iter().map(|probe| ("ready".to_owned(), probe)))
+        .chain(program.setup.iter().map(|step| ("setup".to_owned(), step)))
+        .chain(
+            program
+                .roles
+                .iter()
+                .map(|(role, probe)| (format!("role {role}"), probe)),
+        );
+    for (what, action) in actions {
+        let call = match &action.call {
+            NodeCall::Request(request) | NodeCall::Http(request) => request.line(),
+            NodeCall::Command(words) => line(words),
+        };
+        let that = action
+            .that
+            .as_ref()
+            .map(|that| format!(", where {}", that.text()));
+        writeln!(out, "    {what}: {call}{}", that.unwrap_or_default())?;
     }
     Ok(())
 }

@@ -118,7 +118,10 @@ pub(crate) fn member_keys() -> Vec<tally_config::Key> {
         example: "\"leader\"",
         words: ROLES.words(),
         tables: &[],
-        schema: |_| json!({ "type": "string" }),
+        schema: |_| {
+            let own = json!({ "enum": ROLES.words().iter().map(|(name, _)| name).collect::<Vec<_>>() });
+            json!({ "oneOf": [own, { "type": "string", "not": own }] })
+        },
     });
     let mut keys = MemberKeys::SECTION.keys.to_vec();
     for key in keys.iter_mut().filter(|key| key.name == "role") {

@@ -15,8 +15,8 @@ fn keys_and_metrics_of_the_platform_are_refused_for_a_service() {
     for (lines, place, help) in [
         ("[platform]\nscaler = 'threshold'", "platform", "a file tests"),
         (
-            "[[fault]]\nname = 'f'\nkind = 'reset'\nrole = 'worker'\nat = '0s'\nfor = '1s'",
-            "role",
+            "[[fault]]\nname = 'f'\nkind = 'reset'\nmember = 'add-1/worker'\nat = '0s'\nfor = '1s'",
+            "member",
             "name one of the programs",
         ),
         (
