@@ -203,10 +203,10 @@ impl Service {
         let ports: Vec<&str> = ports.map(|port| port.name.as_str()).collect();
         match (&self.topology.program, &self.topology.port) {
             (Some(program), _) if targets.is_empty() => {
-                unknown_name(table, "program", ("program", program), &names, diagnostics)
+                unknown_name(table, "program", ("program", program), &names, diagnostics);
             }
             (_, Some(port)) if !ports.contains(&port.as_str()) => {
-                unknown_name(table, "port", ("port", port), &ports, diagnostics)
+                unknown_name(table, "port", ("port", port), &ports, diagnostics);
             }
             _ => {}
         }

@@ -126,7 +126,7 @@ fn nodes_named(
         match (&service.nodes_of(name)[..], name.as_str()) {
             ([], CLIENTS) => found.extend([LOAD.to_owned()]),
             ([], PEERS) if !service.programs.is_empty() => {
-                found.extend(service.programs.iter().map(|node| node.name.clone()))
+                found.extend(service.programs.iter().map(|node| node.name.clone()));
             }
             ([], _) => {
                 let known = [service.program_names(), vec![CLIENTS, PEERS]].concat();

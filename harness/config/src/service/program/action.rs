@@ -194,7 +194,7 @@ pub(super) fn check(node: &Program, table: &Reader, diagnostics: &mut Diagnostic
                     .help("remove `on`");
             }
             Some(SetupNodes::Role(role)) if !roles.contains(&role.as_str()) => {
-                unknown_name(table, key, ("role", role), &roles, diagnostics)
+                unknown_name(table, key, ("role", role), &roles, diagnostics);
             }
             _ => {}
         }
