@@ -37,11 +37,14 @@ fn a_stalled_harness_is_not_reported_as_a_slow_platform() {
     send(job.process(), Signal::STOP);
     std::thread::sleep(std::time::Duration::from_secs(1));
     send(job.process(), Signal::CONT);
-    let told = report(&job.wait().expect(3));
-    assert_eq!(told["trials"][0]["void"], serde_json::json!(["generator-late"]));
-    assert_eq!(told["expectations"][0]["held"], true, "{told:#}");
-    assert_eq!(told["expectations"][1]["held"], Value::Null);
-    let sentence = told["sentence"].as_str().unwrap();
+    let reported = report(&job.wait().expect(3));
+    assert_eq!(
+        reported["trials"][0]["void"],
+        serde_json::json!(["generator-late"])
+    );
+    assert_eq!(reported["expectations"][0]["held"], true, "{reported:#}");
+    assert_eq!(reported["expectations"][1]["held"], Value::Null);
+    let sentence = reported["sentence"].as_str().unwrap();
     assert!(
         sentence.starts_with("Cannot tell: the generator was late"),
         "{sentence}"
@@ -67,8 +70,8 @@ fn each_trial_has_its_own_seed() {
     let sandbox = Sandbox::new();
     let file = sandbox.write("small.toml", &SMALL.replace("\"constant\"", "\"poisson\""));
     let run = ["run", &file, "--target", "sim", "--trials", "6", "--json"];
-    let told = report(&sandbox.tally(&run).expect(0));
-    let draws: Vec<&Value> = told["trials"]
+    let reported = report(&sandbox.tally(&run).expect(0));
+    let draws: Vec<&Value> = reported["trials"]
         .as_array()
         .unwrap()
         .iter()
@@ -117,8 +120,8 @@ fn a_run_is_repeated_from_anywhere() {
         .env_remove("TALLY_RUNS_DIR")
         .output()
         .unwrap();
-    let told = String::from_utf8_lossy(&done.stderr);
-    assert!(done.status.success(), "{told}");
+    let reported = String::from_utf8_lossy(&done.stderr);
+    assert!(done.status.success(), "{reported}");
     let again: Value = serde_json::from_slice(&done.stdout).unwrap();
     let again = &again["experiments"][0]["report"];
     assert_eq!((&again["plan"], &again["seed"]), (&first["plan"], &first["seed"]));
@@ -138,13 +141,13 @@ fn a_run_that_never_ran_says_why() {
     let sandbox = Sandbox::new();
     let file = sandbox.write("small.toml", SMALL);
     let done = sandbox.tally(&["run", &file, "--attach", "--json"]).expect(6);
-    let told = report(&done);
-    let sentence = told["sentence"].as_str().unwrap();
+    let reported = report(&done);
+    let sentence = reported["sentence"].as_str().unwrap();
     assert!(
         sentence.starts_with("There is no result: no platform runs"),
         "{sentence}"
     );
-    assert_eq!(told["expectations"][0]["shown"], "nothing was run");
+    assert_eq!(reported["expectations"][0]["shown"], "nothing was run");
     let page = std::fs::read_to_string(sandbox.path("runs/small/latest/report.html")).unwrap();
     assert!(!page.contains("expects nothing") && page.contains("no platform runs"));
 }
@@ -162,7 +165,7 @@ fn an_edited_run_is_not_trusted() {
     }
     let runs = sandbox.directories("runs/small");
     let runs: Vec<String> = runs.iter().map(|run| run.display().to_string()).collect();
-    let all = |told: bool, code: i32| {
+    let all = |reported: bool, code: i32| {
         let compare = ["compare", &runs[0], &runs[1]];
         for (arguments, code) in [
             (&["report", "latest"][..], 0),
@@ -173,7 +176,7 @@ fn an_edited_run_is_not_trusted() {
             let done = sandbox.tally(arguments).expect(code);
             assert_eq!(
                 done.out.contains("after it ended"),
-                told,
+                reported,
                 "{arguments:?}\n{}",
                 done.out
             );

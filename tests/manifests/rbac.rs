@@ -16,12 +16,12 @@ const AUTOSCALER_READS: &str =
 
 /// The permissions an overlay is meant to give.
 fn wanted(overlay: &str) -> BTreeSet<String> {
-    let rights: &[&str] = match overlay.rsplit('/').next() {
+    let permissions: &[&str] = match overlay.rsplit('/').next() {
         Some("scaling-hpa-queue") => &[FLEET_LOOKS_ON, AUTOSCALER_READS],
         Some("scaling-hpa-cpu") => &[FLEET_LOOKS_ON],
         _ => &[FLEET_MAKES_PODS, FLEET_FINDS_OWNER],
     };
-    rights.iter().map(|right| (*right).to_owned()).collect()
+    permissions.iter().map(|right| (*right).to_owned()).collect()
 }
 
 /// Permissions that differ from the table, and those that are never allowed.
@@ -29,7 +29,7 @@ pub(crate) fn violations(rendered: &Rendered) -> Vec<String> {
     let mut given = BTreeSet::new();
     for kind in ["RoleBinding", "ClusterRoleBinding"] {
         for binding in rendered.of(kind) {
-            given.extend(rights(rendered, binding));
+            given.extend(permissions(rendered, binding));
         }
     }
     let wanted = wanted(&rendered.name);
@@ -58,7 +58,7 @@ pub(crate) fn violations(rendered: &Rendered) -> Vec<String> {
 }
 
 /// One line per rule and subject of a binding.
-fn rights(rendered: &Rendered, binding: &Value) -> Vec<String> {
+fn permissions(rendered: &Rendered, binding: &Value) -> Vec<String> {
     let role = &binding["roleRef"];
     let place = &binding["metadata"]["namespace"];
     let role = rendered.objects.iter().find(|object| {

@@ -81,7 +81,7 @@ impl Line {
             self.way.name(),
             self.suite,
             self.batch,
-            operations / self.spent.processor.as_secs_f64(),
+            operations / self.spent.cpu.as_secs_f64(),
             100.0 * rate / crypto.min(messages),
             100.0 * rate * (1.0 / crypto + 1.0 / messages),
             self.spent.signed as f64 / operations,
@@ -99,7 +99,7 @@ fn cores() -> f64 {
 }
 
 /// CPU time of all threads of this process.
-fn processor_time() -> Duration {
+fn cpu_time() -> Duration {
     let time = rustix::time::clock_gettime(rustix::time::ClockId::ProcessCPUTime);
     Duration::new(time.tv_sec as u64, time.tv_nsec as u32)
 }

@@ -37,7 +37,7 @@ fn policies(args: &Args) {
         for seed in 1..=seeds {
             let arrivals = trace.tasks(seed);
             for &scaler in &policies {
-                let run = layer::play(&trace, &arrivals, scaler, start);
+                let run = layer::simulate(&trace, &arrivals, scaler, start);
                 events += run.events;
                 table.add(trace.name, scaler, scores(&run));
             }

@@ -59,7 +59,7 @@ pub(crate) fn results(workload: &Workload, trials: &Trials) {
 
 /// Compares with earlier trials, prints the result, and returns the exit code.
 pub(crate) fn comparison(workload: &Workload, name: &str, old: &Trials, new: &Trials, noise: f64) -> Exit {
-    let [main, processor] = [workload.main, Metric::Cpu].map(|metric| {
+    let [main, cpu] = [workload.main, Metric::Cpu].map(|metric| {
         let (ratio, change) = compare(old.of(metric), new.of(metric), metric.good(), noise, SEED);
         let shown = ratio.map_or_else(String::new, |ratio| {
             let percent = |value: f64| format!("{:+.1} %", (value - 1.0) * 100.0);
@@ -77,7 +77,7 @@ pub(crate) fn comparison(workload: &Workload, name: &str, old: &Trials, new: &Tr
         ));
         change
     });
-    judge(main, &[processor])
+    judge(main, &[cpu])
 }
 
 /// The lower bound, what it was made of, and how far the measured median is from it.

@@ -127,7 +127,7 @@ impl Session {
         let wanted = self.trials(workload);
         let mut primitives: Vec<(Pace, Primitives)> = Vec::new();
         let mut trials = Trials::default();
-        let mut void = 0;
+        let mut invalid = 0;
         for number in 1..=wanted {
             for (index, &pace) in paces(workload).iter().enumerate() {
                 let timed = self.primitives(pace, &source)?;
@@ -140,24 +140,25 @@ impl Session {
             self.tell(workload, number, &trial);
             // A closed loop has no schedule, so its throughput is valid even if the generator was late.
             if !trial.on_time && workload.main != Metric::Throughput {
-                void += 1;
+                invalid += 1;
                 continue;
             }
             for (metric, value) in trial.values {
                 trials.0.entry(metric).or_default().push(value);
             }
         }
-        if void * 2 > wanted {
-            let text = format!("the generator was late in {void} of {wanted} trials; close other programs");
+        if invalid * 2 > wanted {
+            let text =
+                format!("the generator was late in {invalid} of {wanted} trials; close other programs");
             return Err(TrialFailure {
                 exit: Exit::Inconclusive,
                 text,
             });
         }
         print::results(workload, &trials);
-        if void > 0 {
+        if invalid > 0 {
             line(&format!(
-                "  {void} of {wanted} trials were invalid: the generator was late"
+                "  {invalid} of {wanted} trials were invalid: the generator was late"
             ));
         }
         if let Some(certified) = workload.bound {

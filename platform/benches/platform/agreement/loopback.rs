@@ -19,7 +19,7 @@ use tokio::sync::{Barrier, mpsc};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::agreement::processor_time;
+use crate::agreement::cpu_time;
 use crate::agreement::set::{N, SET, Spent, WORKER, item, machines, pending};
 
 /// Packets that are taken from the inbox at once, as the driver of a process does.
@@ -231,7 +231,7 @@ async fn ask(stage: &Stage, mut client: Client, batch: u32, length: Duration) ->
         .configure(Instant::ZERO, &stage.record, &mut events)
         .unwrap();
     let clock = SystemClock::start();
-    let (start, processor) = (Wall::now(), processor_time());
+    let (start, cpu) = (Wall::now(), cpu_time());
     let (mut submitted, mut certified) = (0, 0);
     loop {
         while submitted - certified < pending(batch) && start.elapsed() < length {
@@ -254,7 +254,7 @@ async fn ask(stage: &Stage, mut client: Client, batch: u32, length: Duration) ->
                 signed: client.effort().signed,
                 verified: client.effort().verified,
                 time: start.elapsed(),
-                processor: processor_time().saturating_sub(processor),
+                cpu: cpu_time().saturating_sub(cpu),
                 ..Spent::default()
             };
         }

@@ -24,7 +24,7 @@ use hotstuff_rs::types::validator_set::{ValidatorSet, ValidatorSetState};
 use tally_expression::apply;
 use tally_model::Operation;
 
-use crate::agreement::processor_time;
+use crate::agreement::cpu_time;
 use crate::agreement::set::N;
 
 mod store;
@@ -202,16 +202,16 @@ pub(crate) fn print(batch: u32, length: Duration) {
     let committed = Arc::new(AtomicU64::new(0));
     let replicas = start(&keys, batch, &committed);
     wait_for(&committed, WARM);
-    let (begin, processor) = (Instant::now(), processor_time());
+    let (begin, cpu) = (Instant::now(), cpu_time());
     let before = committed.load(Ordering::Relaxed);
     std::thread::sleep(length);
     let blocks = committed.load(Ordering::Relaxed) - before;
-    let (time, processor) = (begin.elapsed(), processor_time().saturating_sub(processor));
+    let (time, cpu) = (begin.elapsed(), cpu_time().saturating_sub(cpu));
     let operations = (blocks * u64::from(batch)) as f64;
     println!(
         "| hotstuff_rs | Ed25519 | {batch} | {:.0} | {:.0} | | | | | | | |",
         operations / time.as_secs_f64(),
-        operations / processor.as_secs_f64(),
+        operations / cpu.as_secs_f64(),
     );
     drop(replicas);
 }

@@ -12,8 +12,8 @@ use tally_model::{
     SetState, Suite, TaskId,
 };
 
+use crate::agreement::cpu_time;
 use crate::agreement::primitives::Primitives;
-use crate::agreement::processor_time;
 
 pub(crate) const SET: SetId = SetId {
     operation: Operation::Add,
@@ -34,7 +34,7 @@ pub(crate) struct Spent {
     pub(crate) messages: u64,
     pub(crate) time: Duration,
     /// CPU time of all threads of this process.
-    pub(crate) processor: Duration,
+    pub(crate) cpu: Duration,
 }
 
 impl Spent {
@@ -161,7 +161,7 @@ impl Set {
     pub(crate) fn run(mut self, batch: u32, length: Duration) -> Spent {
         self.until(batch, Wall::now() + length / 10);
         let before = self.spent(Duration::ZERO);
-        let (start, processor) = (Wall::now(), processor_time());
+        let (start, cpu) = (Wall::now(), cpu_time());
         self.until(batch, start + length);
         let after = self.spent(start.elapsed());
         Spent {
@@ -172,7 +172,7 @@ impl Set {
             checked: after.checked - before.checked,
             messages: after.messages - before.messages,
             time: after.time,
-            processor: processor_time().saturating_sub(processor),
+            cpu: cpu_time().saturating_sub(cpu),
         }
     }
 

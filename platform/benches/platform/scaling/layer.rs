@@ -51,7 +51,7 @@ struct World {
 }
 
 /// Runs the tasks under the policy; sets take `start` seconds to start.
-pub(crate) fn play(trace: &Trace, tasks: &[Task], scaler: Scaler, start: f64) -> Run {
+pub(crate) fn simulate(trace: &Trace, tasks: &[Task], scaler: Scaler, start: f64) -> Run {
     let config = trace.config(tasks);
     let rules = config.scaling_rules();
     let mut policy = policy(scaler, rules, &config.load_forecast(Operation::Add));

@@ -69,7 +69,7 @@ fn ours(seed: u64) -> (usize, Measured) {
         .unwrap();
     let started = cpu_seconds();
     let tasks = trace.tasks(seed);
-    let run = layer::play(&trace, &tasks, Scaler::Fixed(SETS), 2.0);
+    let run = layer::simulate(&trace, &tasks, Scaler::Fixed(SETS), 2.0);
     let seconds = cpu_seconds() - started;
     let served = &run.course.tasks;
     let total: f64 = served.iter().map(|task| task.response as f64).sum();

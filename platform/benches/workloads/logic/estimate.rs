@@ -95,7 +95,7 @@ fn every_change_has_its_sentence() {
 #[test]
 fn what_was_not_compared_is_no_pass() {
     use Change::{Improved, NotDetected, Regressed, TooFew};
-    for (main, processor, strict, lenient) in [
+    for (main, cpu, strict, lenient) in [
         (Improved, NotDetected, Exit::Pass, Exit::Pass),
         (NotDetected, TooFew, Exit::Pass, Exit::Pass),
         (TooFew, TooFew, Exit::Inconclusive, Exit::Pass),
@@ -103,9 +103,9 @@ fn what_was_not_compared_is_no_pass() {
         (TooFew, Regressed, Exit::Fail, Exit::Fail),
         (Regressed, TooFew, Exit::Fail, Exit::Fail),
     ] {
-        let compared = Some(judge(main, &[processor]));
-        assert_eq!(demanded(compared, false), strict, "{main:?} {processor:?}");
-        assert_eq!(demanded(compared, true), lenient, "{main:?} {processor:?}");
+        let compared = Some(judge(main, &[cpu]));
+        assert_eq!(demanded(compared, false), strict, "{main:?} {cpu:?}");
+        assert_eq!(demanded(compared, true), lenient, "{main:?} {cpu:?}");
     }
     assert_eq!(
         (demanded(None, false), demanded(None, true)),

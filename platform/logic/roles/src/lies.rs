@@ -208,13 +208,13 @@ impl Liar {
         around: &Peers,
     ) -> Vec<SentPacket> {
         self.count.said += 1;
-        let told = self.told(now, word, truth.clone(), of_twin, around);
+        let falsified = self.falsify(now, word, truth.clone(), of_twin, around);
         let lies = match self.lie {
             Lie::Wrong => has_outcomes(&truth.packet),
             // Half of the set receives from the second machine instead of the first, or nothing if the second sends nothing.
-            Lie::Twin(_) => of_twin != told.is_empty(),
-            Lie::Impersonate => told.iter().any(|told| told.from != truth.from),
-            Lie::Forge | Lie::Flood => told.iter().any(|told| told.packet != truth.packet),
+            Lie::Twin(_) => of_twin != falsified.is_empty(),
+            Lie::Impersonate => falsified.iter().any(|falsified| falsified.from != truth.from),
+            Lie::Forge | Lie::Flood => falsified.iter().any(|falsified| falsified.packet != truth.packet),
             Lie::Replay
             | Lie::Mute
             | Lie::Slow(_)
@@ -222,11 +222,11 @@ impl Liar {
             | Lie::Censor(_)
             | Lie::Withhold
             | Lie::Giant
-            | Lie::Tamper => told != [truth.clone()],
+            | Lie::Tamper => falsified != [truth.clone()],
         };
         let is_of_set = truth.to != NodeId::Control || self.lie == Lie::Tamper;
         self.count.changed += u64::from(lies && is_of_set);
-        told
+        falsified
     }
 
     /// Passes a packet on unchanged after the lie has ended, and counts it.
@@ -235,7 +235,7 @@ impl Liar {
         truth
     }
 
-    fn told(
+    fn falsify(
         &mut self,
         now: Instant,
         word: u64,

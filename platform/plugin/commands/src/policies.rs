@@ -66,7 +66,7 @@ pub(super) fn run(plan: &PolicyPlan, stage: SimulationOptions, runs_dir: &Path, 
     let mut effort = Effort::default();
     for (index, case) in plan.cases.iter().enumerate() {
         let place = format!("{} of {}: {}", index + 1, plan.cases.len(), case.name);
-        match play(&plan.policies, stage, case, interrupt, &mut progress, &place) {
+        match simulate_case(&plan.policies, stage, case, interrupt, &mut progress, &place) {
             Ok((result, took)) => {
                 cases.push(result);
                 effort.add(&took);
@@ -89,7 +89,7 @@ pub(super) fn run(plan: &PolicyPlan, stage: SimulationOptions, runs_dir: &Path, 
     let comparison = PolicyComparison {
         schema_version: 1,
         cases,
-        effort: effort.told(started.elapsed().as_secs_f64(), stage.threads),
+        effort: effort.describe(started.elapsed().as_secs_f64(), stage.threads),
         repro: plan.repro.clone(),
     };
     output.line(&policies_text(&comparison, 130, output.is_colored()));
@@ -139,7 +139,7 @@ impl Effort {
         self.real += other.real;
     }
 
-    fn told(&self, seconds: f64, threads: usize) -> String {
+    fn describe(&self, seconds: f64, threads: usize) -> String {
         format!(
             "{} runs, {:.0} s of virtual time in {seconds:.1} s on {threads} thread(s): {:.0} times real time per thread, {:.2} million events per thread-second.",
             self.runs,
@@ -151,7 +151,7 @@ impl Effort {
 }
 
 /// Every policy on every seed of a case.
-fn play(
+fn simulate_case(
     policies: &[Scaler],
     stage: SimulationOptions,
     case: &Case,
@@ -176,7 +176,7 @@ fn play(
                 scaler: policy,
                 ..case.seeds[seed].platform().clone()
             };
-            let result = tasks[seed].play(&platform, stage.costs);
+            let result = tasks[seed].simulate(&platform, stage.costs);
             result.map_err(|problem| format!("{} with {policy}: {problem}", case.name))
         },
         |job, result| {

@@ -189,8 +189,7 @@ pub(super) fn configured(args: &Up, output: &Output) -> Result<PlatformConfig, E
             .collect();
         let platform = load(file, &changes, output)?.1.platform().clone();
         if platform.scaling.needs_the_plan(platform.scaler) {
-            let help =
-                "choose another `scaler`, or leave `up` out: `tally run` starts a platform that is told";
+            let help = "choose another `scaler`, or leave `up` out: `tally run` starts a platform that knows the load";
             let problem = format!(
                 "`{}` knows the plan of a run, and this platform stays for many",
                 platform.scaler

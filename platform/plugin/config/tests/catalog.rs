@@ -114,16 +114,16 @@ fn the_catalog_is_strict_and_short() {
 fn catalog_expressions_have_the_answers_they_should() {
     for entry in CATALOG {
         let plan = Plan::expand(&read(entry.name, entry.source), format());
-        for shot in plan.schedule.iter() {
-            let expression = tally_expression::parse(shot.payload)
-                .unwrap_or_else(|error| panic!("{}: {}: {error}", entry.name, shot.payload));
+        for planned in plan.schedule.iter() {
+            let expression = tally_expression::parse(planned.payload)
+                .unwrap_or_else(|error| panic!("{}: {}: {error}", entry.name, planned.payload));
             let answer = expression.evaluate();
-            match shot.expected {
-                Some(expected) => assert_eq!(answer.to_string(), expected, "{}", shot.payload),
+            match planned.expected {
+                Some(expected) => assert_eq!(answer.to_string(), expected, "{}", planned.payload),
                 None => assert!(
                     !answer.to_string().starts_with("error"),
                     "{}: {answer}",
-                    shot.payload
+                    planned.payload
                 ),
             }
         }

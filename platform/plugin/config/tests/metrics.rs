@@ -39,7 +39,7 @@ fn refusal(file: &str, that: &str, more: &str) -> Option<String> {
 /// Scaling metrics are available wherever something scales, and set metrics only where there are sets.
 #[test]
 fn a_metric_is_refused_where_nobody_tells_it() {
-    for (that, told) in [
+    for (that, measurable) in [
         ("latency", [true, true, true]),
         ("first_byte", [true, true, true]),
         ("queue_wait", [true, false, false]),
@@ -50,9 +50,9 @@ fn a_metric_is_refused_where_nobody_tells_it() {
         } else {
             format!("max({that}) < 9s")
         };
-        check(&that, told);
+        check(&that, measurable);
     }
-    for (that, told) in [
+    for (that, measurable) in [
         ("scale_flaps <= 2", [true, false, true]),
         ("pod_seconds < 4000", [true, false, true]),
         ("scale_up_delay < 30s", [true, false, true]),
@@ -62,14 +62,14 @@ fn a_metric_is_refused_where_nobody_tells_it() {
         ("goodput > 40 && time_to_recover < 5s", [true, true, true]),
         ("time_to_detect < 5s", [true, false, false]),
     ] {
-        check(that, told);
+        check(that, measurable);
     }
 }
 
-fn check(that: &str, told: [bool; 3]) {
-    for (file, told) in subjects().iter().zip(told) {
+fn check(that: &str, measurable: [bool; 3]) {
+    for (file, measurable) in subjects().iter().zip(measurable) {
         let refused = refusal(file, that, "");
-        assert_eq!(refused.is_none(), told, "{that}: {refused:?}\n{file}");
+        assert_eq!(refused.is_none(), measurable, "{that}: {refused:?}\n{file}");
     }
 }
 

@@ -46,7 +46,7 @@ fn requests_are_ordered_and_numbered() {
     for entry in CATALOG {
         let plan = Plan::expand(&parse(entry.source, format()).unwrap(), format());
         assert!(
-            plan.schedule.iter().is_sorted_by_key(|shot| shot.due),
+            plan.schedule.iter().is_sorted_by_key(|planned| planned.due),
             "{}",
             entry.name
         );
@@ -54,7 +54,7 @@ fn requests_are_ordered_and_numbered() {
             plan.schedule
                 .iter()
                 .enumerate()
-                .all(|(n, shot)| shot.n == n as u64 && shot.due < plan.measure_end())
+                .all(|(n, planned)| planned.n == n as u64 && planned.due < plan.measure_end())
         );
     }
 }
@@ -68,9 +68,9 @@ fn a_further_load_changes_no_other() {
     one.loads.push(template("burst").loads.remove(0));
     let of = |experiment: &Experiment, index: u32| -> Vec<(u64, String, u64)> {
         let plan = Plan::expand(experiment, format());
-        let shots = plan.schedule.iter().filter(|shot| shot.load == index);
-        shots
-            .map(|shot| (shot.due, shot.payload.to_owned(), shot.seed))
+        let requests = plan.schedule.iter().filter(|planned| planned.load == index);
+        requests
+            .map(|planned| (planned.due, planned.payload.to_owned(), planned.seed))
             .collect()
     };
     assert_eq!(of(&both, 1), of(&one, 0));

@@ -101,7 +101,7 @@ impl Source for Requests {
                 let n = self.share.nth(index as u64);
                 ScheduledRequest {
                     n,
-                    due_ns: plan.schedule.get(n).map_or(0, |shot| shot.due),
+                    due_ns: plan.schedule.get(n).map_or(0, |planned| planned.due),
                 }
             }
             Origin::Closed {
@@ -120,7 +120,10 @@ impl Source for Requests {
     fn write(&self, index: usize, bytes: &mut Vec<u8>) {
         let n = self.scheduled(index).n;
         let known = match &self.from {
-            Origin::Plan(plan) => plan.schedule.get(n).map(|shot| (shot.payload, shot.seed)),
+            Origin::Plan(plan) => plan
+                .schedule
+                .get(n)
+                .map(|planned| (planned.payload, planned.seed)),
             Origin::Closed { first, requests, .. } => requests
                 .get((n - first) as usize)
                 .map(|request| (request.text.as_str(), request.seed)),
@@ -146,10 +149,10 @@ impl Requests {
     pub(crate) fn expected(&self, n: u64) -> Option<Expected> {
         let agents = self.address.agents.max(1);
         match &self.from {
-            Origin::Plan(plan) => plan.schedule.get(n).map(|shot| Expected {
-                load: shot.load as u16,
-                expression: shot.payload.to_owned(),
-                work_key: shot.seed,
+            Origin::Plan(plan) => plan.schedule.get(n).map(|planned| Expected {
+                load: planned.load as u16,
+                expression: planned.payload.to_owned(),
+                work_key: planned.seed,
                 agent: Share::holder(n, agents),
             }),
             Origin::Closed {

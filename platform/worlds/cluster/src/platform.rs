@@ -262,10 +262,7 @@ mod tests {
             ..pod(SYSTEM, "fleet", "9")
         };
         assert!(is_role_at_work(&fleet(true, false)));
-        assert!(
-            is_role_at_work(&fleet(true, true)),
-            "told to end, but still there"
-        );
+        assert!(is_role_at_work(&fleet(true, true)), "still terminating");
         assert!(is_role_at_work(&fleet(false, false)), "not started yet");
         assert!(!is_role_at_work(&fleet(false, true)));
         assert!(

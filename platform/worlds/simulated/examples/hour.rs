@@ -80,7 +80,7 @@ fn world(protocol: Protocol, suite: Suite, forecast: Forecast) -> World {
 }
 
 /// Nanoseconds that this thread ran so far (proc_pid_schedstat(5)).
-fn processor() -> f64 {
+fn cpu_time() -> f64 {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
     let nanos = text.split_whitespace().next();
     nanos.and_then(|nanos| nanos.parse().ok()).unwrap_or(f64::NAN)
@@ -98,14 +98,14 @@ fn main() {
     let arrivals = arrivals(seconds);
     let count = arrivals.len();
     let mut world = world(protocol, suite, forecast(&arrivals, seconds));
-    let (began, used) = (world.now(), processor());
+    let (began, used) = (world.now(), cpu_time());
     let schedule = (0_u64..).zip(arrivals).map(|(n, due)| TimelineRequest {
         n,
         due,
         expression: format!("6{}2", Operation::ALL[n as usize % 4].symbol()),
         work_key: n,
     });
-    world.play(Timeline {
+    world.submit_timeline(Timeline {
         schedule: Box::new(schedule),
         users: Vec::new(),
         closed_end: Duration::ZERO,
@@ -124,7 +124,7 @@ fn main() {
             .count();
     }
     let simulated = world.now().since(began).as_secs_f64();
-    let used = (processor() - used) / 1e9;
+    let used = (cpu_time() - used) / 1e9;
     let work = world.work();
     println!(
         "{protocol}: {simulated:.0} s of virtual time in {used:.1} s of CPU time: {:.0} times real time per CPU-second\n\

@@ -22,7 +22,7 @@ pub(crate) const REREAD: Duration = Duration::from_secs(1);
 
 impl World {
     /// Begins a timeline now.
-    pub fn play(&mut self, timeline: Timeline) {
+    pub fn submit_timeline(&mut self, timeline: Timeline) {
         let Timeline {
             mut schedule,
             users,

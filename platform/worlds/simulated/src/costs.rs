@@ -19,7 +19,7 @@ pub struct Costs {
     pub commit: Duration,
     /// How long a send without a waiting caller is delayed to share a commit (`tally_embedded`, `LINGER`).
     pub linger: Duration,
-    /// From a change of a key to the watcher that is told.
+    /// From a change of a key to the notification of its watcher.
     pub watch: Duration,
     /// From the creation of a pod to the moment it listens.
     pub pod_start: Duration,

@@ -142,7 +142,7 @@ impl World {
                 let life = self.control.life;
                 self.control.held.push(WorldEvent::Role(life, event));
             }
-            Job::Tell(event) => self.told(event),
+            Job::Tell(event) => self.on_role_event(event),
             Job::Wake(role) => self.wake_role(role),
             Job::Turn(pod, PodEvent::Wake) => self.wake_pod(pod),
             Job::Turn(pod, event) => self.turned(pod, event),

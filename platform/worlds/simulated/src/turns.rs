@@ -15,11 +15,11 @@ impl World {
         if self.shared.is_some() {
             self.compute(Thread::Role(event.role()), Job::Tell(event));
         } else {
-            self.told(event);
+            self.on_role_event(event);
         }
     }
 
-    pub(crate) fn told(&mut self, event: RoleEvent) {
+    pub(crate) fn on_role_event(&mut self, event: RoleEvent) {
         let role = event.role();
         let mut wishes = std::mem::take(&mut self.wishes);
         self.work.turns += 1;

@@ -55,7 +55,7 @@ pub const fn scenarios(rounds: u32) -> u64 {
 ///
 /// # Errors
 /// [`Unsupported`] if the machines of PBFT cannot be created.
-pub fn play(number: u64, rounds: u32, oracle: Oracle) -> Result<ScenarioResult, Unsupported> {
+pub fn run_scenario(number: u64, rounds: u32, oracle: Oracle) -> Result<ScenarioResult, Unsupported> {
     let mut scene = Scenario::new(oracle)?;
     let mut left = number;
     for round in 0..rounds {

@@ -54,7 +54,7 @@ fn by_swarm(mutant: Mutant, protocols: &[Protocol], seeds: std::ops::Range<u64>)
 /// The first scenario of twins that finds it.
 fn by_twins(mutant: Mutant) -> Option<(String, String)> {
     let violation = |number| {
-        let violation = twins::play(number, ROUNDS, oracle).unwrap().violation?;
+        let violation = twins::run_scenario(number, ROUNDS, oracle).unwrap().violation?;
         Some(violation.to_string())
     };
     choose(Some(mutant));

@@ -81,7 +81,7 @@ fn sojourn(servers: u32, load: f64, distribution: WorkDistribution, seed: u64) -
         }
     });
     let mut world = world(servers, distribution, seed);
-    world.play(Timeline {
+    world.submit_timeline(Timeline {
         schedule: Box::new(schedule),
         users: Vec::new(),
         closed_end: Duration::ZERO,

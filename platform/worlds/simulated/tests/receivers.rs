@@ -55,7 +55,7 @@ fn no_request_pays_for_the_deaths_of_its_receivers() {
     };
     let mut world = World::new(options).unwrap();
     world.settle(Duration::from_secs(20)).unwrap();
-    world.play(timeline());
+    world.submit_timeline(timeline());
     for tick in 0..600 {
         if tick % 5 == 4 && tick < 60 {
             world.kill_control();

@@ -42,7 +42,7 @@ fn world(config: PlatformConfig, due: Vec<Duration>) -> World {
         expression: EXPRESSION.0.to_owned(),
         work_key: n,
     });
-    world.play(Timeline {
+    world.submit_timeline(Timeline {
         schedule: Box::new(schedule),
         users: Vec::new(),
         closed_end: Duration::ZERO,

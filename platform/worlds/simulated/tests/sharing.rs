@@ -56,7 +56,7 @@ fn requests_of(world: &mut World, expression: &'static str) -> Vec<Request> {
         expression: expression.to_owned(),
         work_key: n,
     });
-    world.play(Timeline {
+    world.submit_timeline(Timeline {
         schedule: Box::new(schedule),
         users: Vec::new(),
         closed_end: Duration::ZERO,

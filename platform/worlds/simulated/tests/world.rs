@@ -70,7 +70,7 @@ fn simulated_on(config: PlatformConfig, seed: u64, act: impl Fn(&mut World, u32)
     let protocol = config.protocol;
     let mut world = World::new(Options::new(config, seed)).unwrap();
     world.settle(Duration::from_secs(20)).unwrap();
-    world.play(timeline(200, Duration::from_millis(10)));
+    world.submit_timeline(timeline(200, Duration::from_millis(10)));
     for tick in 0..600 {
         act(&mut world, tick);
         world.advance(Duration::from_millis(100));
@@ -280,7 +280,7 @@ fn longest_gap(config: PlatformConfig, after: u8, kill: bool) -> Duration {
         work_key: n,
     });
     let schedule = Box::new(schedule);
-    world.play(Timeline {
+    world.submit_timeline(Timeline {
         schedule,
         ..timeline(400, Duration::from_millis(5))
     });
@@ -354,7 +354,7 @@ fn two_colluding_replicas_are_found_out() {
                 .corrupt(&format!("add-1-replica-{index}-0"), Lie::Wrong)
                 .unwrap();
         }
-        world.play(timeline(200, Duration::from_millis(10)));
+        world.submit_timeline(timeline(200, Duration::from_millis(10)));
         world.advance(Duration::from_secs(4));
         let found = world.violation().map(|violation| violation.invariant);
         let wanted = (protocol == Protocol::Pbft).then_some("answers");
@@ -379,7 +379,7 @@ fn users_without_requests_are_reported() {
             think: Duration::from_millis(10),
             requests: Box::new(requested),
         };
-        world.play(Timeline {
+        world.submit_timeline(Timeline {
             users: vec![users],
             closed_end: Duration::from_secs(1),
             ..timeline(0, Duration::ZERO)

@@ -64,7 +64,7 @@ pub(crate) struct PolicyResult {
 impl Task {
     /// Evaluates every request of the plan with the checker's own evaluator.
     pub(crate) fn new(plan: Plan) -> Self {
-        let expected = plan.schedule.iter().map(|shot| evaluate(shot.payload));
+        let expected = plan.schedule.iter().map(|planned| evaluate(planned.payload));
         Self {
             expected: expected.collect(),
             plan: Arc::new(plan),
@@ -74,14 +74,19 @@ impl Task {
     /// Whether anything is due in the measure phase.
     fn is_measured(&self) -> bool {
         let measure = self.plan.measure_start()..self.plan.measure_end();
-        !self.plan.closed.is_empty() || self.plan.schedule.iter().any(|shot| measure.contains(&shot.due))
+        !self.plan.closed.is_empty()
+            || self
+                .plan
+                .schedule
+                .iter()
+                .any(|planned| measure.contains(&planned.due))
     }
 
     /// Runs the plan on a platform.
     ///
     /// # Errors
     /// The platform did not start, or its configuration cannot be simulated.
-    pub(crate) fn play(&self, platform: &PlatformConfig, costs: Costs) -> Result<PolicyResult, String> {
+    pub(crate) fn simulate(&self, platform: &PlatformConfig, costs: Costs) -> Result<PolicyResult, String> {
         let started = Instant::now();
         let plan = &self.plan;
         // Certificates are not used here, so real signatures are not computed; their cost in virtual time stays.
@@ -92,7 +97,7 @@ impl Task {
         let mut world = World::new(options(plan, platform, &[], costs)).map_err(|error| error.to_string())?;
         come_up(&mut world, platform, plan.seed)?;
         let zero = TrialStart(world.now());
-        world.play(timeline(plan, "arm"));
+        world.submit_timeline(timeline(plan, "arm"));
         let mut seen = ArmSamples::new(self, platform, zero);
         // Waits longer than the plan's drain, to distinguish late answers from lost ones.
         let end = plan.end().saturating_add(nanos(SETTLE));
@@ -176,7 +181,12 @@ impl<'a> ArmSamples<'a> {
             Outcome::Error(failure) if !failure.is_deterministic() => self.failed += 1,
             Outcome::Value(_) | Outcome::Error(_) => self.wrong += u64::from(!right),
         }
-        let work_key = self.task.plan.schedule.get(request.n).map_or(0, |shot| shot.seed);
+        let work_key = self
+            .task
+            .plan
+            .schedule
+            .get(request.n)
+            .map_or(0, |planned| planned.seed);
         for task in &answer.tasks {
             self.served(task, work_key);
         }

@@ -230,7 +230,7 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
     on_threads(
         jobs,
         all,
-        |number| twins::play(number, rounds, tally_platform_history::reference::evaluate),
+        |number| twins::run_scenario(number, rounds, tally_platform_history::reference::evaluate),
         |number, result| {
             finished += 1;
             match result {

@@ -18,12 +18,12 @@ pub(crate) struct Simulated<'a> {
 
 impl System for Simulated<'_> {
     fn run(&self, trial: &Trial<'_>) -> Ended {
-        self.played(trial).into()
+        self.simulate(trial).into()
     }
 }
 
 impl Simulated<'_> {
-    fn played(&self, trial: &Trial<'_>) -> Result<TrialResult, TrialError> {
+    fn simulate(&self, trial: &Trial<'_>) -> Result<TrialResult, TrialError> {
         let writer = trial.record()?;
         let platform = trial.experiment.platform();
         let setup = Setup {
@@ -37,15 +37,15 @@ impl Simulated<'_> {
             costs: self.costs,
             trace: None,
         };
-        let mut played = Err(TrialError::Panicked("the simulation"));
+        let mut simulated = Err(TrialError::Panicked("the simulation"));
         let mut writer = Some(writer);
         let mut setup = Some(setup);
         trial.runner.with_progress(&mut |progress| {
             if let (Some(setup), Some(writer)) = (setup.take(), writer.take()) {
-                played = execute(setup, writer, progress);
+                simulated = execute(setup, writer, progress);
             }
         });
-        let (faults, facts) = played?;
+        let (faults, facts) = simulated?;
         trial.step(&facts.line());
         Ok(TrialResult {
             faults,

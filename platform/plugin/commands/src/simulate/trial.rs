@@ -87,7 +87,7 @@ pub(crate) fn execute(
     come_up(&mut world, setup.platform, setup.plan.seed).map_err(TrialError::Setup)?;
     let zero = TrialStart(world.now());
     let tag = format!("{}-{}", setup.tag, setup.number);
-    world.play(timeline(setup.plan, &tag));
+    world.submit_timeline(timeline(setup.plan, &tag));
     let faults = setup.plan.faults.iter().cloned();
     let faults = faults.map(|spec| Fault::new(spec, setup.platform)).collect();
     let mut stage = SimulatedRunner {

@@ -68,11 +68,11 @@ fn requests(driver: &LoadDriver) -> Vec<(u64, u64, String)> {
     let mut all = Vec::new();
     for source in driver.lanes.iter().map(|lane| &lane.source) {
         for index in 0..source.len() {
-            let (shot, mut bytes) = (source.scheduled(index), Vec::new());
+            let (planned, mut bytes) = (source.scheduled(index), Vec::new());
             source.write(index, &mut bytes);
             let text = String::from_utf8_lossy(&bytes);
             let kept = text.lines().filter(|line| !line.starts_with("Tally-Tag: run"));
-            all.push((shot.n, shot.due_ns, kept.collect::<Vec<_>>().join("\n")));
+            all.push((planned.n, planned.due_ns, kept.collect::<Vec<_>>().join("\n")));
         }
     }
     all.sort();

@@ -58,7 +58,7 @@ fn symptom(
 ) -> Option<Effect> {
     let limit = median?.saturating_mul(SYMPTOM).max(1_000_000);
     let until = record.healed.as_ref().map_or(u64::MAX, |effect| effect.at);
-    let felt = answered
+    let impact_at = answered
         .iter()
         .filter(|request| request.done.is_none_or(|done| done >= effective))
         .filter(|request| request.intended <= until)
@@ -70,7 +70,7 @@ fn symptom(
         .map(|request| request.intended.saturating_add(limit).max(effective))
         .min()?;
     Some(Effect {
-        at: felt,
+        at: impact_at,
         evidence: format!("a request took more than {SYMPTOM} times the median before"),
     })
 }

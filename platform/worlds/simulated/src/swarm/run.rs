@@ -67,7 +67,7 @@ pub fn run(draw: &Draw, oracle: Oracle, lines: bool) -> Report {
         return refused(draw, error.to_string());
     }
     let start = world.now();
-    world.play(timeline(draw));
+    world.submit_timeline(timeline(draw));
     safety(&mut world, draw, start);
     liveness(&mut world);
     if world.violation().is_none() {
