@@ -24,7 +24,7 @@ version = 1
 name = "parity"
 title = "One user"
 seed = 23
-phases = { warmup = "0s", measure = "6s", drain = "60s" }
+phases = { warmup = "0s", measure = "LENGTH", drain = "60s" }
 
 [platform]
 min = 2
@@ -81,10 +81,21 @@ fn tasks(trial: &TrialReader) -> BTreeMap<u64, Vec<String>> {
         .collect()
 }
 
-/// All answers on one target, in the order of the plan.
+/// The fewest requests that are compared.
+const ENOUGH: usize = 12;
+
+/// At least [`ENOUGH`] answers on one target. A busy machine needs a longer run for them.
 fn result(protocol: &str, dispatch: &str, target: &str) -> Vec<Decided> {
+    let mut runs = ["4s", "16s", "64s"]
+        .into_iter()
+        .map(|length| answers(protocol, dispatch, target, length));
+    runs.find(|answers| answers.len() >= ENOUGH).unwrap_or_default()
+}
+
+/// All answers of one run, in the order of the plan.
+fn answers(protocol: &str, dispatch: &str, target: &str, length: &str) -> Vec<Decided> {
     let sandbox = Sandbox::new();
-    let file = sandbox.write("parity.toml", PLAN);
+    let file = sandbox.write("parity.toml", &PLAN.replace("LENGTH", length));
     let [protocol, dispatch] = [("protocol", protocol), ("dispatch", dispatch)]
         .map(|(key, value)| format!("platform.{key}={value}"));
     sandbox
@@ -136,7 +147,7 @@ fn the_simulated_world_decides_as_the_local_one() {
             result(protocol, dispatch, "sim"),
         );
         let both = local.len().min(simulated.len());
-        assert!(both >= 12, "{protocol}, {dispatch}: only {both} requests");
+        assert!(both >= ENOUGH, "{protocol}, {dispatch}: only {both} requests");
         assert_eq!(local[..both], simulated[..both], "{protocol}, {dispatch}");
         let mut tasks = local.iter().flat_map(|request| &request.tasks);
         assert_eq!(
