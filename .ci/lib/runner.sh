@@ -15,6 +15,8 @@ enter_cached_clone() {
   [ -d "$clone/.git" ] || { rm -rf "$clone" && git init --quiet "$clone"; } || return 0
   git -C "$clone" fetch --quiet --depth 1 "$from" HEAD && git -C "$clone" checkout --quiet --force --detach FETCH_HEAD &&
     git -C "$clone" clean -ffdxq || return 0
+  # Tests look for other checkers' histories beside the clone.
+  ln -sfn "$(dirname "$from")/shared" "$(dirname "$clone")/shared"
   echo "in $clone, at $(git -C "$clone" rev-parse --short HEAD)"
   exec "$clone/.ci/run" "$@"
 }
