@@ -44,6 +44,10 @@ fn shop() -> (MockServer, String) {
     (server, url)
 }
 
+fn latest(sandbox: &Sandbox) -> serde_json::Value {
+    serde_json::from_slice(&std::fs::read(sandbox.path("runs/latest/results.json")).unwrap()).unwrap()
+}
+
 fn assert_has(text: &str, parts: &[&str]) {
     let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
     for part in parts {
@@ -76,7 +80,7 @@ fn an_endpoint_that_fails_is_named_in_every_format() {
             "p95",
         ],
     );
-    let report = &done.reports[0];
+    let report = &latest(&sandbox);
     let endpoint = &report["trials"][0]["summary"]["breakdown"]["endpoints"][1];
     assert_eq!(endpoint["request"], "GET /ok");
     assert_eq!(
@@ -136,7 +140,7 @@ fn a_redirect_that_is_followed_is_counted_with_its_bytes() {
         .requests()
         .into_iter()
         .filter(|request| request.starts_with("GET /o"));
-    let counts = &done.reports[0]["trials"][0]["summary"]["windows"][0]["counts"];
+    let counts = &latest(&sandbox)["trials"][0]["summary"]["windows"][0]["counts"];
     assert_eq!(
         counts["bytes_sent"],
         of_load.map(|request| request.len()).sum::<usize>()
@@ -253,10 +257,10 @@ fn recovery_is_compared_across_different_experiments() {
              load = [{{ name = 'get', rate = '{rate}/s', request = 'GET /' }}]\n\
              fault = [{{ name = 'freeze', kind = 'pause', at = '500ms', for = '500ms' }}]\n"
         );
-        let done = sandbox
+        sandbox
             .tally(&["run", &sandbox.write("a.toml", &text)])
             .expect_of_run(0);
-        assert!(done.reports[0]["trials"][0]["summary"]["programs"][0]["rss"][0].as_u64() > Some(1 << 20));
+        assert!(latest(&sandbox)["trials"][0]["summary"]["programs"][0]["rss"][0].as_u64() > Some(1 << 20));
     }
     assert_has(
         &sandbox.tally(&["compare", "a=one", "b=two"]).expect(3).err,

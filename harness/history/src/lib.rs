@@ -24,7 +24,6 @@
 mod aftermath;
 mod analysis;
 mod append;
-mod breakdown;
 mod cluster;
 mod comparison;
 mod contract;
@@ -60,7 +59,6 @@ mod workload;
 
 pub use aftermath::{Aftermath, FileLoss, Shutdown};
 pub use analysis::{Analysis, Distribution};
-pub use breakdown::{Breakdown, Group};
 pub use cluster::{CLIENTS, ClusterSummary, Failover, FaultScope, Link, RoleObservation, RolePeriod, Victim};
 pub use comparison::{
     ArmRecord, ArmTrial, ComparisonReader, ComparisonRecord, ComparisonStart, ComparisonWriter,
@@ -93,7 +91,9 @@ pub use run::{Document, RunRecord, RunStart, RunStatus, RunWriter};
 pub use scaling::{Reaction, Scaling, reversals};
 pub use seal::{describe_changes, seal, verify_seal};
 pub use selection::Selection;
-pub use summary::{Counts, FaultTimes, Quantiles, Second, Summary, WindowSummary, histogram, histogram_of};
+pub use summary::{
+    Breakdown, Counts, FaultTimes, Group, Quantiles, Second, Summary, WindowSummary, histogram, histogram_of,
+};
 pub use tally_secrets::mask;
 pub use trial::{TrialReader, TrialWriter};
 pub use usage::{ProgramUsage, UsageSample};

@@ -1,11 +1,14 @@
 //! The summary of a trial: counts, latencies, seconds and windows. Equal histories give equal bytes.
 
+mod breakdown;
+
+pub use breakdown::{Breakdown, Group};
+
 use std::collections::BTreeMap;
 
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 
-use crate::breakdown::Breakdown;
 use crate::cluster::ClusterSummary;
 use crate::extra::Extra;
 use crate::failures::FailureCount;

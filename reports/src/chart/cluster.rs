@@ -109,8 +109,13 @@ fn links(faults: &[FaultRecord]) -> BTreeMap<String, Vec<&FaultRecord>> {
                 .any(|back| (&back.to, &back.from) == (&link.from, &link.to));
             if !is_mutual || link.from < link.to {
                 let arrow = if is_mutual { '\u{2194}' } else { '\u{2192}' };
+                // Within one program, the second node needs only its number; a narrow window has no room for more.
+                let sibling = link.to.rsplit_once('-').filter(|(program, _)| {
+                    link.from.rsplit_once('-').is_some_and(|(own, _)| own == *program)
+                });
+                let to = sibling.map_or(&link.to[..], |(_, number)| number);
                 lanes
-                    .entry(format!("{}{arrow}{}", link.from, link.to))
+                    .entry(format!("{}{arrow}{to}", link.from))
                     .or_default()
                     .push(fault);
             }

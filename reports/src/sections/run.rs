@@ -132,6 +132,7 @@ fn header(doc: &mut Document, report: &RunReport) {
         .and_then(|trial| trial.summary.breakdown.as_ref())
     {
         let mut load = vec![("url", breakdown.url.clone())];
+        load.extend((breakdown.nodes.len() > 1).then(|| ("nodes", breakdown.nodes.len().to_string())));
         if let [only] = &breakdown.endpoints[..] {
             load.push(("request", only.request.clone()));
         }

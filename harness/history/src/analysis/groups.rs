@@ -6,9 +6,8 @@ use hdrhistogram::Histogram;
 
 use super::classes::Class;
 use super::{Analysis, LAST_SECOND};
-use crate::breakdown::{Breakdown, Group};
 use crate::metric::Function;
-use crate::summary::{Quantiles, WindowSummary, growing_histogram};
+use crate::summary::{Breakdown, Group, Quantiles, WindowSummary, growing_histogram};
 
 /// One way to divide the requests.
 struct Division {

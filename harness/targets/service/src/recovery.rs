@@ -245,6 +245,17 @@ pub(crate) fn explain(faults: &mut [FaultRecord], requests: &mut [Availability],
         });
         spans.push((fault, span));
     }
+    explain_steps(&mut spans, requests, loads, first);
+}
+
+/// Adds the steps to `recovered_by_load`. `first` is when the first fault began.
+fn explain_steps(
+    spans: &mut [(&mut FaultRecord, Span)],
+    requests: &mut [Availability],
+    loads: &[LoadContract],
+    first: u64,
+) {
+    let end = requests.iter().map(|request| request.due).max().unwrap_or(0);
     requests.sort_unstable_by_key(|request| (request.load, request.step, request.due));
     for requests in requests.chunk_by(|a, b| (a.load, a.step) == (b.load, b.step)) {
         let load = &loads[usize::from(requests[0].load)];
@@ -255,8 +266,32 @@ pub(crate) fn explain(faults: &mut [FaultRecord], requests: &mut [Availability],
             continue;
         };
         let baseline = Baseline::of(requests, first);
-        for (fault, span) in &mut spans {
-            impact(requests, baseline, *span).record(fault, &format!("{}.{step}", load.name));
+        for (fault, span) in &mut *spans {
+            // A step that is not reached, because one before it fails, shows no errors. It shows a pause instead,
+            // for more than half of its load's outage.
+            let middle = span
+                .begin
+                .midpoint(fault.recovered_by_load.get(&load.name).copied().unwrap_or(end));
+            let successes = || {
+                requests
+                    .iter()
+                    .filter(|request| request.served)
+                    .map(|request| request.end)
+            };
+            let (last, next) = (
+                successes().filter(|at| *at < middle).max(),
+                successes().filter(|at| *at >= middle).min(),
+            );
+            let is_starved = last
+                .zip(next)
+                .is_none_or(|(last, next)| next - last > middle.saturating_sub(span.begin));
+            let own = match impact(requests, baseline, *span) {
+                Impact::NoOutage(Some(at)) | Impact::Outage(Some(at)) if is_starved => {
+                    Impact::Outage(next.map(|next| next.max(at)))
+                }
+                own => own,
+            };
+            own.record(fault, &format!("{}.{step}", load.name));
         }
     }
 }
@@ -322,6 +357,26 @@ mod tests {
         let faults = explained(faults, loads);
         let at = |fault: &FaultRecord| Some(fault.recovered.as_ref()?.at / MILLISECOND);
         faults.iter().map(at).collect()
+    }
+
+    #[test]
+    fn a_step_that_is_not_reached_has_not_recovered() {
+        for (outage, expected) in [(1_020..4_000, Some(4_002)), (1_020..10_000, None)] {
+            let first = load(0, 10, failing(outage));
+            let second = first
+                .iter()
+                .filter(|request| request.served)
+                .map(|request| Availability {
+                    step: Some(1),
+                    ..*request
+                })
+                .collect();
+            let fault = &explained(&[(1_000, 2_000)], &[first, second])[0];
+            assert_eq!(
+                fault.recovered_by_load.get("a.write").map(|at| at / MILLISECOND),
+                expected
+            );
+        }
     }
 
     #[test]

@@ -4,7 +4,8 @@ fn file(table: &str, line: &str) -> String {
     let text = "version = 1\nname = 'x'\nphases = { measure = '9s' }\nload = [{ name = 'a', rate = '9/s', request = 'GET /' }]\n\
         [target]\n#target\n[[program]]\nname = 'a'\ncommand = ['a', '{{ port }}']\n#first\n\
         [[program]]\nname = 'b'\ncount = 3\nports = ['x', 'y']\ncommand = ['b']\nroles.leader = 'GET /'\n#program\n\
-        [[fault]]\nname = 'f'\nkind = 'partition'\nat = '1s'\nfor = '1s'\n#fault\n";
+        [[fault]]\nname = 'f'\nkind = 'partition'\nat = '1s'\nfor = '1s'\n#fault\n\
+        [[expect]]\nthat = 'failed == 0'\n#expect\n";
     text.replace(&format!("#{table}"), line)
 }
 
@@ -20,6 +21,7 @@ const KEYS: &[(&str, &str, &str)] = &[
     ("program", "ready", "'GET /'"),
     ("program", "setup", "['GET /']"),
     ("program", "wait", "true"),
+    ("expect", "node", "'b-1'"),
     ("fault", "role", "'leader'"),
     ("fault", "ports", "['y']"),
     ("fault", "topology", "'bridge'"),

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::{Counts, Quantiles};
 use crate::failures::FailureCount;
-use crate::summary::{Counts, Quantiles};
 
 /// The requests of a trial, divided in three ways.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
