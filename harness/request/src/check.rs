@@ -22,8 +22,6 @@ use crate::scope::{Bound, Name, Scope, Values, candidates, unknown};
 use crate::status::Status;
 use vacuity::Statuses;
 
-pub(crate) use parse::is_keyword;
-
 /// A parsed condition.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -123,6 +121,11 @@ impl Check {
     /// As written.
     pub fn text(&self) -> &str {
         &self.text
+    }
+
+    /// Whether `word` can name a variable: it means nothing else in a condition or a template.
+    pub fn is_variable_name(word: &str) -> bool {
+        matches!(Name::parse(word, 0), Ok(Name::Variable(_))) && !parse::is_keyword(word)
     }
 
     /// The names in it.

@@ -194,11 +194,6 @@ impl Name {
         }
     }
 
-    /// Whether `word` can name a variable, in templates and in checks.
-    pub fn is_variable(word: &str) -> bool {
-        matches!(Self::parse(word, 0), Ok(Self::Variable(_))) && !crate::check::is_keyword(word)
-    }
-
     /// Resolves the name in `scope`.
     pub(crate) fn bind(&self, scope: &Scope, start: usize, end: usize) -> Result<Bound, ParseError> {
         let invalid = |message: String, help: String| Err(ParseError::new(start, end, message, help));

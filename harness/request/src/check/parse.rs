@@ -137,7 +137,7 @@ fn name(word: &str, Span { start, end }: Span) -> Parsed {
 }
 
 /// Whether `word` has a meaning of its own in a condition.
-pub(crate) fn is_keyword(word: &str) -> bool {
+pub(super) fn is_keyword(word: &str) -> bool {
     NAMES.contains(&word)
         || FUNCTIONS.contains(&word)
         || ["true", "false", "null", "and", "or", "not"].contains(&word)

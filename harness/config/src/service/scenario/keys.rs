@@ -1,6 +1,6 @@
 //! The keys of a scenario.
 
-use tally_request::{Check, Name, Request, Template};
+use tally_request::{Check, Request, Template};
 
 use super::Effect;
 use crate::diagnose::Diagnostics;
@@ -74,7 +74,7 @@ pub(crate) struct Variable<T> {
 
 impl<T: FromValue> FromValue for Variable<T> {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        if !Name::is_variable(field.name) {
+        if !Check::is_variable_name(field.name) {
             let message = format!("`{}` cannot name a variable", field.name.escape_debug());
             let help = "use letters, digits and `_`, and no built-in name such as `id`, `status` or `count`: `item_id`";
             diagnostics
