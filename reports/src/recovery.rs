@@ -30,7 +30,7 @@ const TIMES: [(&str, &str); 4] = [
     ),
     (
         "recovered",
-        "From the fault until the last errors and stalls ended, for the clients of all nodes.",
+        "From the fault until the last errors on any node, and the last stall of all requests, ended.",
     ),
 ];
 

@@ -49,7 +49,9 @@ async def search(tally: str, server: Server, duration: str) -> bool:
     listener.close()
     error: float = (found["holds_at"] or 0) / server.capacity - 1
     result = f"{found['holds_at']} to {found['fails_at']}/s" if found["exit_code"] == 0 else found["sentence"]
-    print(f"| {server.name} | `{server.expect}` | {server.capacity}/s | {result} | {error:+.1%} | {len(found['runs'])} |")
+    print(
+        f"| {server.name} | `{server.expect}` | {server.capacity}/s | {result} | {error:+.1%} | {len(found['runs'])} |"
+    )
     return process.returncode == 0 and abs(error) <= TOLERANCE
 
 
