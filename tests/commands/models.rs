@@ -6,7 +6,7 @@ use std::sync::Mutex;
 use serde_json::{Value, json};
 
 use super::mock_server::{MockServer, response};
-use super::program::{Sandbox, in_turns, service_turn};
+use super::program::{Sandbox, in_turns, installed, service_turn};
 
 /// The operations of each model on [`Store`].
 const MODELS: [(&str, &str); 5] = [
@@ -251,6 +251,41 @@ fn mistakes_in_a_model_are_refused_before_anything_is_sent() {
             .iter()
             .all(|request| request.starts_with("GET / "))
     );
+}
+
+#[test]
+fn a_driver_runs_transactions() {
+    const DRIVER: &str = "
+import json, sys
+lists = {}
+for line in sys.stdin:
+    call = json.loads(line)
+    steps = json.loads(call['args'][0]) if call['op'] == 'txn' else []
+    for step in steps:
+        if step[0] == 'r':
+            step[2] = list(lists.get(step[1], []))
+        else:
+            lists.setdefault(step[1], []).append(step[2])
+    print(json.dumps({'id': call['id'], 'outcome': 'ok', 'value': steps}), flush=True)
+";
+    const FILE: &str = "
+version = 1
+name = 'driver'
+phases = { warmup = '0s', measure = '1s' }
+target.driver = ['python3', 'driver.py']
+load = [{ name = 'ops', rate = '100/s', model = 'append', transaction = 'txn {{ value }}' }]
+";
+    if !installed(&["python3"]) {
+        return;
+    }
+    let (_turn, sandbox) = (service_turn(), Sandbox::new());
+    sandbox.write("driver.toml", FILE);
+    // Without the copy, a read shows what its transaction appends later.
+    for (driver, code) in [(DRIVER.to_owned(), 0), (DRIVER.replace("list(", "("), 4)] {
+        sandbox.write("driver.py", &driver);
+        sandbox.tally(&["run", "driver.toml"]);
+        sandbox.tally(&["check"]).expect(code);
+    }
 }
 
 /// Log lines of operations that run one after the other, such as `ok read 1`.

@@ -71,7 +71,7 @@ pub fn model_example(history: &History, violation: &Violation) -> Example {
         .map(|index| &ops[*index])
         .enumerate()
         .map(|(at, op)| Step {
-            action: op.function().to_owned(),
+            action: op.verb().to_owned(),
             op: op.id,
             sent: Some(op.start as u64),
             done: (op.end < i64::MAX).then_some(op.end as u64),

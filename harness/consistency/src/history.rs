@@ -118,6 +118,14 @@ impl Operation {
         }
     }
 
+    /// Like [`Self::function`], but a write of nothing is a `delete`.
+    pub const fn verb(&self) -> &'static str {
+        match self.action {
+            Action::Write(Symbol::NIL) => "delete",
+            _ => self.function(),
+        }
+    }
+
     /// Whether it is a read or a dequeue that returned something.
     pub fn has_read_a_value(&self) -> bool {
         self.is_ok()
@@ -282,8 +290,7 @@ impl History {
         let op = &self.operations[index];
         match op.action {
             Action::Transaction(_) => format!("T{}", op.id),
-            Action::Write(Symbol::NIL) => format!("delete #{}", op.id),
-            _ => format!("{} #{}", op.function(), op.id),
+            _ => format!("{} #{}", op.verb(), op.id),
         }
     }
 

@@ -122,8 +122,11 @@ pub struct Step {
 }
 
 impl Step {
-    /// `write 12`, `read-back of 12`.
+    /// `write 12`, `read-back of 12`, or `T12` for a transaction.
     pub fn name(&self) -> String {
+        if self.action == "txn" {
+            return format!("T{}", self.op);
+        }
         let of = if self.action == "read-back" { " of" } else { "" };
         format!("{}{of} {}", self.action, self.op)
     }
@@ -142,6 +145,10 @@ impl Step {
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // The statements of a transaction do not fit on a line.
+        if let Some(model) = self.model.as_ref().filter(|_| self.action == "txn") {
+            return write!(f, "{}, {}: {}", self.name(), self.interval(), model.summary);
+        }
         let Transcript { request, response } = &self.transcript;
         write!(f, "{}, {}: {request} -> {response}", self.name(), self.interval())
     }

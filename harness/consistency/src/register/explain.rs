@@ -13,40 +13,83 @@ use crate::symbol::Symbol;
 const MAX_UNDECIDED: u32 = 32;
 /// How many operations are shown if shrinking ends early.
 const MAX_SHOWN: usize = 16;
+/// How many of the operations before a read are tried as its only partner.
+const PARTNERS: usize = 8;
 
-/// The operations of `calls`, which are not linearizable, that cannot be weakened; in the order of their ends.
-pub(super) fn shrink(solver: &Solver<'_>, calls: &[Call]) -> Vec<Call> {
-    let (mut core, mut optional): (Vec<Call>, Vec<Call>) = calls.iter().partition(|call| call.is_required);
-    core.sort_by_key(|call| call.end);
-    let (mut size, mut undecided) = (core.len(), 0);
-    while size > 1 {
-        size = size.min(core.len()).div_ceil(2);
-        // From the end, so that the earliest violation remains.
-        for from in (0..core.len()).step_by(size).rev() {
-            if undecided == MAX_UNDECIDED || (solver.budget.is_expired)() {
-                return core;
-            }
-            let mut kept = core.clone();
-            let writes = kept
-                .drain(from..core.len().min(from + size))
-                .filter(|call| !call.effect.is_pure());
-            let mut weakened: Vec<_> = writes
-                .map(|call| Call {
+struct Shrinker<'a> {
+    solver: &'a Solver<'a>,
+    /// In the order of their ends.
+    core: Vec<Call>,
+    optional: Vec<Call>,
+    undecided: u32,
+}
+
+impl Shrinker<'_> {
+    /// Weakens the operations at the positions that `keep` rejects, if the violation remains.
+    fn try_keeping(&mut self, keep: impl Fn(usize) -> bool) -> bool {
+        if self.undecided == MAX_UNDECIDED || (self.solver.budget.is_expired)() {
+            return false;
+        }
+        let (mut core, mut optional) = (Vec::new(), self.optional.clone());
+        for (at, call) in self.core.iter().enumerate() {
+            if keep(at) {
+                core.push(*call);
+            } else if !call.effect.is_pure() {
+                optional.push(Call {
                     is_required: false,
-                    ..call
-                })
-                .collect();
-            weakened.extend(&optional);
-            weakened.retain(|call| kept.last().is_some_and(|last| call.start <= last.end));
-            let all = [&kept[..], &weakened].concat();
-            match solver.decide(&all, short(all.len())) {
-                Decision::Violated => (core, optional) = (kept, weakened),
-                Decision::Stopped { .. } => undecided += 1,
-                Decision::Linearizable => {}
+                    ..*call
+                });
+            }
+        }
+        optional.retain(|call| core.last().is_some_and(|last| call.start <= last.end));
+        let all = [&core[..], &optional].concat();
+        let decision = self.solver.decide(&all, short(all.len()));
+        match decision {
+            Decision::Violated => (self.core, self.optional) = (core, optional),
+            Decision::Stopped { .. } => self.undecided += 1,
+            Decision::Linearizable => {}
+        }
+        decision == Decision::Violated
+    }
+}
+
+/// The operations of the earliest violation in `calls` that cannot be weakened, in the order of their ends.
+pub(super) fn shrink(solver: &Solver<'_>, calls: &[Call]) -> Vec<Call> {
+    let (mut core, optional): (Vec<Call>, Vec<Call>) = calls.iter().partition(|call| call.is_required);
+    core.sort_by_key(|call| call.end);
+    let mut shrinker = Shrinker {
+        solver,
+        core,
+        optional,
+        undecided: 0,
+    };
+    // The shortest prefix with a violation ends with the operation to blame.
+    let mut valid = 0;
+    while valid + 1 < shrinker.core.len() {
+        let length = valid.midpoint(shrinker.core.len());
+        if !shrinker.try_keeping(|at| at < length) {
+            valid = length;
+        }
+    }
+    // Most violations need only one more, which halving could miss. A write is the clearest partner.
+    let mut partners: Vec<_> = (0..valid).rev().take(PARTNERS).collect();
+    partners.sort_by_key(|at| shrinker.core[*at].effect.is_pure());
+    for partner in partners {
+        if shrinker.try_keeping(|at| at == partner || at == valid) {
+            break;
+        }
+    }
+    let mut size = shrinker.core.len();
+    while size > 1 {
+        size = size.min(shrinker.core.len()).div_ceil(2);
+        let mut from = 0;
+        while from < shrinker.core.len() {
+            if !shrinker.try_keeping(|at| !(from..from + size).contains(&at)) {
+                from += size;
             }
         }
     }
-    core
+    shrinker.core
 }
 
 /// The sentence and the operations for `core`, whose last read is blamed. The write of the value that it read is added.
@@ -103,7 +146,7 @@ pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>)
         [blamed.index]
             .into_iter()
             .chain(shown)
-            .chain(source.filter(|_| is_possible))
+            .chain(source.filter(|_| is_possible && value != Symbol::NIL))
             .collect(),
     )
 }

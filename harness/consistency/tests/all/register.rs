@@ -187,6 +187,17 @@ fn a_search_beyond_its_budget_says_how_far_it_came_and_spares_other_keys() {
 }
 
 #[test]
+fn the_first_impossible_read_is_blamed_and_not_a_correct_one_after_it() {
+    let ops = [
+        op("write", 1, 0, 1),
+        op("cas", json!([1, 2]), 2, 3),
+        op("read", 1, 4, 5),
+        op("read", 2, 6, 7),
+    ];
+    assert_eq!(check(Model::Register, &ops).violations[0].operations, [2, 1, 0]);
+}
+
+#[test]
 fn writes_without_a_later_read_test_nothing() {
     assert!(
         check(Model::Register, &[op("read", "", 0, 1), op("write", 1, 2, 3)])

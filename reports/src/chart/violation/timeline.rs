@@ -126,7 +126,7 @@ impl Layout<'_> {
     }
 
     fn draw(&self, width: i32) -> Drawing {
-        let left = if self.lanes.iter().any(|lane| client(lane[0]).is_some()) {
+        let left = if self.lanes.iter().any(|lane| lane[0].model.is_some()) {
             76
         } else {
             4
@@ -140,6 +140,8 @@ impl Layout<'_> {
             front.path("s-g", &format!("M0 {y}H{width}"));
             if let Some(client) = client(lane[0]) {
                 front.text("f-t", 0, y + LINE, &format!("client {client}"));
+            } else if lane[0].model.is_some() {
+                front.text("f-t", 0, y + LINE, "final read");
             }
             for step in lane {
                 let (from, to) = (
@@ -154,7 +156,7 @@ impl Layout<'_> {
                     .unwrap_or(0);
                 for line in lines.iter().take(6) {
                     y += LINE;
-                    front.text("v-text", from.min(width - 4 - longest * CHAR), y, line);
+                    front.text("v-text v-halo", from.min(width - 4 - longest * CHAR), y, line);
                 }
                 let style = Style::Series((self.blamed == Some(step)).into());
                 front.rect(&style.class("f"), from, y + 6, (to - from).max(4), 10);

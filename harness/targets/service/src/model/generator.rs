@@ -73,7 +73,7 @@ impl Call {
 struct Key {
     /// A register's value, as far as responses show.
     latest: Option<u64>,
-    /// The acknowledged elements of a set or list; those of a queue that are not yet delivered.
+    /// The elements that a set or list is known to have; those of a queue that are not yet delivered.
     expected: BTreeSet<u64>,
     /// The elements that a queue has delivered, which may be before their enqueue is acknowledged.
     delivered: BTreeSet<u64>,
@@ -174,6 +174,9 @@ impl Generator {
             let key = &mut self.keys[call.key as usize];
             match (call.function, read) {
                 (Function::Write | Function::Cas, _) => key.latest = Some(call.value),
+                (Function::Read, _) if matches!(self.spec.model, Model::Set { .. }) => {
+                    key.expected.extend(reads.iter().flatten())
+                }
                 (Function::Read | Function::Delete, _) => key.latest = read,
                 (Function::Add | Function::Append | Function::Enqueue, _) => {
                     key.expected
