@@ -214,6 +214,18 @@ fn mistakes_in_a_model_are_refused_before_anything_is_sent() {
             "",
             "`applied` is missing in `cas`",
         ),
+        (
+            0,
+            "GET /read/{{ key }}",
+            "GRPC a.B/Get",
+            "cannot mix HTTP requests with gRPC calls",
+        ),
+        (
+            0,
+            "PUT /write/{{ key }}",
+            "GRPC a.B/Put",
+            "cannot mix HTTP requests with gRPC calls",
+        ),
         (2, "capture =", "applied =", "nothing is captured before `ack`"),
         (
             2,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tally_request::{Request, Template};
 
 use super::client::{ClientKeys, DRIVER_PORT_VARIABLE};
+use super::model::FunctionKeys;
 use super::program::{ProcessKeys, read_programs};
 use super::route::Topology;
 use super::runtime::{self, RuntimeKeys};
@@ -206,6 +207,12 @@ fn requests(file: &Reader) -> Vec<&Node> {
                 found.extend(of("request").chain(of("targets")).map(|entry| &entry.node));
                 let lists = ["requests", "steps", "one_of", "login", "setup", "teardown"];
                 open.extend(lists.into_iter().flat_map(of).map(|entry| &entry.node));
+                for operation in FunctionKeys::SECTION.keys.iter().flat_map(|key| of(key.name)) {
+                    match operation.node.text() {
+                        Some(_) => found.push(&operation.node),
+                        None => open.push(&operation.node),
+                    }
+                }
             }
             _ => {}
         }
