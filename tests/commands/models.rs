@@ -266,6 +266,25 @@ fn mistakes_in_a_model_are_refused_before_anything_is_sent() {
 }
 
 #[test]
+fn locks_that_tally_itself_would_break_are_refused() {
+    let sandbox = Sandbox::new();
+    for (attempts, function, error) in [
+        (1, "pg_try_advisory_lock", "belongs to a connection"),
+        (2, "take", "a retry of `release`"),
+    ] {
+        let file = format!(
+            "version = 1\nname = 'lock'\nphases.measure = '1s'\n\
+             target = {{ url = 'postgres://127.0.0.1:5432', attempts = {attempts} }}\n\
+             [[load]]\nname = 'a'\nusers = 2\nmodel = 'lock'\nrelease = 'SELECT free(1)'\n\
+             acquire = {{ request = 'SELECT {function}(1)', applied = \"json('$.value')\" }}"
+        );
+        sandbox.write("lock.toml", &file);
+        let err = sandbox.tally(&["validate", "lock.toml"]).expect(2).err;
+        assert!(err.contains(error), "{err}");
+    }
+}
+
+#[test]
 fn a_driver_runs_transactions() {
     const DRIVER: &str = "
 import json, sys

@@ -63,7 +63,7 @@ fn wrap(text: &str, width: i32) -> Vec<String> {
         let length = word.chars().count();
         match lines.last_mut() {
             Some(line) if line.chars().count() + length < columns => line.extend([" ", word]),
-            _ if length > columns => lines.push(word.chars().take(columns - 1).chain(['…']).collect()),
+            _ if length > columns => lines.push(word.chars().take(columns - 1).chain(['\u{2026}']).collect()),
             _ => lines.push(word.to_owned()),
         }
     }

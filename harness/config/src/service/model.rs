@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_consistency::{Delivery, Isolation, Model};
-use tally_request::{Check, Name, Request, Template};
+use tally_history::Metric;
+use tally_request::{Check, Name, Request, Syntax, Template};
 
 use super::content::Content;
 use crate::diagnose::Diagnostics;
 use crate::document::Value;
 use crate::keys::{CustomKind, Field, Flat, FromValue, HOUR, Kind, Reader, Section, Table};
-use crate::{Metric, choices, keys};
+use crate::{choices, keys};
 
 /// A load with a model.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -309,6 +310,16 @@ impl Operation {
                 }
                 _ => {}
             }
+        }
+        let text = self.request.body.as_ref().map_or("", Template::text);
+        if function == Function::Acquire
+            && self.request.syntax == Some(Syntax::Sql)
+            && text.to_lowercase().contains("_advisory_")
+        {
+            refuse(
+                "an advisory lock belongs to a connection, and clients share connections".to_owned(),
+                "use a driver that keeps a connection for each owner",
+            );
         }
         if !has_capture && has_placeholder(&self.request, "captured") {
             refuse(

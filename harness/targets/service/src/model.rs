@@ -77,6 +77,19 @@ impl<'a> ModelLoad<'a> {
                     "a fixed name needs `keys = 1` and a single load, and for a queue a program that starts empty in `{{ folder }}`",
                 ));
             }
+            let names_owner = spec.position(Function::Release).is_some_and(|at| {
+                ["value", "captured"]
+                    .iter()
+                    .any(|name| has_placeholder(&own.requests[at], name))
+            });
+            if matches!(spec.model, Model::Lock { .. }) && !names_owner && service.connection.attempts > 1 {
+                return Err(TrialError::input(
+                    format!(
+                        "a retry of `release` in the load `{name}` could release the lock of another client"
+                    ),
+                    "let it check the owner `{{ value }}`, or remove `attempts`",
+                ));
+            }
             if let Some(check) = service.checks_of(name, true).next() {
                 return Err(TrialError::input(
                     format!(
@@ -107,11 +120,7 @@ impl<'a> ModelLoad<'a> {
                 syntax: service.syntax(),
                 extractors: extractors.collect::<Result<_, _>>()?,
                 prefix: format!("k{:010x}", Stream::new(0, &loads.tag, name).word() >> 24),
-                names_owner: spec.position(Function::Release).is_some_and(|at| {
-                    ["value", "captured"]
-                        .iter()
-                        .any(|name| has_placeholder(&own.requests[at], name))
-                }),
+                names_owner,
                 generator: Mutex::new(Generator::new(spec)),
             });
         }

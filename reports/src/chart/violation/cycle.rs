@@ -40,7 +40,7 @@ fn drawing(steps: &[Step], width: i32) -> Drawing {
             .flat_map(|line| wrap(line, inner - 24))
             .collect();
         if lines.len() > MAX_LINES {
-            lines.splice(MAX_LINES - 1.., ["…".to_owned()]);
+            lines.splice(MAX_LINES - 1.., ["\u{2026}".to_owned()]);
         }
         let height = LINE * (lines.len() as i32 + 1) + 12;
         svg.rect("v-box", LEFT, y, inner, height);

@@ -77,7 +77,7 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
     events.dedup();
     let mut legend = vec![
         LegendEntry::filled(Style::Series(0), "area", "operation, from request to response"),
-        LegendEntry::filled(Style::Series(1), "area", "✗ its result is impossible"),
+        LegendEntry::filled(Style::Series(1), "area", "\u{2717} its result is impossible"),
     ];
     legend.extend(faults.iter().map(|fault| {
         LegendEntry::filled(
@@ -105,7 +105,11 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
 
 impl Layout<'_> {
     fn label(&self, step: &Step) -> String {
-        let mark = if self.blamed == Some(step) { "✗ " } else { "" };
+        let mark = if self.blamed == Some(step) {
+            "\u{2717} "
+        } else {
+            ""
+        };
         match (&step.model, &step.key) {
             (Some(model), _) => {
                 let node = model.node.as_ref().map(|node| format!(" (on {node})"));

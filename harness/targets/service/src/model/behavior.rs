@@ -15,6 +15,8 @@ use crate::users::{Behavior, Next, Turn};
 
 /// A release is retried at this interval during an outage, because a lock that stays taken would end the test.
 const RELEASE_INTERVAL: Duration = Duration::from_millis(100);
+/// A server that is starting refuses commands for a while. A release that it refuses this often is given up.
+const MAX_REFUSALS: u32 = 50;
 
 pub(crate) struct ModelUsers<'a> {
     model: &'a ModelLoad<'a>,
@@ -71,6 +73,17 @@ pub(super) fn follow_up(
         }
         (Function::Release, None) if may_hold || (done.outcome == Outcome::Fail && done.status == 0) => {
             (next(Function::Release), RELEASE_INTERVAL)
+        }
+        (Function::Release, None)
+            if done.outcome == Outcome::Fail && model.syntax.is_some() && call.refusals < MAX_REFUSALS =>
+        {
+            (
+                Call {
+                    refusals: call.refusals + 1,
+                    ..next(Function::Release)
+                },
+                RELEASE_INTERVAL,
+            )
         }
         _ => return None,
     })

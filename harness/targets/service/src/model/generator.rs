@@ -24,6 +24,8 @@ pub(super) struct Call {
     pub(super) captured: String,
     /// When the lock's `prepare` was sent.
     pub(super) since: Option<u64>,
+    /// How often the service has refused this release.
+    pub(super) refusals: u32,
 }
 
 impl Call {
@@ -36,6 +38,7 @@ impl Call {
             steps: Vec::new(),
             captured: String::new(),
             since: None,
+            refusals: 0,
         }
     }
 
