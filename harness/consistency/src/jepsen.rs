@@ -111,7 +111,7 @@ impl<'a> Reader<'a> {
         if self.has_pairs && matches!(event.kind, Type::Invoke | Type::Ok) {
             match event.value.take().as_array_mut().map(Vec::as_mut_slice) {
                 Some([key, value]) if event.key.is_null() => {
-                    (event.key, event.value) = (key.take(), value.take())
+                    (event.key, event.value) = (key.take(), value.take());
                 }
                 _ => return Err("the value is not a `[key value]` pair like those before it".to_owned()),
             }

@@ -62,7 +62,7 @@ impl<'a> Queue<'a> {
         for index in indices {
             match (&ops[index].action, ops[index].outcome) {
                 (Action::Enqueue(value), Outcome::Fail) => {
-                    elements.entry(*value).or_default().failed = Some(index)
+                    elements.entry(*value).or_default().failed = Some(index);
                 }
                 (Action::Enqueue(value), _) => elements.entry(*value).or_default().enqueues.push(index),
                 (_, Outcome::Unknown) => unknown.push(index),
