@@ -141,7 +141,7 @@ fn play(way: Way, loss: Loss, replicas: u8, seed: u64) -> Seed {
         expression: format!("{n}+1"),
         work_key: n,
     });
-    world.play(Timeline {
+    world.submit_timeline(Timeline {
         schedule: Box::new(shots),
         users: Vec::new(),
         closed_end: Duration::ZERO,
