@@ -78,13 +78,15 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
     let mut coverage = Coverage::default();
     let exit = match search(&original, args.search_for, &mut runner, &mut coverage) {
         Ok(Some((case, finding))) => return present(args, case, finding, runner, &coverage, output),
-        Ok(None) if coverage.checked > 0 => Exit::Pass,
+        Ok(None) if coverage.checked > 0 && runner.set_aside == 0 => Exit::Pass,
         Ok(None) => Exit::Inconclusive,
         Err(exit) if coverage.runs == 0 => return Err(exit),
         Err(exit) => exit,
     };
+    let set_aside = runner.set_aside;
     drop(runner);
     output.line(match coverage.checked {
+        _ if set_aside > 0 => "Cannot tell: runs failed only when faults overlapped. Leave more time between the faults of the file.",
         0 => "Cannot tell: no run could be checked.",
         _ => "No violation was found in what was tried. That does not show that there is none.",
     });

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use tally_config::{Experiment, Plan};
+use tally_history::FaultRecord;
 use toml::{Table, Value};
 
 use crate::experiment_file::{self, Wrong};
@@ -137,6 +138,27 @@ impl Case {
                     .is_some_and(|list| list.iter().all(Value::is_table))
         });
         experiment_file::file(keys)
+    }
+
+    /// Two faults on different nodes that were scheduled apart, but overlapped because the first took longer to heal. Together they
+    /// may be more than the service has to tolerate.
+    pub(super) fn unplanned_overlap<'a>(&self, log: &'a [FaultRecord]) -> Option<[&'a str; 2]> {
+        let episodes = self.episodes();
+        let episode = |record: &FaultRecord| {
+            episodes
+                .iter()
+                .position(|faults| faults.iter().any(|fault| fault.name == record.name))
+        };
+        log.iter().find_map(|first| {
+            let healed = first.healed.as_ref()?.at;
+            let second = log.iter().find(|second| {
+                let mut victims = first.scope.victims.iter();
+                second.effective.as_ref().is_some_and(|effect| effect.at < healed)
+                    && victims.any(|one| second.scope.victims.iter().any(|other| other.node != one.node))
+                    && episode(first) < episode(second)
+            })?;
+            Some([first.name.as_str(), second.name.as_str()])
+        })
     }
 
     /// Its faults in groups that overlap or touch. A group is moved as a whole, because its faults were meant to combine.

@@ -36,6 +36,8 @@ pub(super) struct Finding {
 pub(super) struct Runner<'a> {
     /// Shown beside the current run.
     pub(super) status: String,
+    /// How many runs failed under more simultaneous faults than the file has.
+    pub(super) set_aside: u32,
     folder: &'a Path,
     settings: Settings,
     interrupt: Interrupt,
@@ -50,6 +52,7 @@ impl<'a> Runner<'a> {
     pub(super) fn new(folder: &'a Path, runs_dir: &Path, output: &Output) -> Self {
         Self {
             status: String::new(),
+            set_aside: 0,
             folder,
             settings: Settings::new(&runs_dir.join(FOLDER)),
             interrupt: Interrupt::listen(),
@@ -87,6 +90,19 @@ impl<'a> Runner<'a> {
         }
         let trial = report.trials.pop().ok_or(exit)?;
         if matches!(exit, Exit::Fail | Exit::Unsafe) {
+            if let Some([first, second]) = case.unplanned_overlap(&trial.faults) {
+                let doubt = format!(
+                    "it failed, but `{second}` began before `{first}` had healed on another node; see {}",
+                    directory.display()
+                );
+                self.progress.event(&format!("{label}: {case}: {doubt}"));
+                self.set_aside += 1;
+                return Ok(Some(Run {
+                    trial,
+                    finding: None,
+                    doubt: Some(doubt),
+                }));
+            }
             let (kinds, suspects) = (kinds(&trial), suspects(&trial));
             self.progress
                 .failed(&format!("{label}: {case}: {}", kinds.join(", ")));

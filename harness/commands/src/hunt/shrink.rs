@@ -87,7 +87,7 @@ fn with_pauses(case: &Case, limit: impl Fn(u64) -> u64) -> Case {
     }
     let measure = end(&faults) + shorten((case.warmup + case.measure).saturating_sub(previous));
     changed(case, |case| {
-        (case.warmup, case.measure, case.faults) = (0, measure, faults)
+        (case.warmup, case.measure, case.faults) = (0, measure, faults);
     })
 }
 
@@ -95,7 +95,7 @@ fn shorter_run(case: &Case) -> Vec<Case> {
     vec![
         with_pauses(case, |_| MIN_PAUSE),
         changed(case, |case| {
-            case.measure = case.measure.min(end(&case.faults) + MIN_PAUSE)
+            case.measure = case.measure.min(end(&case.faults) + MIN_PAUSE);
         }),
         with_pauses(case, |pause| pause / 2),
     ]
@@ -126,7 +126,7 @@ fn simpler_faults(case: &Case) -> Vec<Case> {
                 &["state"],
             ] {
                 all.push(changed(case, |case| {
-                    case.faults[index].keys.retain(|key, _| !keys.contains(&key))
+                    case.faults[index].keys.retain(|key, _| !keys.contains(&key));
                 }));
             }
         }

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use tally_history::{Effect, FaultRecord, Victim};
+
 use super::case::Case;
 use super::shrink::shrink;
 use super::vary::vary;
@@ -85,5 +87,33 @@ fn a_bug_that_shows_in_every_other_run_loses_faults_but_no_load() {
 fn a_case_is_unchanged_if_nothing_smaller_fails_or_time_is_up() {
     for result in [Some(false), None] {
         assert_eq!(shrink(parse(FILE), &[], &mut |_| result), parse(FILE));
+    }
+}
+
+#[test]
+fn a_fault_that_begins_while_another_node_still_recovers_is_an_unplanned_overlap() {
+    let record = |name, node: &str, times: [u64; 2]| {
+        let mut record = FaultRecord::planned(name, "kill", node, 0, 0);
+        [record.effective, record.healed] = times.map(|at| {
+            Some(Effect {
+                at,
+                evidence: String::new(),
+            })
+        });
+        record.scope.victims.push(Victim {
+            node: node.into(),
+            roles: Vec::new(),
+        });
+        record
+    };
+    for (node, begins, overlaps) in [("b", 7, true), ("a", 7, false), ("b", 9, false)] {
+        let log = [
+            record("kill-1", "a", [2, 8]),
+            record("pause-2", node, [begins, 10]),
+        ];
+        assert_eq!(
+            parse(FILE).unplanned_overlap(&log),
+            overlaps.then_some(["kill-1", "pause-2"])
+        );
     }
 }

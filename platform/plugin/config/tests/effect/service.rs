@@ -100,14 +100,14 @@ name = "deploy"
 kind = "stop"
 program = ["store", "service"]
 pick = "all"
-at = "11s"
+at = "500ms"
 for = "100ms"
 [[fault]]
 name = "blackout"
 kind = "power-loss"
 program = "disk"
 on = "write"
-at = "11s"
+at = "500ms"
 for = "100ms"
 [[program]]
 name = "disk"
