@@ -262,7 +262,7 @@ fn a_cluster_that_does_not_come_up_names_the_step_and_shows_the_log() {
         ),
     ];
     in_turns(cases, |(keys, texts)| {
-        let sandbox = cluster(keys);
+        let sandbox = cluster(&format!("{keys}\n{}", fault("kill", "role = 'leader'")));
         sandbox.write(
             "node.py",
             &include_str!("../cluster/node.py").replace("os.write(1, ", "("),

@@ -104,15 +104,18 @@ impl Cluster {
         }
         self.until(client, &|state| self.is_ready(state, client, routes))?;
         for first in nodes.chunk_by(same_program).map(|nodes| &nodes[0]) {
-            for (index, (role, _)) in first.roles.iter().enumerate() {
+            for (role, _) in &first.roles {
                 let is_selected =
                     |fault: &tally_config::Fault| fault.selector.node_role.as_ref() == Some(role);
-                // Others may be rare, such as `candidate`.
-                if index == 0
-                    || first.is_target && client.service.client.follow.as_ref() == Some(role)
+                if first.is_target && client.service.client.follow.as_ref() == Some(role)
                     || client.trial.experiment.faults.iter().any(is_selected)
                 {
                     self.until_held(first, role, client)?;
+                } else if let Err(why) = self.roles.holders(first.spec.group(), role) {
+                    // No error: a role such as `candidate` rarely has a holder.
+                    client
+                        .trial
+                        .event(&format!("no node has the role `{role}` yet: {why}"));
                 }
             }
         }
