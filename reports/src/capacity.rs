@@ -25,7 +25,7 @@ pub struct Capacity {
     pub holds_at: Option<u64>,
     /// The lowest rate at which the service failed.
     pub fails_at: Option<u64>,
-    /// What ended the search: `service`, `generator` or `max_rate`; none if it was cut short.
+    /// What ended the search: `service`, `generator`, `max_rate` or `undecided`; none if it was cut short.
     pub limited_by: Option<&'static str>,
     /// In the order in which they ran.
     pub runs: Vec<RateRun>,

@@ -214,7 +214,7 @@ fn the_rate_that_is_found_is_confirmed_by_a_longer_run() {
         let n: u32 = request.split(['/', ' ']).nth(2).unwrap().parse().unwrap_or(0);
         response(if n <= 20 { "200 OK" } else { "503 Busy" }, "", b"")
     });
-    let url = format!("http://{}/{{{{ n }}}}", server.address);
+    let url = format!("http://{}/{{{{ n }}}}/{{{{ uuid }}}}", server.address);
     let done = sandbox.tally(&[
         "load",
         &url,
@@ -227,6 +227,16 @@ fn the_rate_that_is_found_is_confirmed_by_a_longer_run() {
         "2s",
         "--json",
     ]);
+    let sent: Vec<String> = server
+        .requests()
+        .into_iter()
+        .filter(|request| !request.contains(" / "))
+        .collect();
+    assert_eq!(
+        sent.iter().collect::<std::collections::BTreeSet<_>>().len(),
+        sent.len(),
+        "runs repeat their UUIDs"
+    );
     if done.err.contains("cannot tell") || done.err.contains("backlog") {
         return skip("the capacity search: the machine was busy");
     }

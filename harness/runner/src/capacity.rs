@@ -35,10 +35,11 @@ pub struct RateSearch<'a> {
 }
 
 impl RateSearch<'_> {
-    /// Runs the search. `at_rate` makes the source and the experiment for a rate; the flag asks for twice the duration.
+    /// Runs the search. `at_rate` makes the source and the experiment from a rate, whether to run for twice as long,
+    /// and the number of earlier runs.
     pub fn run(
         &self,
-        at_rate: impl Fn(u64, bool) -> Result<(String, Experiment), Exit>,
+        at_rate: impl Fn(u64, bool, u32) -> Result<(String, Experiment), Exit>,
         output: &Output,
     ) -> (Exit, Capacity) {
         let interrupt = Interrupt::listen();
@@ -63,7 +64,7 @@ impl RateSearch<'_> {
                 confirms,
                 ..RateRun::default()
             };
-            let attempted = at_rate(rate, confirms)
+            let attempted = at_rate(rate, confirms, found.runs.len() as u32)
                 .and_then(|input| self.attempt(run, &input, &mut concurrency, &mut found, interrupt, output));
             if let Some(exit) = interrupt.exit().or(attempted.err()) {
                 found.sentence = format!(
@@ -155,6 +156,7 @@ fn conclude(found: &mut Capacity, low: Option<u64>, high: Option<u64>) -> Exit {
             found.fails_at = high;
             (low.map_or(Exit::Fail, |_| Exit::Pass), "service", format!("{}/s failed: {}.", unit::count(run.rate), run.reason))
         }
+Some(run) if !judge::GENERATOR_LIMITS.contains(&run.reason.as_str()) => (Exit::Inconclusive, "undecided", format!("Cannot tell at {}/s: {}.", unit::count(run.rate), run.reason)),
         Some(run) => (Exit::Inconclusive, "generator", format!("At {}/s the load generator was the limit, so the service may sustain more: {}.", unit::count(run.rate), run.reason)),
         None => (Exit::Inconclusive, "max_rate", "That is the most that --max-rate and the limit of requests per run allow, so the service may sustain more.".to_owned()),
     };

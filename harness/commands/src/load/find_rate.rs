@@ -6,7 +6,7 @@ use tally_config::{Experiment, MAX_REQUESTS};
 use tally_output::{Exit, Output};
 use tally_runner::capacity::RateSearch;
 use tally_runner::comparison::publish;
-use tally_runner::run::Settings;
+use tally_runner::run::{Settings, seed};
 use toml::Table;
 
 use super::{Load, is_call};
@@ -33,15 +33,17 @@ pub(super) fn run(
     let Ok(file) = source.parse::<Table>() else {
         return Exit::Bug;
     };
-    let parse = |rate: u64, is_long: bool| {
+    let parse = |rate: u64, is_long: bool, earlier: u32| {
         let mut file = file.clone();
+        // With one seed, every run would repeat the generated values of the first, such as its UUIDs.
+        file["seed"] = seed(first.seed, earlier).cast_signed().into();
         file["load"][0]["rate"] = format!("{rate}/s").into();
         file["phases"]["measure"] = format!("{}ms", phases.measure.as_millis() << u8::from(is_long)).into();
         let source = file.to_string();
         let parsed = tally_config::parse(&source, &tally_runner::registry().format);
         (source, parsed)
     };
-    let at_rate = |rate, is_long| match parse(rate, is_long) {
+    let at_rate = |rate, is_long, earlier| match parse(rate, is_long, earlier) {
         (source, Ok(experiment)) => Ok((
             source,
             Experiment {
@@ -67,7 +69,7 @@ pub(super) fn run(
     // At a lower rate, a run has too few requests for the percentiles that are expected.
     let lowest = (1..start)
         .collect::<Vec<_>>()
-        .partition_point(|rate| parse(*rate, false).1.is_err()) as u64
+        .partition_point(|rate| parse(*rate, false, 0).1.is_err()) as u64
         + 1;
     let directory = match tally_history::comparison_directory(&settings.runs_dir, &first.name) {
         Ok(directory) => directory,

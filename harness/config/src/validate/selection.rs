@@ -3,7 +3,7 @@
 use super::Places;
 use crate::diagnose::{Diagnostics, Place, one_of};
 use crate::service::NEEDS_TARGET;
-use crate::{Experiment, Metric, MetricRef};
+use crate::{Experiment, Metric, MetricRef, Service};
 
 impl Experiment {
     /// The names of a service's loads, and `LOAD.STEP` for each of their steps.
@@ -60,7 +60,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
         if let Some(status) = selection
             .status
             .as_ref()
-            .filter(|status| !is_status(status, service.is_grpc() || service.syntax().is_some()))
+            .filter(|status| !is_status(status, service))
         {
             table
                 .invalid(
@@ -122,12 +122,13 @@ fn must_exist(
         .help(help);
 }
 
-fn is_status(text: &str, has_codes: bool) -> bool {
+fn is_status(text: &str, service: &Service) -> bool {
     match text.as_bytes() {
         [b'1'..=b'5', b'x', b'x'] | [b'1'..=b'5', b'0'..=b'9', b'0'..=b'9'] => true,
+        _ if service.is_grpc() => tally_request::Code::named(text).is_some() && text == text.to_uppercase(),
         code => {
-            has_codes
-                && !code.is_empty()
+            service.syntax().is_some()
+                && code.len() > 1
                 && code
                     .iter()
                     .all(|byte| matches!(byte, b'A'..=b'Z' | b'0'..=b'9' | b'_'))

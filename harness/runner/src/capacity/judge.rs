@@ -7,6 +7,12 @@ use tally_reports::{RunReport, TrialReport, unit};
 /// A service that is this much too slow for its load makes latency grow by this many seconds per second.
 const OVERLOAD: f64 = 0.02;
 
+const OUT_OF_CONNECTIONS: &str = "all connections were in use; raise --connections";
+const OUT_OF_CPU: &str = "Tally ran short of CPU; give it a machine of its own";
+const LATE: &str = "the generator was late";
+/// The reasons which say that the load generator was the limit.
+pub(super) const GENERATOR_LIMITS: [&str; 3] = [OUT_OF_CONNECTIONS, OUT_OF_CPU, LATE];
+
 /// What limits the requests in flight.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Concurrency {
@@ -53,25 +59,19 @@ pub(super) fn judge(
         .trim_start_matches("Cannot tell: ")
         .to_owned();
     match (exit, backlog) {
-        _ if fills(concurrency.unloaded, 0.95) => (
-            None,
-            "all connections were in use; raise --connections".to_owned(),
-        ),
+        _ if fills(concurrency.unloaded, 0.95) => (None, OUT_OF_CONNECTIONS.to_owned()),
         (Exit::Fail, _) => (
             Some(false),
             failed.map_or(first_sentence, |line| line.shown.clone()),
         ),
-        _ if trial.generator.crowded => (
-            None,
-            "Tally ran short of CPU; give it a machine of its own".to_owned(),
-        ),
+        _ if trial.generator.crowded => (None, OUT_OF_CPU.to_owned()),
         (Exit::Pass, Some(backlog)) => (Some(false), backlog),
         _ if trial.generator.valid => (None, first_sentence),
         _ if fills(service, 0.9) && service > 2.0 * concurrency.unloaded => (
             Some(false),
             "responses slowed down until all connections were waiting".to_owned(),
         ),
-        _ => (None, "the generator was late".to_owned()),
+        _ => (None, LATE.to_owned()),
     }
 }
 

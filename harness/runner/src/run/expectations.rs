@@ -98,6 +98,8 @@ impl Evaluator<'_> {
             && metrics.any(|sample| sample == Sample::One(Metric::Latency))
         {
             format!("{} (without {unanswered} unanswered)", verdict.shown)
+        } else if counts_other_loads(expectation, plan) {
+            format!("{} (violations of all loads)", verdict.shown)
         } else {
             verdict.shown
         };
@@ -180,7 +182,12 @@ impl Evaluator<'_> {
             let missed = what.name() == "unexpected"
                 && self.validity.reasons().contains(&InvalidReason::RecordIncomplete);
             let vacuous = vacuous || missed;
-            return share_or_count(function, count, window.counts.offered).filter(|_| !vacuous);
+            let offered = if expectation.selection.is_all() {
+                window.counts.offered
+            } else {
+                self.due(window)
+            };
+            return share_or_count(function, count, offered).filter(|_| !vacuous);
         }
         // A late generator affects every number except how many requests were due, and how many a shutdown dropped.
         let known = matches!(what, Metric::Offered | Metric::DroppedInFlight) || self.validity.counts();
@@ -200,6 +207,13 @@ impl Evaluator<'_> {
             _ => value,
         })
     }
+}
+
+/// Whether an expectation on one of several loads names a correctness counter, which covers them all.
+fn counts_other_loads(expectation: &Expectation, plan: &Plan) -> bool {
+    plan.loads.len() > 1
+        && !expectation.selection.is_all()
+        && expectation.metrics().into_iter().any(MetricRef::is_safety)
 }
 
 /// The faults whose times count: one by name, all (empty), or none.

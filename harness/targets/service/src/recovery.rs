@@ -291,6 +291,14 @@ fn explain_steps(
                 }
                 own => own,
             };
+            // The successes of other steps do not end the outage of one that still fails in the last second.
+            let fails_at_end = requests
+                .last()
+                .is_some_and(|last| !last.served && end - last.due < 1_000 * MILLISECOND);
+            if own == Impact::Outage(None) && fails_at_end && successes().any(|at| at < span.begin) {
+                fault.recovered = None;
+                fault.recovered_by_load.remove(&load.name);
+            }
             own.record(fault, &format!("{}.{step}", load.name));
         }
     }
@@ -357,6 +365,18 @@ mod tests {
         let faults = explained(faults, loads);
         let at = |fault: &FaultRecord| Some(fault.recovered.as_ref()?.at / MILLISECOND);
         faults.iter().map(at).collect()
+    }
+
+    #[test]
+    fn a_load_has_not_recovered_while_one_of_its_steps_fails() {
+        let mut broken = load(0, 100, failing(1_000..10_000));
+        for request in &mut broken {
+            request.step = Some(1);
+        }
+        assert_eq!(
+            recovered(&[(1_000, 2_000)], &[load(0, 10, failing(0..0)), broken]),
+            [None]
+        );
     }
 
     #[test]
