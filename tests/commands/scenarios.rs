@@ -241,6 +241,31 @@ fn lost_items_updates_and_deletes_are_found() {
 }
 
 #[test]
+fn nothing_is_lost_or_kept_if_the_read_back_cannot_log_in() {
+    let reads = AtomicU32::new(0);
+    let server = MockServer::on("127.0.0.1:0", move |request| {
+        if request.starts_with("GET /final") {
+            reads.fetch_add(1, Ordering::Relaxed);
+            return reply(404, "");
+        }
+        let status = if reads.load(Ordering::Relaxed) == 0 {
+            200
+        } else {
+            503
+        };
+        reply(status, r#"{"token": "t", "id": 1}"#)
+    });
+    let (sandbox, load) = (Sandbox::new(), CRUD.replace(r#", check = "body == title""#, ""));
+    run(&sandbox, &server, &load, &["--set", "phases.drain=1s"]).expect(3);
+    assert_eq!(correctness(&sandbox)["lost"], 0);
+    assert!(
+        correctness(&sandbox)
+            .to_string()
+            .contains("could not be read back")
+    );
+}
+
+#[test]
 fn a_missing_capture_fails_its_step_without_recording_the_token() {
     let (sandbox, server) = (Sandbox::new(), store(Quirk::None));
     let done = run(&sandbox, &server, &CRUD.replace("$.token", "$.jwt"), &[]);

@@ -72,6 +72,10 @@ pub(crate) fn found(
         reader.has_seen_item |= found != Found::Unknown;
         return Some((found, why));
     }
+    if reader.has_tried_login && reader.session.is_none() {
+        reader.needs_login = true;
+        return Some((Found::Unknown, "its user could not log in again".to_owned()));
+    }
     let is_settled = if found == Found::Kept {
         reader.is_reviewed
     } else {
