@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """Runs `tally load --find-rate` against servers whose capacity is known by construction, and prints a Markdown table.
 
-Exits with 1 if a result is off by more than 10 %.
+Exits with 1 if a result is off by more than 10 %. Needs a quiet machine: a server that stalls has less than its capacity.
 """
 
 import argparse
 import asyncio
+import contextlib
 import json
+import os
 import sys
 import tempfile
 import time
@@ -24,6 +26,7 @@ class Server:
     expect: str
     longest_wait: float = float("inf")
     free_at: float = 0
+    longest_stall: float = 0
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Responds to the requests of one connection."""
@@ -32,7 +35,9 @@ class Server:
                 now, status = time.monotonic(), b"503 Busy"
                 if self.free_at - now <= self.longest_wait:
                     self.free_at, status = max(now, self.free_at) + 1 / self.capacity, b"200 OK"
-                    await asyncio.sleep(self.free_at - now)
+                    done = self.free_at
+                    await asyncio.sleep(done - now)
+                    self.longest_stall = max(self.longest_stall, time.monotonic() - done)
                 writer.write(b"HTTP/1.1 " + status + b"\r\nContent-Length: 0\r\n\r\n")
         except (asyncio.IncompleteReadError, ConnectionError):
             writer.close()
@@ -51,7 +56,11 @@ async def search(tally: str, server: Server, duration: str) -> bool:
     result = f"{found['holds_at']} to {found['fails_at']}/s" if found["exit_code"] == 0 else found["sentence"]
     print(
         f"| {server.name} | `{server.expect}` | {server.capacity}/s | {result} | {error:+.1%} | {len(found['runs'])} |"
+        f" {server.longest_stall * 1000:.0f} ms |"
     )
+    for run in found["runs"]:
+        if run["held"] is not True and run["rate"] < server.capacity:
+            print(f"{run['rate']}/s of {server.capacity}/s: {run['reason']}", file=sys.stderr)
     return process.returncode == 0 and abs(error) <= TOLERANCE
 
 
@@ -61,12 +70,17 @@ async def main() -> int:
     parser.add_argument("tally", help="the binary")
     parser.add_argument("--for", dest="duration", default="3s", help="the duration of each run")
     arguments = parser.parse_args()
+    # Keeps other programs from stalling the servers, where that is permitted.
+    with contextlib.suppress(PermissionError):
+        os.sched_setscheduler(0, os.SCHED_FIFO | os.SCHED_RESET_ON_FORK, os.sched_param(1))
     servers = [
         Server("queues", 330, "p99(latency) < 200ms"),
         Server("queues", 130, "success_rate >= 99%"),
         Server("rejects after 100 ms of backlog", 230, "success_rate >= 99%", longest_wait=0.1),
     ]
-    print("| server | expectation | capacity | found | error | runs |\n|---|---|---|---|---|---|")
+    print(
+        "| server | expectation | capacity | found | error | runs | longest server stall |\n|---|---|---|---|---|---|---|"
+    )
     results = await asyncio.gather(*(search(arguments.tally, server, arguments.duration) for server in servers))
     return 0 if all(results) else 1
 
