@@ -186,6 +186,9 @@ fn type_of(key: &Value, documented: &[(&str, &str)]) -> String {
         Some("array") => "a list".to_owned(),
         Some("object") => "a table".to_owned(),
         Some(_) => "a string".to_owned(),
+        None if key["oneOf"][0]["type"] == "string" && key["oneOf"][1]["type"] == "object" => {
+            "a string or a table".to_owned()
+        }
         None => "a table or a list".to_owned(),
     }
 }

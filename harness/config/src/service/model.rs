@@ -236,7 +236,7 @@ impl FromValue for Operation {
         example: "\"GET {{ key }}\"",
         words: &[],
         tables: &[OperationKeys::SECTION],
-        schema: |tables| serde_json::json!({ "anyOf": [{ "type": "string" }, tables[0]] }),
+        schema: |tables| serde_json::json!({ "oneOf": [{ "type": "string" }, tables[0]] }),
     });
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
