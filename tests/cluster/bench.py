@@ -37,7 +37,7 @@ def tally(folder: Path, experiment: str) -> None:
 
 def link(folder: Path) -> None:
     """redis-benchmark runs in the namespace of the first node, and sends to that node and to the other in turns."""
-    ping = "redis-benchmark -t ping_mbulk -c 1 -n 20000 --csv -p {{ port.redis-%d }} | tail -n 1 >> %d.csv"
+    ping = "redis-benchmark -t ping_mbulk -c 1 -n 5000 --csv -p {{ port.redis-%d }} | tail -n 1 >> %d.csv"
     steps = [["sh", "-c", ping % (node, node)] for node in [0, 1] * ROUNDS]
     experiment = """
         target.protocol = "redis"
