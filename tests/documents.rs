@@ -145,7 +145,11 @@ fn described<'a>(schema: &'a Value, path: &[&str]) -> Option<(&'a Value, bool)> 
         };
     }
     let either = schema["oneOf"].as_array().into_iter().flatten();
-    let mut inner = schema.get("items").into_iter().chain(either);
+    let mut inner = schema
+        .get("items")
+        .into_iter()
+        .chain(schema.get("additionalProperties"))
+        .chain(either);
     inner.find_map(|inner| described(inner, path))
 }
 

@@ -9,12 +9,11 @@ use std::path::{Component, Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use tally_request::{Name, Template};
 
-use super::target::TargetKeys;
 use super::{CommandLine, Service};
 use crate::diagnose::{Diagnostics, one_of};
 use crate::document::Node;
 use crate::keys;
-use crate::keys::{Field, Flat, FromValue, Kind, Reader, Table};
+use crate::keys::{Field, Flat, FromValue, Kind, Reader};
 
 use action::{COMMANDS, List, Named, ROLES, STEPS};
 pub use action::{NodeAction, NodeCall, SetupNodes};
@@ -223,7 +222,8 @@ impl ProcessKeys {
 
 /// Reads the programs in the order in which they start: the service's own, in the key `own` of `target`, is the last.
 pub(super) fn read_programs(
-    target: &Table<TargetKeys>,
+    target: &Reader,
+    dependencies: &[Port],
     own: &str,
     tables: &[Reader],
     diagnostics: &mut Diagnostics,
@@ -282,14 +282,10 @@ pub(super) fn read_programs(
         if let (Some(command), Some(process)) =
             (table.get(own, repeated), ProcessKeys::read(&table, repeated))
         {
-            programs.push((
-                &target.reader,
-                process.into_program("service".to_owned(), command),
-            ));
+            programs.push((target, process.into_program("service".to_owned(), command)));
         }
     }
     let (tables, programs): (Vec<&Reader>, Vec<Program>) = programs.into_iter().unzip();
-    let dependencies = &target.keys.topology.0.dependencies.0;
     let mut reported = Vec::new();
     for (table, program) in tables.into_iter().zip(&programs) {
         let before = diagnostics.count();

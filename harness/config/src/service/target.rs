@@ -83,6 +83,7 @@ pub(crate) fn read_target(
     let driver = keys.client.0.embedded_driver(file, target);
     let mut programs = read_programs(
         target,
+        &keys.topology.0.dependencies.0,
         if driver.is_some() { "driver" } else { "command" },
         programs,
         diagnostics,

@@ -11,9 +11,11 @@ use super::action::Named;
 use super::{Port, Ports, unknown_name};
 use crate::diagnose::Diagnostics;
 use crate::document::{Node, Value};
+use crate::keys;
 use crate::keys::{CustomKind, Field, FromValue, Kind, Reader};
-use crate::{MAX_FILE_BYTES, keys};
 
+/// The most bytes that variables may add to the table of one node.
+const MAX_EXPANSION: usize = 1 << 20;
 /// Placeholders that a variable must not hide.
 const BUILT_IN: &[&str] = &["node", "index", "port", "folder", "env"];
 
@@ -152,7 +154,7 @@ impl Layout {
     ) -> Reader {
         let added = Cell::new(0);
         let value = |name: &str| match self.vars().iter().find(|(known, _)| known == name) {
-            Some(_) if added.get() > MAX_FILE_BYTES => Some(String::new()),
+            Some(_) if added.get() > MAX_EXPANSION => Some(String::new()),
             Some((_, variable)) => {
                 Some(self.value_of(variable, index, all)).inspect(|text| added.set(added.get() + text.len()))
             }
@@ -166,7 +168,7 @@ impl Layout {
             }
             !is_own
         });
-        if added.get() > MAX_FILE_BYTES {
+        if added.get() > MAX_EXPANSION {
             table
                 .invalid(
                     "vars",

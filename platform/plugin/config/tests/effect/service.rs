@@ -98,7 +98,7 @@ that = "responses > 0"
 [[fault]]
 name = "deploy"
 kind = "stop"
-program = ["store", "service"]
+program = ["store", "spare"]
 pick = "all"
 at = "500ms"
 for = "100ms"
@@ -109,6 +109,9 @@ program = "disk"
 on = "write"
 at = "500ms"
 for = "100ms"
+[[program]]
+name = "spare"
+command = ["./spare"]
 [[program]]
 name = "disk"
 command = ["./disk", "{{ folder }}"]
