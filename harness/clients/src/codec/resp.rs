@@ -46,8 +46,9 @@ const REJECTIONS: [&str; 29] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Plain,
-    /// It changes no data by itself: `MULTI`, `WATCH`, or a command that is queued.
+    /// It changes no data by itself: `MULTI`, or a command that is queued.
     Preparation,
+    Watch,
     Exec,
     /// It may fail after it has written.
     Script,
@@ -66,8 +67,10 @@ impl Kind {
         };
         let mut number = || words.next().and_then(integer).unwrap_or(0);
         *in_multi = is(&["MULTI"]) || *in_multi && !is(&["EXEC", "DISCARD"]);
-        if *in_multi || is(&["WATCH"]) {
+        if *in_multi {
             Self::Preparation
+        } else if is(&["WATCH"]) {
+            Self::Watch
         } else if is(&["EXEC"]) {
             Self::Exec
         } else if is(&["EVAL", "EVALSHA", "FCALL"]) {
@@ -241,8 +244,11 @@ impl Resp {
             Kind::Preparation => {
                 self.error.is_some() && error.is_none() && !matches!(element, Element::Text(b"QUEUED"))
             }
-            Kind::Wait(_) => false,
-            Kind::Script => true,
+            Kind::Wait(_) | Kind::Watch => false,
+            // Unlike other errors, these come before a script starts.
+            Kind::Script => !error
+                .as_ref()
+                .is_some_and(|error| matches!(&*error.code, "LOADING" | "NOAUTH" | "NOSCRIPT")),
             Kind::Plain | Kind::Exec => !error.as_ref().is_some_and(|error| error.is_definite),
         };
         if self.error.is_none() {
@@ -328,6 +334,15 @@ impl Codec for Resp {
         if in_multi {
             return Err("a request has `MULTI` without `EXEC`");
         }
+        // The keys would stay watched, and abort the transaction of another request.
+        if self
+            .kinds
+            .iter()
+            .rfind(|kind| matches!(kind, Kind::Watch | Kind::Exec))
+            == Some(&Kind::Watch)
+        {
+            return Err("a request has `WATCH` without `EXEC`");
+        }
         let out = if self.login_replies > 0 {
             &mut self.held
         } else {
@@ -391,6 +406,7 @@ mod tests {
             ),
             ("SET k v; LPOP k", "+OK|-WRONGTYPE no|", "500 WRONGTYPE"),
             ("SET k v", "-upstream failure|", "500 ERR"),
+            ("EVAL s 0", "-LOADING no|", "400 LOADING"),
             ("EVAL s 0", "-WRONGTYPE no|", "500 WRONGTYPE"),
             (
                 "MULTI; X; Y; EXEC",
@@ -414,6 +430,14 @@ mod tests {
                 expected,
                 "{commands}"
             );
+        }
+    }
+
+    #[test]
+    fn a_transaction_must_end_in_its_request() {
+        for commands in ["MULTI; GET k", "WATCH k; GET k"] {
+            let result = Resp::default().encode(0, &request(commands), &mut Vec::new());
+            assert!(result.unwrap_err().ends_with("without `EXEC`"));
         }
     }
 
