@@ -338,7 +338,7 @@ fn experiments_on_pages_are_valid() {
             .filter(|block| block.contains("version = 1"))
         {
             seen += 1;
-            if let Err(problems) = tally_config::parse(block, tally_platform_config::format()) {
+            if let Err(problems) = tally_config::parse(block, &tally::registry().format) {
                 panic!("an experiment in {page} is not valid: {problems:#?}\n{block}");
             }
         }

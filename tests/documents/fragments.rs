@@ -38,7 +38,7 @@ fn problems(fragment: &str) -> Option<Vec<String>> {
                 (_, value) => drop(whole.insert(key, value)),
             }
         }
-        let problems = tally_config::parse(&whole.to_string(), tally_platform_config::format()).err()?;
+        let problems = tally_config::parse(&whole.to_string(), &tally::registry().format).err()?;
         Some(format!("{problems:?}"))
     };
     TARGETS.into_iter().map(with).collect()

@@ -28,7 +28,10 @@ const COMMANDS: Option<&dyn CommandPlugin> = None;
 /// What this build is made of.
 pub fn registry() -> Registry {
     let mut registry = Registry::default();
-    registry.format = registry.format.with_faults(tally_faults::KINDS);
+    registry.format = registry
+        .format
+        .with_schemes(tally_service::schemes())
+        .with_faults(tally_faults::KINDS);
     #[cfg(feature = "platform")]
     let registry = platform::plug_into(registry);
     registry

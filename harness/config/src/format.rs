@@ -9,6 +9,7 @@ use crate::fault_family::{self, FaultEntry};
 use crate::fault_target::FaultTarget;
 use crate::keys::{Addition, Reader, Word};
 use crate::schedule::Payload;
+use crate::scheme::Scheme;
 use crate::{ClosedLoad, Experiment, Extension, Load, Metric, Service};
 
 /// The experiment files that a build of Tally understands. The default has no kinds of fault and no plug-in, so every
@@ -19,12 +20,18 @@ pub struct Format {
     pub(crate) plugin: Option<&'static dyn Plugin>,
     /// Keys that other crates add.
     pub(crate) additions: Vec<Addition>,
-
+    /// The protocols outside the HTTP family.
+    pub(crate) schemes: Vec<Scheme>,
     /// The kinds of fault.
     pub(crate) faults: Vec<FaultEntry>,
 }
 
 impl Format {
+    /// Allows these protocols in `[target]`.
+    pub fn with_schemes(self, schemes: Vec<Scheme>) -> Self {
+        Self { schemes, ..self }
+    }
+
     /// Adds kinds of fault and their keys.
     pub fn with_faults(mut self, families: &[FaultEntry]) -> Self {
         self.faults.extend(families);

@@ -56,6 +56,7 @@ pub use plan::{ClosedLoad, MAX_CLOSED_SERVICE, MAX_REQUESTS, Plan, PlannedLoad};
 pub use read::{MAX_FILE_BYTES, parse, parse_variant, parse_with};
 pub use schedule::{Payload, PlannedRequest, Schedule};
 pub use schema::schema;
+pub use scheme::Scheme;
 pub use service::client::{Client, DRIVER_PORT_VARIABLE};
 pub use service::model::{Function as ModelFunction, ModelSpec, OperationSpec, has_placeholder};
 pub use service::{Branch, Capture, Effect, Scenario, Step};

@@ -14,26 +14,27 @@ use crate::template::Template;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Syntax {
-    /// Redis commands, quoted as in `redis-cli`.
-    Resp,
-    /// PostgreSQL statements. A command is the statement followed by its parameters.
+    /// Words between whitespace, which may be quoted.
+    Words,
+    /// SQL. A command is the statement followed by its parameters.
     Sql,
-    /// Operations of a driver, quoted like Redis commands.
-    Driver,
 }
 
 impl Syntax {
     /// The arguments of each command of `text`, which is a valid template.
-    pub(crate) fn split(self, text: &str) -> Result<Vec<Vec<Template>>, ParseError> {
+    ///
+    /// # Errors
+    /// The first mistake in it.
+    pub fn split(self, text: &str) -> Result<Vec<Vec<Template>>, ParseError> {
         let commands = match self {
-            Self::Resp | Self::Driver => words::split(text)?,
+            Self::Words => words::split(text)?,
             Self::Sql => sql::split(text)?,
         };
         let problem = match self {
             _ if commands.is_empty() => Some(("the request is empty".to_owned(), "write a command")),
-            Self::Resp => words::unsupported_in_resp(&commands),
+
             Self::Sql => sql::unsupported(&commands),
-            Self::Driver => None,
+            Self::Words => None,
         };
         if let Some((message, help)) = problem {
             return Err(ParseError::new(0, text.len(), message, help));
@@ -84,9 +85,8 @@ mod tests {
             ("SET k 'v", "this is not closed"),
             (r#"SET k "\xff""#, "unknown escape"),
             (" ; ", "the request is empty"),
-            ("subscribe news", "`SUBSCRIBE` is not supported"),
         ] {
-            assert_eq!(split(Syntax::Resp, text), expected);
+            assert_eq!(split(Syntax::Words, text), expected);
         }
     }
 

@@ -74,7 +74,7 @@ pub(super) fn read(
         additions,
         diagnostics,
     );
-    file.scheme = crate::scheme::scheme_of(&document.entries);
+    file.scheme = crate::scheme::scheme_of(&document.entries, &format.schemes);
     file.variables = service::variables::declared(&file).into();
     let keys = FileKeys::read(&file, diagnostics)?;
     let is_service = file.has("target");

@@ -6,9 +6,9 @@ use tally_request::{Name, Syntax, Template};
 use super::program::{ProcessKeys, unknown_name};
 use super::{CommandLine, Program, Service, Url};
 use crate::diagnose::Diagnostics;
+use crate::keys;
 use crate::keys::{Kind, Reader};
-use crate::scheme::SCHEMES;
-use crate::{choices, keys};
+use crate::scheme::Scheme;
 
 /// The environment variable that gives the host of a driver its port.
 pub const DRIVER_PORT_VARIABLE: &str = "TALLY_DRIVER_PORT";
@@ -18,6 +18,8 @@ pub const DRIVER_PORT_VARIABLE: &str = "TALLY_DRIVER_PORT";
 #[serde(default)]
 pub struct Client {
     /// The protocol; none for HTTP and gRPC.
+    pub protocol: Option<String>,
+    /// The syntax of its requests.
     pub syntax: Option<Syntax>,
     /// Whether that protocol runs over TLS.
     pub is_secure: bool,
@@ -65,34 +67,16 @@ impl Service {
 }
 
 impl Client {
-    /// The URL scheme of the protocol; none for HTTP and gRPC.
-    pub fn scheme(&self) -> Option<String> {
-        SCHEMES
-            .iter()
-            .find(|scheme| Some(scheme.syntax) == self.syntax)
-            .map(|scheme| scheme.name.to_owned())
-    }
-
     pub(super) fn is_default(&self) -> bool {
         *self == Self::default()
     }
 }
 
-choices! {
-    pub(crate) enum Protocol {
-        /// HTTP, or gRPC if the requests are calls.
-        Http = "http",
-        /// [RESP](../guides/redis.md), for Redis and Valkey.
-        Redis = "redis" | "valkey",
-        /// [PostgreSQL](../guides/postgresql.md).
-        Postgres = "postgres" | "postgresql",
-    }
-}
-
 keys! {
     pub(crate) struct ClientKeys in "[target]" {
-        /// The protocol of the requests. Default: that of `url`, otherwise `http`.
-        protocol: Option<Protocol>;
+        /// The protocol of the requests: `http`, [`redis`](../guides/redis.md) or [`postgres`](../guides/postgresql.md).
+        /// Default: that of `url`, otherwise `http`.
+        protocol: Option<String>;
         /// redis, postgres: the user to log in as. Default: `default` for Redis, `postgres` for PostgreSQL.
         username: Option<Template>;
         /// redis, postgres: the password: `{{ env.PGPASSWORD }}`.
@@ -129,15 +113,19 @@ impl ClientKeys {
         let syntax = file.scheme.map(|scheme| scheme.syntax);
         let mut client = Client {
             syntax,
-            is_secure: file.scheme.is_some_and(|scheme| scheme.is_secure),
+            protocol: file.scheme.map(|scheme| scheme.names[0].to_owned()),
+            is_secure: file
+                .scheme
+                .zip(url.and_then(|url| url.scheme.as_deref()))
+                .is_some_and(|(scheme, name)| scheme.secure_names.contains(&name)),
             follow: self.follow.clone(),
             ..Client::default()
         };
-        self.check_protocol(syntax, target, url, diagnostics);
-        if matches!(syntax, None | Some(Syntax::Driver)) {
+        self.check_protocol(file.scheme, target, url, diagnostics);
+        let Some(scheme) = file.scheme.filter(|_| !target.has("driver")) else {
             target.refuse(
                 &["username", "password", "database"],
-                "it only applies to the protocols `redis` and `postgres`",
+                "it does not apply to HTTP or a driver: remove it",
                 diagnostics,
             );
             if let (Some(driver), None) = (&self.driver, self.embedded_driver(file, target)) {
@@ -149,13 +137,13 @@ impl ClientKeys {
                 });
             }
             return client;
-        }
+        };
         let path = url.map_or("", |url| url.path.trim_start_matches('/'));
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
-        match (syntax, query) {
-            (_, "") | (Some(Syntax::Sql), "sslmode=disable") => {}
-            (Some(Syntax::Sql), "sslmode=require" | "sslmode=verify-full") => client.is_secure = true,
-            _ => {
+        match scheme.queries.iter().find(|(known, _)| *known == query) {
+            Some((_, is_secure)) => client.is_secure |= *is_secure,
+            None if query.is_empty() => {}
+            None => {
                 target
                     .invalid(
                         "url",
@@ -164,7 +152,14 @@ impl ClientKeys {
                         diagnostics,
                     )
                     .label("here")
-                    .help("only PostgreSQL has one: `sslmode=disable`, `require` or `verify-full`");
+                    .help(
+                        scheme
+                            .queries
+                            .iter()
+                            .fold("remove it".to_owned(), |help, (known, _)| {
+                                format!("{help}, or write `?{known}`")
+                            }),
+                    );
             }
         }
         if !client.is_secure {
@@ -204,31 +199,36 @@ impl ClientKeys {
     /// Reports keys that contradict the protocol.
     fn check_protocol(
         &self,
-        syntax: Option<Syntax>,
+        scheme: Option<Scheme>,
         target: &Reader,
         url: Option<&Url>,
         diagnostics: &mut Diagnostics,
     ) {
-        let named = self.protocol.map(|protocol| match protocol {
-            Protocol::Http => None,
-            Protocol::Redis => Some(Syntax::Resp),
-            Protocol::Postgres => Some(Syntax::Sql),
-        });
+        let fits = |name: &str| scheme.map_or(name == "http", |scheme| scheme.names.contains(&name));
         let is_http_url = url.is_some_and(|url| url.scheme.is_none());
-        if syntax == Some(Syntax::Driver) {
+        if target.has("driver") {
             target.no_effect(
                 &["protocol", "ca", "cert", "insecure"],
                 "with `driver`",
                 "the driver makes the connections: remove it",
                 diagnostics,
             );
-        } else if named.is_some_and(|named| named != syntax || named.is_some() && is_http_url) {
+        } else if self
+            .protocol
+            .as_deref()
+            .is_some_and(|name| !fits(name) || scheme.is_some() && is_http_url)
+        {
+            let message = if url.is_some() {
+                "`url` has another protocol"
+            } else {
+                "unknown protocol"
+            };
             target
-                .invalid("protocol", "F0210", "`url` has another protocol", diagnostics)
+                .invalid("protocol", "F0210", message, diagnostics)
                 .label("here")
-                .help("write it in the URL only: `redis://127.0.0.1:6379`, `postgres://127.0.0.1:5432/shop`");
+                .help("write `redis` or `postgres`, either here or as the scheme of `url`; other protocols need a `driver`");
         }
-        if syntax.is_some() {
+        if scheme.is_some() {
             target.refuse(
                 &["headers", "http", "redirects"],
                 "it only applies to HTTP: remove it",

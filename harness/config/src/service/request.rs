@@ -362,7 +362,7 @@ impl FromValue for Request {
         let request = field
             .parent
             .scheme
-            .map_or_else(|| Self::parse(text), |scheme| Self::command(text, scheme.syntax));
+            .map_or_else(|| Self::parse(text), |scheme| scheme.parse(text));
         let unknown = |_: &Self, known: &[String]| {
             Template::parse(text)
                 .map(|line| line.unknown_variables(known))

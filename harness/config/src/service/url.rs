@@ -3,7 +3,6 @@
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use tally_request::Syntax;
 
 use crate::diagnose::Diagnostics;
 use crate::keys::{Field, FromValue};
@@ -114,10 +113,10 @@ impl Url {
 impl FromValue for Url {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         let text = field.text(diagnostics)?;
-        let other = field.parent.scheme.and_then(|scheme| match scheme.syntax {
+        let other = field.parent.scheme.and_then(|scheme| {
+            let (name, _) = text.split_once("://")?;
             // A driver may speak any protocol.
-            Syntax::Driver => Some((text.split_once("://")?.0, 0)),
-            _ => Some((scheme.name, scheme.port)),
+            (scheme.is_called(name) || field.parent.has("driver")).then_some((name, scheme.port))
         });
         let url = Self::parse_with(text, other);
         url.map_err(|(message, help)| {

@@ -54,26 +54,3 @@ fn quoted(text: &str, at: &mut usize, quote: &str) -> Result<String, ParseError>
     }
     Err(unclosed(start, text, quote))
 }
-
-/// Finds a command after which the connection could not be used for other requests.
-pub(super) fn unsupported_in_resp(commands: &[Vec<String>]) -> Option<(String, &'static str)> {
-    commands.iter().find_map(|command| {
-        let words = if command[0].eq_ignore_ascii_case("CLIENT") {
-            command.len().min(2)
-        } else {
-            1
-        };
-        let name = command[..words].join(" ").to_ascii_uppercase();
-        let help = match name.as_str() {
-            "SUBSCRIBE" | "PSUBSCRIBE" | "SSUBSCRIBE" | "UNSUBSCRIBE" | "PUNSUBSCRIBE" | "SUNSUBSCRIBE"
-            | "MONITOR" | "SYNC" | "PSYNC" | "CLIENT REPLY" => {
-                "each command must get exactly one reply; use a `driver` for this"
-            }
-            "AUTH" | "HELLO" | "SELECT" | "RESET" => {
-                "requests share connections: set `username`, `password` and `database` in [target]"
-            }
-            _ => return None,
-        };
-        Some((format!("`{name}` is not supported"), help))
-    })
-}

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tally_agents::{Assignment, Data, Harness};
 use tally_clients::Endpoint;
 use tally_config::{Connection, Plan, Service, Url};
-use tally_request::{Schema, Scope, Syntax};
+use tally_request::{Schema, Scope};
 use tally_trial::TrialError;
 
 use crate::address;
@@ -51,7 +51,7 @@ fn mentions(text: &str, name: &str) -> bool {
 /// Collects the details of an assignment.
 pub(crate) fn details(client: &ServiceClient<'_>) -> Result<serde_json::Value, TrialError> {
     let (service, plan) = (&client.service, client.trial.plan);
-    if service.syntax() == Some(Syntax::Driver) {
+    if service.client.protocol.as_deref() == Some(tally_config::Scheme::DRIVER) {
         return Err(TrialError::input(
             "agents cannot share a `driver`",
             "run without agents",

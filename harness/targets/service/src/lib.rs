@@ -47,6 +47,7 @@ pub use external::UrlTarget;
 pub use inputs::fingerprint_files;
 pub use outcome::complete;
 pub use programs::ProgramsTarget;
+pub use protocol::schemes;
 pub use read_back::{Pace, Reader, Transport, WriteRequest};
 pub use recorder::Recorder;
 pub use requests::{BoundLoads, RequestPosition, contracts};

@@ -1,24 +1,47 @@
-//! The protocols that a service may speak. A new one is a file in `protocol/` and a line in [`select`].
+//! The protocols that a service may speak. A new one is a file in `protocol/` and a line in [`PROTOCOLS`].
 
 mod commands;
+mod driver;
 pub(crate) mod grpc;
 mod http;
+mod postgres;
+mod resp;
 
 use std::fmt::Debug;
 use std::time::Duration;
 
 use tally_clients::{CodecFactory, Endpoint, FetchError, Response, fetch};
-use tally_config::Service;
+use tally_config::{Scheme, Service};
 use tally_request::{
-    BoundRequest, Headers, Meaning, ParseError, Request, ResponseView, Scope, Status, Syntax, Values,
+    BoundRequest, Headers, Meaning, ParseError, Request, ResponseView, Scope, Status, Values,
 };
 
 use crate::transcript::excerpt;
-use commands::Commands;
-pub(crate) use commands::DRIVER_PORT;
+pub(crate) use driver::DRIVER_PORT;
+
+const PROTOCOLS: &[&dyn Protocol] = &[
+    &http::Http,
+    &grpc::Grpc,
+    &resp::RESP,
+    &postgres::POSTGRES,
+    &driver::DRIVER,
+];
+
+/// The protocols that experiment files may use beside HTTP and gRPC.
+pub fn schemes() -> Vec<Scheme> {
+    PROTOCOLS
+        .iter()
+        .filter_map(|protocol| protocol.scheme())
+        .collect()
+}
 
 /// How requests are written, and what responses mean. The defaults suit a codec that reports the nearest HTTP status.
 pub(crate) trait Protocol: Debug + Sync {
+    /// How experiment files select it. The HTTP family is the default, and needs nothing.
+    fn scheme(&self) -> Option<Scheme> {
+        None
+    }
+
     /// Its wire format.
     fn codec(&self, service: &Service, scope: &Scope) -> Result<CodecFactory, ParseError>;
 
@@ -85,15 +108,18 @@ pub(crate) trait Protocol: Debug + Sync {
 
 /// The protocol of the service's connections.
 pub(crate) fn of(service: &Service) -> &'static dyn Protocol {
-    select(service.syntax(), service.is_grpc())
+    select(service.client.protocol.as_deref(), service.is_grpc())
 }
 
 /// gRPC is selected by the request, not by the URL: the same connection can carry other HTTP/2 requests.
-fn select(syntax: Option<Syntax>, is_call: bool) -> &'static dyn Protocol {
-    match syntax {
-        Some(Syntax::Resp) => &Commands(Syntax::Resp),
-        Some(Syntax::Sql) => &Commands(Syntax::Sql),
-        Some(Syntax::Driver) => &Commands(Syntax::Driver),
+fn select(name: Option<&str>, is_call: bool) -> &'static dyn Protocol {
+    let is_named = |protocol: &&dyn Protocol| {
+        protocol
+            .scheme()
+            .is_some_and(|scheme| name == Some(scheme.names[0]))
+    };
+    match PROTOCOLS.iter().copied().find(is_named) {
+        Some(protocol) => protocol,
         None if is_call => &grpc::Grpc,
         None => &http::Http,
     }
@@ -115,7 +141,10 @@ impl PreparedRequest {
         authority: &str,
     ) -> Result<Self, ParseError> {
         Ok(Self {
-            protocol: select(request.syntax, request.is_call()),
+            protocol: select(
+                request.syntax.and(service.client.protocol.as_deref()),
+                request.is_call(),
+            ),
             bound: request.bind(scope, authority, &service.headers)?,
         })
     }

@@ -73,7 +73,7 @@ pub(crate) fn own_url(service: &Service, scope: &Scope) -> Result<Url, TrialErro
         ));
     };
     Ok(Url {
-        scheme: service.client.scheme(),
+        scheme: service.client.protocol.clone(),
         ..loopback_url(port)
     })
 }

@@ -194,7 +194,7 @@ fn composite(
         .and_then(Value::as_array)
         .and_then(|all| match all.get(begin..end)? {
             // Redis returns the results of queued commands in the reply to EXEC.
-            [first, ..] if model.syntax == Some(Syntax::Resp) && first == "QUEUED" => {
+            [first, ..] if first == "QUEUED" => {
                 let executed = all[end..].iter().find_map(Value::as_array)?;
                 executed
                     .get(all[..begin].iter().filter(|reply| *reply == "QUEUED").count()..)?

@@ -1,23 +1,26 @@
-//! RESP, PostgreSQL and drivers. Their requests are commands, and their codecs decide the outcome and give the result as JSON.
+//! Protocols whose requests are commands. Their codecs decide the outcome and give the result as JSON.
 
 use std::time::Duration;
 
 use tally_clients::{CodecFactory, Login, Response, end_command, error_code, push_argument};
-use tally_config::Service;
+use tally_config::{Scheme, Service};
 use tally_request::{
-    BoundRequest, Headers, ParseError, Request, ResponseView, Scope, Status, Syntax, Values, Within,
+    BoundRequest, Headers, ParseError, Request, ResponseView, Scope, Status, Values, Within,
 };
 
 use super::Protocol;
 use crate::transcript::excerpt;
 
-/// The name of the port of a driver's host, if the driver is a client of the service. No program can have this name.
-pub(crate) const DRIVER_PORT: &str = "(driver)";
-/// The errors of a login that is wrong, rather than early.
-const WRONG_LOGIN: [&str; 5] = ["WRONGPASS", "NOAUTH", "28000", "28P01", "3D000"];
-
+/// A protocol of commands.
 #[derive(Debug)]
-pub(super) struct Commands(pub(super) Syntax);
+pub(super) struct Commands {
+    pub(super) scheme: Scheme,
+    pub(super) codec: fn(Login, &Scope) -> CodecFactory,
+    /// The default readiness probe.
+    pub(super) probe: &'static str,
+    /// The errors of a login that is wrong, rather than early.
+    pub(super) wrong_login: &'static [&'static str],
+}
 
 fn login(service: &Service, scope: &Scope) -> Result<Login, ParseError> {
     let value = |key: &str| -> Result<Option<String>, ParseError> {
@@ -36,18 +39,15 @@ fn login(service: &Service, scope: &Scope) -> Result<Login, ParseError> {
 
 impl Protocol for Commands {
     fn codec(&self, service: &Service, scope: &Scope) -> Result<CodecFactory, ParseError> {
-        Ok(match self.0 {
-            Syntax::Resp => CodecFactory::resp(login(service, scope)?),
-            Syntax::Sql => CodecFactory::postgres(login(service, scope)?),
-            Syntax::Driver => {
-                let host = scope.ports.iter().find(|(name, _)| name == DRIVER_PORT);
-                CodecFactory::driver(host.map(|(_, port)| ([127, 0, 0, 1], *port).into()))
-            }
-        })
+        Ok((self.codec)(login(service, scope)?, scope))
+    }
+
+    fn scheme(&self) -> Option<Scheme> {
+        Some(self.scheme)
     }
 
     fn probe(&self) -> Result<Request, ParseError> {
-        Request::command(if self.0 == Syntax::Sql { "SELECT 1" } else { "ping" }, self.0)
+        Request::command(self.probe, self.scheme.syntax)
     }
 
     fn write(&self, request: &BoundRequest, values: &Values<'_>, out: &mut Vec<u8>) {
@@ -106,6 +106,6 @@ impl Protocol for Commands {
     }
 
     fn rejects_login(&self, response: &Response) -> bool {
-        self.0 != Syntax::Driver && error_code(response).is_some_and(|code| WRONG_LOGIN.contains(&code))
+        error_code(response).is_some_and(|code| self.wrong_login.contains(&code))
     }
 }

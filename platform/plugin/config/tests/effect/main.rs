@@ -17,6 +17,12 @@ use rows::{EVEN, LOAD, PATTERNS, PLATFORM, SHAPES, tables};
 use tally_config::{parse, vocabulary};
 use tally_platform_config::format;
 
+/// The format with the names of the protocols, which a higher layer registers.
+fn with_protocols() -> tally_config::Format {
+    let schemes = [&["redis"], &["postgres"], &["driver"]].map(|names| tally_config::Scheme::new(names, 1));
+    format().clone().with_schemes(schemes.into())
+}
+
 /// The smallest experiment, with a place for lines in each of its tables.
 fn file(top: &str, phases: &str, platform: &str, load: &str, tables: &str) -> String {
     format!(
@@ -31,7 +37,8 @@ fn every_key_makes_another_experiment() {
     let mut seen = BTreeSet::new();
     let mut differ = |key: &str, one: String, other: String| {
         let read = |text: &str| {
-            parse(text, format()).unwrap_or_else(|diagnostics| panic!("{key}: {diagnostics:#?}\n{text}"))
+            parse(text, &with_protocols())
+                .unwrap_or_else(|diagnostics| panic!("{key}: {diagnostics:#?}\n{text}"))
         };
         assert_ne!(read(&one), read(&other), "`{key}` is read and forgotten");
         seen.insert(key.replace('-', "_"));

@@ -1,0 +1,22 @@
+//! PostgreSQL's protocol.
+
+use tally_clients::CodecFactory;
+use tally_config::Scheme;
+use tally_request::Syntax;
+
+use super::commands::Commands;
+
+pub(super) const POSTGRES: Commands = Commands {
+    scheme: Scheme {
+        syntax: Syntax::Sql,
+        queries: &[
+            ("sslmode=disable", false),
+            ("sslmode=require", true),
+            ("sslmode=verify-full", true),
+        ],
+        ..Scheme::new(&["postgres", "postgresql"], 5432)
+    },
+    codec: |login, _| CodecFactory::postgres(login),
+    probe: "SELECT 1",
+    wrong_login: &["28000", "28P01", "3D000"],
+};
