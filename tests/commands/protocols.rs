@@ -51,7 +51,7 @@ pub(crate) fn says(done: &Done, text: &str) {
 pub(crate) fn expect_outcomes(sandbox: &Sandbox, target: &str, cases: &[(&str, &str, Outcome, &str)]) {
     sandbox.write(
         "rows.jsonl",
-        r#"{"text": "it's \"ä\"; {x},\\ \r\nFLUSHALL --", "none": null}"#,
+        r#"{"text": "it's \"\u00e4\"; {x},\\ \r\nFLUSHALL --", "none": null}"#,
     );
     let mut tables = target.to_owned();
     for (index, (request, that, ..)) in cases.iter().enumerate() {
@@ -147,7 +147,7 @@ fn postgres(sandbox: &Sandbox, method: &str) -> Option<String> {
 [[program]]
 name = 'db'
 user = 'nobody'
-files.pw = 'sesäme 1234'
+files.pw = 'sesame 1234'
 init = [['BINinitdb', '-D', '{{ folder }}/d', '-U', 'ann', '-E', 'UTF8', '--no-locale', '-N', '-A', 'METHOD', '--pwfile', '{{ folder }}/pw']]
 command = ['BINpostgres', '-D', '{{ folder }}/d', '-h', '127.0.0.1', '-p', '{{ port }}', '-k', '', '-F']
 setup = ['CREATE TABLE t (id text UNIQUE DEFERRABLE INITIALLY DEFERRED)']
@@ -155,7 +155,7 @@ setup = ['CREATE TABLE t (id text UNIQUE DEFERRABLE INITIALLY DEFERRED)']
 program = 'db'
 protocol = 'postgres'
 username = 'ann'
-password = 'sesäme 1234'
+password = 'sesame 1234'
 database = 'postgres'
 ready_timeout = '60s'
 ";

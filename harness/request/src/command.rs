@@ -77,8 +77,8 @@ mod tests {
     fn words_are_split_outside_quotes_and_placeholders() {
         for (text, expected) in [
             (
-                "SET k:{{ id | base64 }} ä;\r\n WAIT 2 9;",
-                "SET~k:{{ id | base64 }}~ä / WAIT~2~9",
+                "SET k:{{ id | base64 }} \u{e4};\r\n WAIT 2 9;",
+                "SET~k:{{ id | base64 }}~\u{e4} / WAIT~2~9",
             ),
             (r#"SET "a \"b;\n" '' '\n{{ n }}'"#, "SET~a \"b;\n~~\\n{{ n }}"),
             (r#"SET k {"a":1}"#, r#"SET~k~{"a":1}"#),
