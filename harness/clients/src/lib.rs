@@ -38,7 +38,7 @@ mod supply;
 mod tls;
 mod validity;
 
-pub use codec::commands::{Login, end_command, error_code, push_argument};
+pub use codec::commands::{Login, end_command, push_argument};
 pub use codec::{Codec, CodecFactory, Decoded, Event, Link, Message, TOO_LARGE};
 pub use control::Control;
 pub use endpoint::Endpoint;
@@ -48,7 +48,7 @@ pub use options::{Loop, Options, RetryPolicy, Spin};
 pub use pool::reserve_files;
 pub use realtime::realtime_allowed;
 pub use report::Report;
-pub use response::{BODY_LIMIT, BodyError, Response, decompress};
+pub use response::{BODY_LIMIT, BodyError, Response, decompress, error_code};
 pub use routing::Routing;
 pub use run::{LoadError, run, run_checked, run_script};
 pub use script::Script;

@@ -9,6 +9,7 @@ use ruzstd::decoding::StreamingDecoder;
 use thiserror::Error;
 
 use crate::codec::Message;
+use crate::codec::commands::CODE;
 use crate::codec::http1::{Parsed, Parser, chunk};
 
 /// The maximum size of a decompressed body; a few compressed bytes can expand to any size.
@@ -206,6 +207,11 @@ impl Response {
             }
         }
     }
+}
+
+/// The name of the error in a response to commands; none for a success.
+pub fn error_code(response: &Response) -> Option<&str> {
+    (response.status() != 200).then(|| response.header(CODE))?
 }
 
 /// Splits header lines into names and values.

@@ -4,13 +4,12 @@
 //! command, an array with the result of each command, or the message of an error.
 
 use super::{Decoded, Message};
-use crate::response::Response;
 
 /// Each argument is preceded by its length. These two lengths stand for a null argument and for the end of a command.
 const NULL: u32 = u32::MAX;
 const END: u32 = u32::MAX - 1;
 /// The header that carries the name of an error.
-const CODE: &str = "code";
+pub(crate) const CODE: &str = "code";
 
 /// Appends an argument of a command; none is SQL's NULL.
 pub fn push_argument(argument: Option<&str>, out: &mut Vec<u8>) {
@@ -121,11 +120,6 @@ impl ErrorReply {
     }
 }
 
-/// The name of the error in a response to commands; none for a success.
-pub fn error_code(response: &Response) -> Option<&str> {
-    (response.status() != 200).then(|| response.header(CODE))?
-}
-
 #[cfg(test)]
 pub(super) mod testing {
     use super::*;
@@ -155,8 +149,8 @@ pub(super) mod testing {
         let Some((_, Event::Response(message))) = decoded.events.last() else {
             return "no response".to_owned();
         };
-        let response = Response::new(&decoded.bytes, message);
-        let body = String::from_utf8(response.body().unwrap().to_vec()).unwrap();
-        format!("{} {}", response.status(), error_code(&response).unwrap_or(&body))
+        let text = str::from_utf8(&decoded.bytes[message.start..message.end]).unwrap();
+        let code = text.strip_prefix("\ncode: ").and_then(|rest| rest.lines().next());
+        format!("{} {}", message.status, code.unwrap_or(text))
     }
 }
