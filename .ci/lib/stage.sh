@@ -10,7 +10,7 @@ export CI=true RUST_BACKTRACE=1 CARGO_INCREMENTAL=0 CARGO_NET_RETRY=5
 export CARGO_TERM_PROGRESS_WHEN=never CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-never}"
 export CARGO_TARGET_DIR="${TALLY_CI_TARGET:-$cache/target}"
 export PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin:$cache/tools/bin"
-export TALLY_KIND_CACHE="$cache/kind-node" TALLY_ZOO="${CI_CACHE:-$HOME/.cache}/tally-zoo"
+export TALLY_KIND_CACHE="$cache/kind-node" TALLY_APPS="${CI_CACHE:-$HOME/.cache}/tally-apps" TALLY_ZOO="${CI_CACHE:-$HOME/.cache}/tally-zoo"
 # Experiments run as a user's would: in an empty directory outside the clone.
 export TALLY_CI_WORK="${TALLY_CI_WORK:-$(mktemp -d "${TMPDIR:-/tmp}/tally-ci.XXXXXX")}"
 work="$TALLY_CI_WORK"
@@ -76,6 +76,11 @@ needs_docker() {
     exit 77
   fi
   export TALLY_KIND_CLUSTER=tally-ci TALLY_DEPLOY_DIR="$root/deploy"
+}
+
+# with_servers: puts what examples/known-bugs/install has installed on the PATH.
+with_servers() {
+  if [ "$(id -u)" = 0 ]; then PATH="/opt/tally-known-bugs/bin:$PATH"; else PATH="$HOME/.cache/tally-known-bugs/bin:$PATH"; fi
 }
 
 lowest_priority() {
