@@ -17,6 +17,14 @@ topics=(
   'h2load 5 tests/zoo/bench.py h2load "$TALLY"'
   'wrk 2 tests/zoo/bench.py wrk "$TALLY"'
   'http2 2 tests/zoo/bench.py http2 "$TALLY"'
+  'protocols 1 tests/zoo/protocols.py "$TALLY"'
+  'scenario-cpu 1 tests/zoo/scenario.py cpu "$TALLY"'
+  'scenario-memory 1 tests/zoo/scenario.py memory "$TALLY"'
+  'soak 1 tests/zoo/scenario.py flat "$TALLY"'
+  'capacity 2 tests/zoo/capacity.py "$TALLY"'
+  'clusters 1 tests/cluster/bench.py "$TALLY"'
+  'checkers 1 tests/zoo/checkers.py "$TALLY"'
+  'disk 1 tests/service/crash-states --cost "$TALLY"'
   'read-back 5 tests/zoo/read_back.py "$TALLY"'
   'workloads 7 cargo bench workloads'
   'reaction 2 cargo bench reaction'
@@ -34,7 +42,7 @@ stop() {
 if [ "${1:-}" = --list ]; then
   for topic in "${topics[@]}"; do
     read -r name minutes command <<<"$topic"
-    printf '%-12s %4s min  %s\n' "$name" "$minutes" "$command"
+    printf '%-16s %4s min  %s\n' "$name" "$minutes" "$command"
   done
   exit
 fi
