@@ -178,7 +178,7 @@ impl Generator {
             match (call.function, read) {
                 (Function::Write | Function::Cas, _) => key.latest = Some(call.value),
                 (Function::Read, _) if matches!(self.spec.model, Model::Set { .. }) => {
-                    key.expected.extend(reads.iter().flatten())
+                    key.expected.extend(reads.iter().flatten());
                 }
                 (Function::Read | Function::Delete, _) => key.latest = read,
                 (Function::Add | Function::Append | Function::Enqueue, _) => {

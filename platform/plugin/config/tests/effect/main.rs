@@ -31,6 +31,19 @@ fn file(top: &str, phases: &str, platform: &str, load: &str, tables: &str) -> St
     )
 }
 
+/// `version` has one value, only setup steps take `on`, `live` is read only for a live autoscaler, and
+/// tables are tested through their keys.
+const WITHOUT_ROW: [&str; 8] = [
+    "version",
+    "live",
+    "phases",
+    "platform",
+    "target",
+    "load",
+    "program.ready.on",
+    "program.roles.on",
+];
+
 /// Every key of the vocabulary has a row here, and the row's two files give different experiments.
 #[test]
 fn every_key_makes_another_experiment() {
@@ -116,23 +129,12 @@ fn every_key_makes_another_experiment() {
         differ(&key, one, other);
     }
 
-    // Not covered: `version` has one value, only setup steps take `on`, `live` is read only for a live autoscaler, and tables are tested through their keys.
-    let apart = [
-        "version",
-        "live",
-        "phases",
-        "platform",
-        "target",
-        "load",
-        "program.ready.on",
-        "program.roles.on",
-    ];
     let keys = vocabulary(format())
         .into_iter()
         .filter(|meaning| meaning.is_key())
         .map(|meaning| meaning.place);
     let missing: Vec<String> = keys
-        .filter(|key| !seen.contains(key) && !apart.contains(&key.as_str()))
+        .filter(|key| !seen.contains(key) && !WITHOUT_ROW.contains(&key.as_str()))
         .collect();
     assert!(
         missing.is_empty(),
