@@ -74,7 +74,7 @@ impl Client {
 
 keys! {
     pub(crate) struct ClientKeys in "[target]" {
-        /// The protocol of the requests: `http`, [`redis`](../guides/redis.md) or [`postgres`](../guides/postgresql.md).
+        /// The protocol of the requests: `http`, `redis` or `postgres`.
         /// Default: that of `url`, otherwise `http`.
         protocol: Option<String>;
         /// redis, postgres: the user to log in as. Default: `default` for Redis, `postgres` for PostgreSQL.

@@ -66,10 +66,19 @@ mod tests {
                 serde_json::from_str::<Metric>(&stored).unwrap().help(),
                 metric.help()
             );
-            assert!(
-                metric.is_available_for(Subject::Plugin) && metric.help().ends_with('.'),
+            // The platform has no role probes and no statuses by request.
+            let is_for_services = [
+                Metric::TimeToNewLeader,
+                Metric::TimeToFirstWrite,
+                Metric::Responses,
+            ]
+            .contains(metric);
+            assert_eq!(
+                metric.is_available_for(Subject::Plugin),
+                !is_for_services,
                 "{metric:?}"
             );
+            assert!(metric.help().ends_with('.'), "{metric:?}");
         }
         assert_eq!(all[1..4], [Metric::FirstByte, QUEUE_WAIT, DAG_WAIT]);
     }
