@@ -70,7 +70,7 @@ impl<'a> ResponseView<'a> {
     }
 
     /// Creates a response whose body cannot be decoded. Conditions on its status, headers and duration work as usual; those that
-    /// need the body are [`Undecided`](crate::Verdict::Undecided) with `why`. `status` is a [`Status`], a [`Code`] or a `u16`.
+    /// need the body are [`crate::CheckOutcome::Undecided`] with `why`. `status` is a [`Status`], a [`Code`] or a `u16`.
     pub fn undecodable(
         status: impl Into<Status>,
         headers: &'a Headers<'a>,
