@@ -1,4 +1,4 @@
-//! How well the schedule is kept, and what is reported for a server that stalls, beside the usual generators.
+//! How well the schedule is kept, compared with the usual generators.
 //!
 //! `cargo bench -p tally-clients` measures; without `--bench` a short run shows that everything works.
 //! Peers that are not installed are named and skipped. Sink and CPU hogs are this program again, as child processes.
@@ -8,8 +8,6 @@
 
 mod accuracy;
 mod floor;
-mod frozen;
-mod nginx;
 mod peer;
 mod sink;
 
@@ -34,10 +32,9 @@ fn main() -> ExitCode {
         }
         return ExitCode::SUCCESS;
     }
-    tally_benches::run([
-        Benchmark::new("generator/accuracy", |args| accuracy::measure(args.measures())),
-        Benchmark::new("generator/frozen", |args| frozen::measure(args.measures())),
-    ])
+    tally_benches::run([Benchmark::new("generator/accuracy", |args| {
+        accuracy::measure(args.measures())
+    })])
 }
 
 fn hog() {

@@ -1,0 +1,56 @@
+#!/usr/bin/env python3
+"""What load generators report for an nginx that stalls for one second in ten:  tests/zoo/stall.py TALLY
+
+A tenth of the requests is due during the stall, and waits between 0 and 1 s, so the true p99 is 900 ms. A generator that
+waits for responses before it sends more misses that (coordinated omission). Exits with 1 if Tally is off by over 5 %.
+"""
+
+import os
+import shutil
+import signal
+import sys
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+from bench import h2load, head, row, serving, tally
+
+RATE = 1_000
+SECONDS = 10
+TRUE_P99 = 900
+
+
+def stall(worker: int) -> None:
+    os.kill(worker, signal.SIGSTOP)
+    time.sleep(1)
+    os.kill(worker, signal.SIGCONT)
+
+
+def worker_of(folder: Path) -> int:
+    master = (folder / "nginx.pid").read_text().strip()
+    return int(Path(f"/proc/{master}/task/{master}/children").read_text())
+
+
+def main() -> None:
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    with tempfile.TemporaryDirectory() as folder, serving("nginx", work := Path(folder)) as target:
+        shutil.copy(sys.argv[1], work / "tally")
+        tools = {
+            "Tally": lambda: tally(work, target, RATE, SECONDS),
+            "h2load": lambda: h2load(work, target[0], RATE, SECONDS),
+        }
+        head("tool", "ratio to the true p99", "reported p99")
+        p99 = {}
+        for name, run in tools.items():
+            timer = threading.Timer(SECONDS / 2, stall, [worker_of(work / "nginx")])
+            timer.start()
+            p99[name] = run().p99
+            timer.join()
+            row(name, f"**{p99[name] / TRUE_P99:.3f}**", f"{p99[name]:.1f} ms")
+    sys.exit(abs(p99["Tally"] / TRUE_P99 - 1) > 0.05)
+
+
+if __name__ == "__main__":
+    main()
