@@ -137,6 +137,11 @@ def spread(runs: list[Run], figure: str) -> str:
     return f"{median(found):.2f} ({min(found):.2f} to {max(found):.2f})"
 
 
+def ratios(ours: list[Run], theirs: list[Run]) -> list[str]:
+    """Tally's p50 and p99 as multiples of the peer's."""
+    return [f"**{median(values(ours, figure)) / median(values(theirs, figure)):.2f}**" for figure in ("p50", "p99")]
+
+
 def row(*cells: object) -> None:
     print("|", " | ".join(map(str, cells)), "|", flush=True)
 
@@ -146,11 +151,26 @@ def head(*cells: str) -> None:
     print("|---" * len(cells) + "|")
 
 
+def caveats(ours: list[Run], theirs: list[Run]) -> str:
+    """What makes a row unreliable, as a suffix for its name."""
+    counts = {
+        "late": sum(not run.counts for run in ours),
+        "with failed requests": sum(bool(run.failures or not run.requests) for run in ours + theirs),
+    }
+    return "".join(f" (runs {what}: {count})" for what, count in counts.items() if count)
+
+
+def report_missed(name: str, missed: list[str]) -> bool:
+    if missed:
+        print(f"{name}: missed: {', '.join(missed)}", file=sys.stderr)
+    return not missed
+
+
 def beside_k6(work: Path, options: argparse.Namespace) -> bool:
     """Two figures agree if their medians differ by no more than the runs of one tool do."""
     listed = subprocess.check_output(in_zoo('echo "${servers[@]}"'), text=True).split()
     print(f"Milliseconds at {options.rate}/s: median and range of {options.rounds} runs of {options.seconds} s.\n")
-    head("server", "Tally p50", "k6 p50", "Tally p99", "k6 p99", "beyond the noise")
+    head("server", "p50 ratio", "p99 ratio", "Tally p50", "k6 p50", "Tally p99", "k6 p99")
     met = True
     for name in options.servers or [name for name in listed if name not in NOT_FOR_K6]:
         ours: list[Run] = []
@@ -166,15 +186,11 @@ def beside_k6(work: Path, options: argparse.Namespace) -> bool:
             both = values(ours, figure), values(theirs, figure)
             difference = median(both[0]) - median(both[1])
             if abs(difference) > max(max(one) - min(one) for one in both):
-                missed.append(f"{figure} {difference:+.2f}")
-        for tool, runs in (("Tally", ours), ("k6", theirs)):
-            if any(run.failures or not run.requests for run in runs):
-                missed.append(f"requests of {tool} failed")
-        if late := sum(not run.counts for run in ours):
-            missed.append(f"Tally was late in {late} run(s)")
+                missed.append(f"{figure} differs by {difference:+.2f} ms")
         cells = [spread(runs, figure) for figure in ("p50", "p99") for runs in (ours, theirs)]
-        row(name, *cells, ", ".join(missed) or "nothing")
-        met &= not missed
+        caveat = caveats(ours, theirs)
+        row(name + caveat, *ratios(ours, theirs), *cells)
+        met &= report_missed(name, missed) and not caveat
     return met
 
 
@@ -194,7 +210,7 @@ def beside_h2load(work: Path, options: argparse.Namespace) -> bool:
     """Whether Tally disturbs nginx on the same machine, with and without real-time priority."""
     users = {"root": None, "ordinary": NOBODY} if os.getuid() == 0 else {"ordinary": None}
     print(f"nginx, milliseconds: median and range of {options.rounds} runs of {options.seconds} s.\n")
-    head("rate", "user", "Tally p50", "h2load p50", "Tally p99", "h2load p99", "lag p99.9", "cores", "aims missed")
+    head("rate, user", "p50 ratio", "p99 ratio", "Tally p99", "h2load p99", "send lag p99.9", "Tally's cores")
     met = True
     with serving("nginx", work) as target:
         for rate in options.rates:
@@ -206,10 +222,10 @@ def beside_h2load(work: Path, options: argparse.Namespace) -> bool:
                     ours[name].append(tally(work, target, rate, options.seconds, user))
             for name, runs in ours.items():
                 missed = missed_aims(rate, runs, theirs)
-                cells = [spread(tool, figure) for figure in ("p50", "p99") for tool in (runs, theirs)]
-                cells += [spread(runs, "lag"), spread(runs, "cores")]
-                row(f"{rate:,}/s", name, *cells, ", ".join(missed) or "none")
-                met &= not missed
+                cells = [spread(runs, "p99"), spread(theirs, "p99"), spread(runs, "lag"), spread(runs, "cores")]
+                label = f"{rate:,}/s, {name}"
+                row(label + caveats(runs, theirs), *ratios(runs, theirs), *cells)
+                met &= report_missed(label, missed)
     return met
 
 

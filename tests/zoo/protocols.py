@@ -87,7 +87,7 @@ def compare(args: argparse.Namespace, work: Path, url: str, request: str, check:
         theirs.append(each * CLIENTS / timed(peer.format(each=each, all=each * CLIENTS).split(), work)[1])
     ratio = float(median(ours) / median(theirs))
     name = request.split()[0]
-    print(f"| `{name}` | {peer.split()[0]} | {median(theirs):,.0f} | {median(ours):,.0f} | {ratio:.2f} |", flush=True)
+    print(f"| `{name}` | {peer.split()[0]} | **{ratio:.2f}** | {median(ours):,.0f} | {median(theirs):,.0f} |", flush=True)
     return ratio >= AIM
 
 
@@ -98,7 +98,7 @@ def main() -> int:
     parser.add_argument("--runs", type=int, default=3, help="of each tool (default: 3)")
     args = parser.parse_args()
     os.environ["PATH"] = ":".join([*map(str, Path("/usr/lib/postgresql").glob("*/bin")), os.environ["PATH"]])
-    print(f"| request, {CLIENTS} connections | peer | its requests per CPU-second | Tally's | ratio |")
+    print(f"| requests per CPU-second, {CLIENTS} connections | peer | ratio | Tally | the peer |")
     print("|---|---|--:|--:|--:|")
     with tempfile.TemporaryDirectory() as folder:
         work = Path(folder)

@@ -56,7 +56,7 @@ def measure(tally: Path, writes: int) -> bool:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("tally", type=Path, help="the program")
-    parser.add_argument("--writes", nargs="+", type=int, default=[250_000, 500_000, 1_000_000])
+    parser.add_argument("--writes", nargs="+", type=int, default=[100_000, 1_000_000])
     options = parser.parse_args()
     print("| writes read back | durability | time after the load | Tally's CPU time | Tally's peak memory |")
     print("|---|---|---|---|---|")

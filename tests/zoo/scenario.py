@@ -87,11 +87,11 @@ def cpu(program: Path, url: str) -> bool:
 
 def memory_table(runs: dict[str, Usage]) -> float:
     """Prints the runs, and returns the peak memory of the last relative to the first."""
-    head(f"{CROWD:,} users that think for 1 to 3 s", "peak memory", "ratio", "requests", "requests per CPU-second")
+    head(f"{CROWD:,} users that think for 1 to 3 s", "ratio", "peak memory", "requests", "requests per CPU-second")
     first, *_, last = runs.values()
     for name, run in runs.items():
         ratio = run.peak_mib / first.peak_mib
-        row(name, f"{run.peak_mib:,.0f} MiB", f"{ratio:.3f}", f"{run.requests:,}", f"{run.efficiency():,.0f}")
+        row(name, f"**{ratio:.3f}**", f"{run.peak_mib:,.0f} MiB", f"{run.requests:,}", f"{run.efficiency():,.0f}")
     return last.peak_mib / first.peak_mib
 
 

@@ -208,9 +208,9 @@ fn main() {
         .map(|argument| argument.parse::<u64>().unwrap());
     let seeds = arguments.next().unwrap_or(100).max(1);
     let replicas = u8::try_from(arguments.next().unwrap_or(4)).unwrap();
-    for (name, loss) in [("killed", Loss::Killed), ("stands still for 3 s", Loss::Still)] {
+    for (name, loss) in [("killed", Loss::Killed), ("paused for 3 s", Loss::Still)] {
         println!(
-            "\n| the leader {name}; {seeds} seeds, n = {replicas} | gap: median [95 %] | p99 | max | view changes | packets per answer |"
+            "\n| leader {name}; {seeds} seeds, n = {replicas} | gap: median [95 %] | p99 | max | view changes | packets per answer |"
         );
         println!("|---|---|---|---|---|---|");
         for way in WAYS {

@@ -4,9 +4,8 @@
 //! `cargo bench agreement -- [--millis N]`. `process`:
 //! all machines in one thread, with messages in a queue. `gRPC`: every machine in a thread of its own, with streams to all
 //! others on loopback. The limit is the counted work (signatures, verifications, MACs and messages) times the time of each,
-//! measured just before and after. `share` is the rate divided by the lower of both limits; `both` divides by the limit
-//! that remains if the same cores do the cryptography and carry the messages. `hotstuff_rs`: four replicas of that crate,
-//! with `--features peer`.
+//! measured just before and after. The share is the rate divided by the lower of both limits. `hotstuff_rs`: four
+//! replicas of that crate, with `--features peer`.
 
 use std::sync::Once;
 use std::time::Duration;
@@ -77,18 +76,12 @@ impl Line {
         };
         let messages = cores * operations / (each.as_secs_f64() * self.spent.messages as f64);
         println!(
-            "| {} | {} | {} | {rate:.0} | {:.0} | {crypto:.0} | {messages:.0} | {:.0} % | {:.0} % | {:.2} + {:.2} | {:.2} + {:.2} | {:.2} |",
+            "| PBFT, {} | `{}` | {} | {:.0} | {rate:.0} | {:.0} % |",
             self.way.name(),
             self.suite,
             self.batch,
             operations / self.spent.cpu.as_secs_f64(),
             100.0 * rate / crypto.min(messages),
-            100.0 * rate * (1.0 / crypto + 1.0 / messages),
-            self.spent.signed as f64 / operations,
-            self.spent.verified as f64 / operations,
-            self.spent.made as f64 / operations,
-            self.spent.checked as f64 / operations,
-            self.spent.messages as f64 / operations,
         );
     }
 }
@@ -116,9 +109,9 @@ fn begin(args: &Args) -> Duration {
             cores()
         );
         println!(
-            "| way | suite | jobs per request | op/s | op per CPU second | crypto limit | message limit | share of the lower | of both | signed + verified | MACs | messages |"
+            "| implementation | suite | jobs per request | operations per CPU-second | operations/s | share of the limit |"
         );
-        println!("|---|---|---|---|---|---|---|---|---|---|---|---|");
+        println!("|---|---|---|---|---|---|");
     });
     Duration::from_millis(millis)
 }

@@ -209,9 +209,9 @@ pub(crate) fn print(batch: u32, length: Duration) {
     let (time, cpu) = (begin.elapsed(), cpu_time().saturating_sub(cpu));
     let operations = (blocks * u64::from(batch)) as f64;
     println!(
-        "| hotstuff_rs | Ed25519 | {batch} | {:.0} | {:.0} | | | | | | | |",
-        operations / time.as_secs_f64(),
+        "| `hotstuff_rs`, process | Ed25519 | {batch} | {:.0} | {:.0} | |",
         operations / cpu.as_secs_f64(),
+        operations / time.as_secs_f64(),
     );
     drop(replicas);
 }

@@ -50,9 +50,9 @@ fn answers(trials: &[TrialReport]) -> Figure {
         ..
     } = sum;
     Figure {
-        what: "answers",
+        what: "requests",
         shown: format!(
-            "of {accepted} accepted requests {lost} lost, {overdue} still worked on at the end, {wrong} wrong, {conflicting} conflicting, \
+            "{accepted} accepted: {lost} lost, {overdue} unfinished, {wrong} wrong, {conflicting} conflicting, \
              {duplicated} duplicated"
         ),
         aim: "none",
@@ -125,9 +125,9 @@ pub(crate) fn kills(scale: &Scale) -> Vec<Figure> {
     vec![
         answers(&trials),
         Figure {
-            what: "repaired",
+            what: "time to recover",
             shown: format!(
-                "{} kills, p50 {:.2} s, p95 {p95:.2} s, longest {:.2} s, {unknown} without a known repair",
+                "{} kills, p50 {:.2} s, p95 {p95:.2} s, longest {:.2} s, {unknown} not seen to recover",
                 times.len() + unknown,
                 at(&times, 50),
                 at(&times, 100)
@@ -190,10 +190,9 @@ pub(crate) fn restarts(scale: &Scale) -> Vec<Figure> {
     vec![
         answers(&trials),
         Figure {
-            what: "served again",
+            what: "time to recover",
             shown: format!(
-                "{} roles killed at once, in {} rounds: p50 {:.2} s, longest {longest:.2} s, {unknown} without a known repair",
-                times.len() + unknown,
+                "{} rounds, p50 {:.2} s, longest {longest:.2} s, {unknown} not seen to recover",
                 (times.len() + unknown) / 4,
                 at(&times, 50)
             ),
@@ -201,7 +200,7 @@ pub(crate) fn restarts(scale: &Scale) -> Vec<Figure> {
             held: longest <= 5.0 && unknown == 0,
         },
         Figure {
-            what: "requests waiting meanwhile",
+            what: "requests pending at each kill",
             shown: format!("at least {waiting}"),
             aim: "10,000",
             held: waiting >= 10_000,
