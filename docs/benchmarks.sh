@@ -13,8 +13,11 @@ page=docs/benchmarks.md
 
 # Name, minutes without building, command.
 topics=(
+  'builds 20 tests/builds "$CARGO_TARGET_DIR"'
+  'workloads 7 cargo bench workloads'
   'k6 5 tests/zoo/bench.py k6 "$TALLY"'
   'h2load 5 tests/zoo/bench.py h2load "$TALLY"'
+  'stall 1 tests/zoo/stall.py "$TALLY"'
   'wrk 2 tests/zoo/bench.py wrk "$TALLY"'
   'http2 2 tests/zoo/bench.py http2 "$TALLY"'
   'protocols 1 tests/zoo/protocols.py "$TALLY"'
@@ -25,13 +28,15 @@ topics=(
   'clusters 1 tests/cluster/bench.py "$TALLY"'
   'checkers 1 tests/zoo/checkers.py "$TALLY"'
   'disk 1 tests/service/crash-states --cost "$TALLY"'
-  'read-back 5 tests/zoo/read_back.py "$TALLY"'
-  'workloads 7 cargo bench workloads'
+  'read-back 3 tests/zoo/read_back.py "$TALLY"'
   'reaction 2 cargo bench reaction'
   'policies 2 cargo bench scaling/policies -- --seeds 20'
-  'agreement 2 cargo bench -p tally-platform-benches --features peer agreement'
-  'faults 30 cargo bench faults'
-  'kubernetes 120 "$TALLY" evaluate --target kind --into reports/results'
+  'faults 10 cargo bench -- faults/kills faults/restarts'
+  'leaders 1 cargo run --release --example leaders -- 100'
+  'agreement 2 cargo bench --features peer --bench platform agreement'
+  'simulation 3 tests/simulation.py local "$TALLY"'
+  'kubernetes 75 "$TALLY" evaluate --target kind --trials 6 --into reports/results'
+  'simulated-kind 1 tests/simulation.py kind "$TALLY"'
 )
 
 stop() {
@@ -55,7 +60,10 @@ code=(. ":!$page" ':!README.md' ':!reports/results')
 [ -z "$(git status --porcelain -- "${code[@]}")" ] || stop "there are uncommitted changes, so no commit would name what is measured"
 commit=$(git log -1 --format=%h --abbrev=7 -- "${code[@]}")
 
-export TALLY="${CARGO_TARGET_DIR:-target}/release/tally"
+# Binaries and trials are kept per commit, so that those of another commit are never resumed.
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+kept=$target/benchmarks/$commit
+export TALLY=$kept/bin/tally TALLY_KIND_CLUSTER=tally-benchmarks
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 failed=()
@@ -68,10 +76,22 @@ for topic in "${topics[@]}"; do
     continue
   fi
   echo "== $name, about $minutes min: $command"
-  [[ $command != *TALLY* ]] || cargo build --release --locked --features cluster
-  # Trials of another commit must not be resumed.
+  if [[ $command == *TALLY* ]] && [ ! -x "$TALLY" ]; then
+    cargo install --locked --features cluster --git "file://$PWD" --rev "$(git rev-parse "$commit")" \
+      --target-dir "$target" --root "$kept" tally
+  fi
+  [ "$name" != builds ] || rm -rf "$target/benchmarks/build"
   status=0
-  TALLY_RUNS_DIR="runs/benchmarks-$commit" bash -c "$command" | tee "$work/output" || status=$?
+  CARGO_TARGET_DIR=$target/benchmarks/build TALLY_RUNS_DIR=$kept/runs bash -c "$command" | tee "$work/output" || status=$?
+  if [ "$name" = kubernetes ]; then
+    # An idle cluster would take CPU time from the topics that follow.
+    "$TALLY" down --target kind --delete-cluster || true
+    # The table is the report's summary. Exit code 3 is an invalid trial, which the report leaves out.
+    if grep -q '^report: ' "$work/output"; then
+      sed '/^## /q' reports/results/README.md >"$work/output"
+      [ "$status" != 3 ] || status=0
+    fi
+  fi
   # Keeps the tables, with an empty line between two.
   awk '/^\|/ { if (gap && seen) print ""; print; seen = 1; gap = 0; next } { gap = 1 }' "$work/output" >"$work/tables"
   # Exit code 1 is a missed target, which is a result too.
@@ -80,7 +100,7 @@ for topic in "${topics[@]}"; do
     failed+=("$name (exit code $status)")
     continue
   fi
-  printf '\nMeasured at %s, on %s cores: `%s`\n' "$commit" "$(nproc)" "${command//\"\$TALLY\"/target/release/tally}" >>"$work/tables"
+  printf '\nMeasured at %s, on %s cores: `%s`\n' "$commit" "$(nproc)" "$command" >>"$work/tables"
   awk -v name="$name" -v tables="$work/tables" '
     $0 == "<!-- /" name " -->" { inside = 0 }
     !inside { print }

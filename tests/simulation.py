@@ -1,0 +1,79 @@
+#!/usr/bin/env python3
+"""Compares the simulation with real runs of the same requests, and prints Markdown tables.
+
+  tests/simulation.py local TALLY    with local processes; also times the simulation
+  tests/simulation.py kind TALLY     with the bursts that `tally evaluate --target kind` has recorded
+"""
+
+import json
+import subprocess
+import sys
+import tempfile
+import time
+from typing import Any, NoReturn
+
+KIND_TRIALS = 6
+
+
+def stop(problem: str) -> NoReturn:
+    print(problem, file=sys.stderr)
+    sys.exit(2)
+
+
+def tally(arguments: str, *more: str) -> Any:
+    command = [sys.argv[2], "--json", "--progress", "none", *arguments.split(), *more]
+    done = subprocess.run(command, stdout=subprocess.PIPE, check=False)
+    # A comparison has medians even if a trial missed an expectation or was invalid.
+    if done.returncode not in (0, 1, 3):
+        stop(f"error: `tally {arguments}` exited with {done.returncode}")
+    return json.loads(done.stdout)
+
+
+def metric(comparison: Any, key: str) -> Any:
+    return next(number for number in comparison["numbers"] if number["key"] == key)
+
+
+def head(subject: str, place: str) -> None:
+    print(f"| {subject} | metric | ratio | simulated | {place} |\n|---|---|--:|--:|--:|")
+
+
+def row(subject: str, number: Any, simulated: Any, real: Any) -> None:
+    medians = simulated["median"], real["median"]
+    if None in medians:
+        stop(f"error: {subject} has no valid trial")
+    cells = [f"{value / 1e6:,.1f} ms" if number["unit"] == "nanoseconds" else f"{value:,.0f}" for value in medians]
+    print(f"| `{subject}` | {number['name']} | **{medians[0] / medians[1]:.2f}** | {' | '.join(cells)} |", flush=True)
+
+
+def local() -> None:
+    with tempfile.TemporaryDirectory() as runs:
+        head("experiment", "local processes")
+        for name in ("burst", "dependent", "chaos-leader"):
+            (result,) = tally(f"run {name} --against sim --trials 3", "--runs-dir", runs)["comparisons"]
+            for key in ("latency_p50", "latency_p99"):
+                number = metric(result["comparison"], key)
+                row(name, number, *number["arms"])
+        print("\n| command | elapsed |\n|---|--:|")
+        for arguments in ("sim --seeds 1000", "sim scaling-step --policies all"):
+            began = time.monotonic()
+            tally(arguments, "--runs-dir", runs)
+            print(f"| `tally {arguments}` | {time.monotonic() - began:.1f} s |")
+
+
+def kind() -> None:
+    bursts = f"evaluate --only burst --trials {KIND_TRIALS} --target"
+    (recorded,) = tally(bursts, "kind", "--dry-run")["topics"]
+    if recorded["done"] < recorded["trials"]:
+        stop(f"error: first run `tally {bursts} kind`")
+    simulated, real = (tally(bursts, target)["topics"][0]["comparison"] for target in ("sim", "kind"))
+    head("scaler", "on kind")
+    for index, arm in enumerate(simulated["arms"]):
+        for key in ("latency_p50", "latency_p99", "set_seconds"):
+            number = metric(simulated, key)
+            row(arm["label"], number, number["arms"][index], metric(real, key)["arms"][index])
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 3 or sys.argv[1] not in ("local", "kind"):
+        stop(__doc__)
+    {"local": local, "kind": kind}[sys.argv[1]]()
