@@ -33,7 +33,7 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     tally_benches::run([Benchmark::new("generator/accuracy", |args| {
-        accuracy::measure(args.measures())
+        accuracy::measure(args.measures());
     })])
 }
 
