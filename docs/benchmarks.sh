@@ -77,6 +77,8 @@ for topic in "${topics[@]}"; do
   fi
   echo "== $name, about $minutes min: $command"
   if [[ $command == *TALLY* ]] && [ ! -x "$TALLY" ]; then
+    # Cargo assumes that its git checkouts never change, and would reuse crates built from another commit.
+    cargo clean --release --workspace --target-dir "$target"
     cargo install --locked --features cluster --git "file://$PWD" --rev "$(git rev-parse "$commit")" \
       --target-dir "$target" --root "$kept" tally
   fi
