@@ -108,4 +108,13 @@ fn recovery_is_evaluated_for_workers_followers_and_leaders() {
             "{recovery}"
         );
     }
+
+    // These metrics have the longest names, and their columns still line up.
+    let again = sandbox.tally(&["evaluate", "--only", "recovery", "--trials", "1"]);
+    let summary = again.expect(0).out;
+    let verdicts: Vec<usize> = summary
+        .lines()
+        .filter_map(|line| line.find("cannot tell"))
+        .collect();
+    assert_eq!(verdicts, [verdicts[0]; 6], "{summary}");
 }

@@ -19,7 +19,7 @@ pub(super) const FORMAT: Format = Format {
     comparison: Some(|comparison, arms, options| Ok(comparison_text(comparison, arms, options))),
 };
 
-/// The maximum width of a column; a longer cell pushes the rest of its row aside.
+/// The maximum width of a column at the default line width; a longer cell pushes the rest of its row aside.
 const WIDEST: usize = 44;
 /// The width to which the headers of a wide table are wrapped.
 const HEADER: usize = 11;
@@ -167,16 +167,15 @@ impl Terminal {
     fn numbers(&mut self, table: &Table, rows: &[Vec<String>]) {
         let columns = table.head.len();
         let numeric = columns - usize::from(table.layout == Layout::Verdicts);
+        let widest = WIDEST.max(self.width * 2 / 5);
         let lines = |head: &[Vec<String>], from: usize, to: usize| {
             let part = |row: &Vec<String>| {
                 let rest = row.iter().take(to).skip(from);
                 row.iter().take(1).chain(rest).cloned().collect()
             };
             let cells: Vec<Vec<String>> = head.iter().chain(rows).map(part).collect();
-            grid(
-                &cells,
-                &(1..=to.min(numeric).saturating_sub(from)).collect::<Vec<_>>(),
-            )
+            let right: Vec<usize> = (1..=to.min(numeric).saturating_sub(from)).collect();
+            align(&cells, &right, widest)
         };
         let mut head = vec![table.head.clone()];
         if !lines(&head, 1, columns).iter().all(|line| self.fits(line)) {
@@ -294,6 +293,10 @@ fn wrapped_head(head: &[String]) -> Vec<Vec<String>> {
 
 /// Rows with aligned columns; those in `right` are aligned to the right.
 pub fn grid(rows: &[Vec<String>], right: &[usize]) -> Vec<String> {
+    align(rows, right, WIDEST)
+}
+
+fn align(rows: &[Vec<String>], right: &[usize], widest: usize) -> Vec<String> {
     let rows: Vec<Vec<String>> = rows
         .iter()
         .map(|row| row.iter().map(|cell| sanitize(cell)).collect())
@@ -306,7 +309,7 @@ pub fn grid(rows: &[Vec<String>], right: &[usize]) -> Vec<String> {
                 .map(|cell| cell.chars().count())
                 .max()
                 .unwrap_or(0)
-                .min(WIDEST)
+                .min(widest)
         })
         .collect();
     let line = |row: &Vec<String>| {
