@@ -45,6 +45,21 @@ fn the_readme_quotes_the_benchmarks() {
 }
 
 #[test]
+fn every_table_of_the_benchmarks_is_generated_from_one_commit() {
+    let page = std::fs::read_to_string(root().join("docs/benchmarks.md")).unwrap();
+    let mut commits = std::collections::BTreeSet::new();
+    for (index, part) in page.split("\n<!-- ").enumerate() {
+        if index == 0 || part.starts_with('/') {
+            assert!(!part.contains("\n|"), "a table written by hand: {part}");
+        } else {
+            let (_, source) = part.split_once("Measured at ").expect(part);
+            commits.insert(source.split(',').next());
+        }
+    }
+    assert_eq!(commits.len(), 1, "run docs/benchmarks.sh: {commits:?}");
+}
+
+#[test]
 fn a_stale_figure_is_found() {
     let readme = "<!-- figures -->\n- 1,839/s and 40 ms at p99 ([more](docs/benchmarks.md#the-load)).\n- 7\n<!-- /figures -->";
     let page = "# B\n\n## The load\n\n| 1839 | 41 ms | 7 |\n\n## Other\n\n40 ms";
@@ -73,7 +88,8 @@ fn the_script_replaces_tables_resumes_and_keeps_those_it_could_not_measure() {
     for file in ["docs/benchmarks.md", "docs/benchmarks.sh"] {
         std::fs::write(path(file), std::fs::read(root().join(file)).unwrap()).unwrap();
     }
-    let cargo = "#!/bin/sh\necho \"chatter\"; echo \"| table of $2 |\"; [ \"$2\" != faults ] || exit 4\n";
+    let cargo =
+        "#!/bin/sh\necho \"chatter\"; echo \"| table of $2 |\"; case \"$*\" in *faults*) exit 4; esac\n";
     std::fs::write(path("bin/cargo"), cargo).unwrap();
     std::fs::set_permissions(path("bin/cargo"), std::fs::Permissions::from_mode(0o755)).unwrap();
     let commit = "git init -q . && git add . && git -c user.name=t -c user.email=t@example.org -c commit.gpgsign=false commit -qm t";
@@ -100,6 +116,18 @@ fn the_script_replaces_tables_resumes_and_keeps_those_it_could_not_measure() {
         "{rest}"
     );
     assert!(page().contains("| table of workloads |"));
+
+    // `tally evaluate` prints no Markdown: its table is the summary of the report that it writes.
+    let evaluate = r#"
+        echo /target >>.git/info/exclude
+        tally=target/benchmarks/$(git rev-parse --short=7 HEAD)/bin/tally
+        mkdir -p "${tally%/*}" reports/results
+        printf '#!/bin/sh\necho "report: written"' >"$tally" && chmod +x "$tally"
+        printf '| summary |\n## Bursts\n| detail |\n' >reports/results/README.md
+        bash docs/benchmarks.sh kubernetes"#;
+    assert!(shell(copy.path(), evaluate).status.success());
+    assert!(page().contains("<!-- kubernetes -->\n| summary |\n\nMeasured at "));
+
     assert_eq!(
         shell(copy.path(), "touch new; bash docs/benchmarks.sh")
             .status
