@@ -36,7 +36,7 @@ fn every_manifest_keeps_the_rules() {
 fn rbac_grants_no_more_than_the_table() {
     let Some(overlays) = overlays() else { return };
     hold(
-        "permissions are as tests/manifests/rbac.rs has them",
+        "permissions are as tests/repository/manifests/rbac.rs has them",
         rbac::violations,
         &overlays,
     );
@@ -58,7 +58,7 @@ fn every_user_of_sqs_has_the_iam_role() {
 fn the_network_is_the_component_graph() {
     let Some(overlays) = overlays() else { return };
     hold(
-        "edges and walls are as tests/manifests/network.rs has them",
+        "edges and walls are as tests/repository/manifests/network.rs has them",
         network::violations,
         &overlays,
     );

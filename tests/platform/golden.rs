@@ -9,10 +9,10 @@
 //! |---|---|
 //! | requests are still sent while a server is stalled | `harness/clients/tests/generator/open.rs` |
 //! | a delay of a server is the latency that is recorded | `harness/clients/tests/generator/open.rs` |
-//! | etcd's latency matches the injected delay | `tests/commands/faults.rs` |
-//! | a fault of a service without effect gives exit code 3 | `tests/commands/faults.rs` |
-//! | a fault of the platform without effect gives exit code 3 | `tests/chaos/faults.rs` |
-//! | a defect planted in a record gives exit code 4 | `tests/chaos/planted.rs` |
+//! | etcd's latency matches the injected delay | `tests/harness/faults.rs` |
+//! | a fault of a service without effect gives exit code 3 | `tests/harness/faults.rs` |
+//! | a fault of the platform without effect gives exit code 3 | `tests/platform/chaos/faults.rs` |
+//! | a defect planted in a record gives exit code 4 | `tests/platform/chaos/planted.rs` |
 
 mod outage;
 mod planted;

@@ -2,14 +2,14 @@
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
-#[path = "support/gateway_client.rs"]
+#[path = "../support/gateway_client.rs"]
 mod gateway_client;
-#[path = "support/killing.rs"]
+#[path = "../support/killing.rs"]
 mod killing;
-#[path = "support/mock_server.rs"]
+#[path = "../support/mock_server.rs"]
 #[allow(dead_code, reason = "shared with tests that use more of it")]
 mod mock_server;
-#[path = "support/program.rs"]
+#[path = "../support/program.rs"]
 #[allow(dead_code, reason = "shared with tests that use more of it")]
 mod program;
 

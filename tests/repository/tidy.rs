@@ -141,7 +141,7 @@ fn every_file_follows_the_rules() {
 fn arrows_point_one_way() {
     let manifests = arrows::manifests(&files());
     hold(
-        "this dependency between crates is not allowed (ARCHITECTURE.md): move the code, or change tests/tidy/arrows.rs or fences.rs and say why",
+        "this dependency between crates is not allowed (ARCHITECTURE.md): move the code, or change tests/repository/tidy/arrows.rs or fences.rs and say why",
         &arrows::violations(&manifests),
     );
 }

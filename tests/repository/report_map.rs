@@ -148,12 +148,15 @@ fn every_contradiction_has_a_resolution_and_a_file() {
 #[test]
 fn broken_references_are_detected() {
     for (text, exists) in [
-        ("[a](../tests/report_map.rs)", true),
+        ("[a](../tests/repository/report_map.rs)", true),
         ("[a](../tests/nowhere.rs)", false),
-        ("[`broken_references_are_detected`](../tests/report_map.rs)", true),
-        ("[`no_such_test`](../tests/report_map.rs)", false),
+        (
+            "[`broken_references_are_detected`](../tests/repository/report_map.rs)",
+            true,
+        ),
+        ("[`no_such_test`](../tests/repository/report_map.rs)", false),
         // A function, but not a test.
-        ("[`references`](../tests/report_map.rs)", false),
+        ("[`references`](../tests/repository/report_map.rs)", false),
         ("`tally run workloads/catalog/burst.toml --target kind`", true),
         ("`tally run workloads/catalog/nothing.toml`", false),
     ] {

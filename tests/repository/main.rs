@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
-#[path = "support/skip.rs"]
+#[path = "../support/skip.rs"]
 mod skip;
 
 mod documents;
