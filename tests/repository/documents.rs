@@ -4,14 +4,13 @@ mod commands;
 mod examples;
 mod figures;
 mod fragments;
+mod keys;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use serde_json::Value;
-
-/// Between these lines, `docs/reference/experiment-file.md` has the output of [`reference`].
-const MARKS: [&str; 2] = ["<!-- names -->\n", "<!-- /names -->\n"];
+/// Between these lines, a page is generated from the code.
+const MARKS: [&str; 2] = ["<!-- generated -->\n", "<!-- /generated -->\n"];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
@@ -126,129 +125,19 @@ fn commands<'a>(text: &'a str, name: &str) -> Vec<&'a str> {
         .collect()
 }
 
-/// The schema's description of the key at a path, and whether the key is required.
-fn described<'a>(schema: &'a Value, path: &[&str]) -> Option<(&'a Value, bool)> {
-    let (first, rest) = path.split_first()?;
-    if let Some(key) = schema["properties"].get(*first) {
-        let mut required = schema["required"].as_array().into_iter().flatten();
-        let is_required = required.any(|name| name.as_str() == Some(*first));
-        return if rest.is_empty() {
-            Some((key, is_required))
-        } else {
-            described(key, rest)
-        };
-    }
-    let either = schema["oneOf"].as_array().into_iter().flatten();
-    let mut inner = schema
-        .get("items")
-        .into_iter()
-        .chain(schema.get("additionalProperties"))
-        .chain(either);
-    inner.find_map(|inner| described(inner, path))
-}
-
-/// A key's type, in a few words. The schema's choices include aliases, so only those in `documented` are listed.
-fn type_of(key: &Value, documented: &[(&str, &str)]) -> String {
-    let patterns = [
-        ("|s|m|h)$", "a duration"),
-        ("/(s|m|h)$", "a rate"),
-        ("GiB)$", "a size"),
-        ("fixed-[0-9]+)$", "a policy"),
-        ("{1,40}$", "a name"),
-        ("{0,39}$", "a name"),
-        ("*-?[0-9]+$", "a range"),
-    ];
-    let pattern = key["pattern"].as_str().unwrap_or_default();
-    if let Some((_, words)) = patterns.iter().find(|(end, _)| pattern.ends_with(*end)) {
-        return (*words).to_owned();
-    }
-    if let Some(names) = key["enum"].as_array() {
-        let is_documented = |name: &&Value| {
-            documented.is_empty() || documented.iter().any(|(word, _)| name.as_str() == Some(*word))
-        };
-        let names = names
-            .iter()
-            .filter(is_documented)
-            .map(|name| match name.as_str() {
-                Some(name) => format!("`{name}`"),
-                None => format!("`{name}`"),
-            });
-        return names.collect::<Vec<_>>().join(", ");
-    }
-    if key["oneOf"][0]["pattern"].is_string() {
-        return "a name or a list of names".to_owned();
-    }
-    match key["type"].as_str() {
-        Some("integer" | "number") => format!("{} to {}", key["minimum"], key["maximum"]),
-        Some("boolean") => "`true` or `false`".to_owned(),
-        Some("array") => "a list".to_owned(),
-        Some("object") => "a table".to_owned(),
-        Some(_) => "a string".to_owned(),
-        None if key["oneOf"][0]["type"] == "string" && key["oneOf"][1]["type"] == "object" => {
-            "a string or a table".to_owned()
-        }
-        None => "a table or a list".to_owned(),
-    }
-}
-
-/// The tables of `docs/reference/experiment-file.md`: every key, and then every name that a value can have; shared values are listed
-/// once.
-fn reference() -> String {
-    let schema = tally_config::schema(tally_platform_config::format());
-    let mut names = tally_config::vocabulary(tally_platform_config::format());
-    names.sort_by_key(|name| !name.is_key());
-    let (mut text, mut topic, mut listed) = (String::new(), "", BTreeSet::new());
-    for name in &names {
-        if !name.is_key() && !listed.insert((name.name, name.help)) {
-            continue;
-        }
-        if name.topic != topic {
-            topic = &name.topic;
-            let head = if name.is_key() {
-                "| key | type | meaning |\n|---|---|---|"
-            } else {
-                "| name | meaning |\n|---|---|"
-            };
-            text.push_str(&format!("\n### {topic}\n\n{head}\n"));
-        }
-        let help = name.help.replace('|', "\\|");
-        let row = if name.is_key() {
-            let path: Vec<&str> = name.place.split('.').collect();
-            let Some((key, is_required)) = described(&schema, &path) else {
-                panic!("the schema lacks `{}`", name.place);
-            };
-            let required = if is_required { "Required. " } else { "" };
-            format!(
-                "| `{}` | {} | {required}{help} |\n",
-                name.name,
-                type_of(key, name.values)
-            )
-        } else {
-            format!("| `{}` | {help} |\n", name.name)
-        };
-        text.push_str(&row);
-    }
-    text.push('\n');
-    text
-}
-
-/// The page on experiment files explains every name that the reader knows. `TALLY_BLESS=1` writes its tables.
-#[test]
-fn every_name_of_experiments_is_on_its_page() {
-    let path = root().join("docs/reference/experiment-file.md");
-    let page = std::fs::read_to_string(&path).unwrap();
-    let (before, rest) = page.split_once(MARKS[0]).unwrap();
-    let (found, after) = rest.split_once(MARKS[1]).unwrap();
-    let wanted = reference();
-    if std::env::var_os("TALLY_BLESS").is_some() {
-        let [from, to] = MARKS;
-        std::fs::write(&path, format!("{before}{from}{wanted}{to}{after}")).unwrap();
+/// Checks that `page` has `wanted` between its marks. `TALLY_BLESS=1` writes it there.
+fn assert_generated(page: &str, wanted: &str) {
+    let (text, [from, to]) = (read(page), MARKS);
+    let (before, rest) = text.split_once(from).unwrap();
+    let (found, after) = rest.split_once(to).unwrap();
+    if found != wanted && std::env::var_os("TALLY_BLESS").is_some() {
+        std::fs::write(root().join(page), format!("{before}{from}{wanted}{to}{after}")).unwrap();
         return;
     }
     let missing: Vec<&str> = wanted.lines().filter(|line| !found.contains(*line)).collect();
     assert!(
         found == wanted,
-        "docs/reference/experiment-file.md does not match the parser; TALLY_BLESS=1 regenerates its tables. Missing:\n{}",
+        "{page} does not match the code; TALLY_BLESS=1 regenerates it. Missing:\n{}",
         missing.join("\n")
     );
 }
