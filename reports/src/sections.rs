@@ -4,6 +4,7 @@ mod aftermath;
 mod breakdown;
 mod cluster;
 mod comparison;
+mod errors;
 mod faults;
 mod run;
 mod trial;

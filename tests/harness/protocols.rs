@@ -64,8 +64,12 @@ pub(crate) fn expect_outcomes(sandbox: &Sandbox, target: &str, cases: &[(&str, &
     for (load, (request, _, outcome, code)) in (0..).zip(cases) {
         for RequestRecord { done, .. } in requests(sandbox, load) {
             assert_eq!(
-                (done.outcome, done.code.as_deref().unwrap_or("OK")),
-                (*outcome, *code),
+                (
+                    done.outcome,
+                    done.status
+                        .map_or_else(|| "OK".to_owned(), |status| status.to_string())
+                ),
+                (*outcome, (*code).to_owned()),
                 "{request}: {done:?}"
             );
         }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::mock_server::{MockServer, response};
+use super::mock_server::{HANG_UP, MockServer, response};
 use super::program::{Done, Sandbox, installed, send, service_turn, until};
 
 /// Method, target and body of a request.
@@ -82,6 +82,42 @@ fn a_check_does_not_hide_an_error_status_unless_it_names_it() {
         assert!(done.out.contains("errors: status 500: 20"), "{}", done.out);
     }
     load("status == 500").expect_of_run(0);
+}
+
+#[test]
+fn an_error_comes_with_the_start_of_a_response_and_a_reset_is_no_timeout() {
+    let body = format!(
+        "<b>postcode</b>\u{1b}[2J is required\nfor sesame-0123456789 {}THE END",
+        "x".repeat(300)
+    );
+    let broken = server(move |_, target, _| {
+        if target.ends_with('7') {
+            HANG_UP.to_vec()
+        } else {
+            response("422 X", "", body.as_bytes())
+        }
+    });
+    let (sandbox, url) = (Sandbox::new(), format!("http://{}/{{{{ n }}}}", broken.address));
+    let header = "Authorization: Bearer sesame-0123456789";
+    let done = sandbox.tally(&[
+        "load", &url, "-d", "{}", "-H", header, "--rate", "10/s", "--for", "1s",
+    ]);
+    let page = stored(&sandbox, "report.html");
+    for text in [&done.out, &page, &stored(&sandbox, "results.json")] {
+        assert!(text.contains("postcode"), "{text}");
+        for hidden in ["sesame", "THE END", "\u{1b}"] {
+            assert!(!text.contains(hidden), "{hidden:?} in {text}");
+        }
+    }
+    assert!(!page.contains("<b>postcode"));
+    let counts = trial(&sandbox)["summary"]["windows"][0]["counts"].take();
+    assert_eq!([&counts["reset"], &counts["timeout"]], [1, 1]);
+    let head = done
+        .out
+        .lines()
+        .find(|line| line.contains("refused") && line.contains("p95"))
+        .unwrap();
+    assert!(head.contains("reset") && !head.contains("timeout"), "{head}");
 }
 
 #[test]

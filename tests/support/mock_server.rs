@@ -7,6 +7,9 @@ use std::sync::{Arc, Mutex};
 /// Its requests: first line, headers and body as they arrived.
 type Requests = Arc<Mutex<Vec<Vec<u8>>>>;
 
+/// In place of a response: closes the connection.
+pub(crate) const HANG_UP: &[u8] = b"hang up";
+
 /// A listening server; it lives as long as the test process.
 pub(crate) struct MockServer {
     pub(crate) address: SocketAddr,
@@ -57,7 +60,8 @@ fn serve(mut stream: TcpStream, respond: &dyn Fn(&str) -> Vec<u8>, log: &Mutex<V
         while let Some(length) = request_length(&received) {
             let request = String::from_utf8_lossy(&received[..length]).into_owned();
             log.lock().unwrap().push(received.drain(..length).collect());
-            if stream.write_all(&respond(&request)).is_err() {
+            let reply = respond(&request);
+            if reply == HANG_UP || stream.write_all(&reply).is_err() {
                 return;
             }
         }

@@ -197,8 +197,8 @@ pub fn step(action: &str, op: &Op, done: &Completion) -> Step {
     let mut transcript = done.transcript.clone().unwrap_or_else(|| Transcript {
         request: op.function.clone(),
         response: match (done.status, &done.reason) {
-            (0, Some(reason)) => reason.clone(),
-            (status, _) => status.to_string(),
+            (None, reason) => reason.clone().unwrap_or_default(),
+            (Some(status), _) => status.to_string(),
         },
     });
     if done.attempts > 1 {

@@ -377,6 +377,7 @@ fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
     }
     let write = lines.record.as_ref().map(|record| {
         let mut write = step("write", &record.op, &record.done);
+        // Older histories have 200 for a success in any protocol.
         if trial.contract.has_named_statuses && record.done.transcript.is_none() {
             write.transcript.response = write.transcript.response.replacen("200", "OK", 1);
         }

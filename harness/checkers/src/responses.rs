@@ -210,7 +210,7 @@ impl Checker for Responses {
                 self.unknown += 1;
                 if done.cause == Some(Cause::Undecided) {
                     self.undecided.note_example(op.id, example);
-                } else if done.status > 0 {
+                } else if done.status.is_some() {
                     self.failed.note_example(op.id, example);
                 }
             }

@@ -11,10 +11,32 @@ use std::fmt::{self, Debug};
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
-use commands::Login;
+use commands::{CommandError, Login};
 
-/// Why a response over [`Link::response_limit`] is rejected. The engine tells it from a malformed one by this text.
-pub const TOO_LARGE: &str = "the response is larger than `max_response` allows";
+/// Why a response cannot be used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DecodeError {
+    /// It exceeds [`Link::response_limit`].
+    TooLarge,
+    /// It breaks the protocol in this way.
+    Malformed(&'static str),
+}
+
+impl DecodeError {
+    /// The error in words.
+    pub const fn reason(self) -> &'static str {
+        match self {
+            Self::TooLarge => "the response is larger than `max_response` allows",
+            Self::Malformed(reason) => reason,
+        }
+    }
+}
+
+impl From<&'static str> for DecodeError {
+    fn from(reason: &'static str) -> Self {
+        Self::Malformed(reason)
+    }
+}
 
 /// The protocol state of one connection. It runs on the sending thread, so it must not block.
 ///
@@ -38,7 +60,7 @@ pub trait Codec: Debug + Send {
     ///
     /// # Errors
     /// If the connection is no longer usable. What was reported before still counts.
-    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), &'static str>;
+    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), DecodeError>;
 
     /// The server closed the connection, which may complete a response. Returns the likely cause, if the protocol suggests one.
     fn eof(&mut self, _decoded: &mut Decoded) -> Option<&'static str> {
@@ -189,7 +211,7 @@ pub enum Event {
     /// The server aborted the request; it may have taken effect.
     Reset,
     /// Its response cannot be used, for this reason. Other requests on the connection are not affected.
-    Invalid(&'static str),
+    Invalid(DecodeError),
 }
 
 /// The events of one call to a codec, with the bytes of their responses.
@@ -205,10 +227,9 @@ impl Decoded {
         self.events.push((id, event));
     }
 
-    /// Reports a complete response without headers. `status` is the HTTP status that comes closest in meaning.
-    pub fn response(&mut self, id: u32, status: u16, body: &[u8]) {
+    /// Reports the result of commands that succeeded.
+    pub fn response(&mut self, id: u32, body: &[u8]) {
         let message = Message {
-            status,
             end: body.len(),
             keep_alive: true,
             ..Message::default()
@@ -242,7 +263,9 @@ impl Decoded {
 /// A complete response, as offsets into the buffer that holds it. Head and trailers are in HTTP/1.1 format, and may be empty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Message {
+    /// The HTTP status; zero for a reply to commands.
     pub(crate) status: u16,
+    pub(crate) error: Option<CommandError>,
     /// Where its head begins, after any informational (1xx) responses.
     pub(crate) start: usize,
     /// Where its body begins.

@@ -201,7 +201,7 @@ impl Session {
                 Ok(count) => self
                     .codec
                     .decode(&self.buffer[..count], &mut decoded, &mut self.out)
-                    .map_err(invalid),
+                    .map_err(|error| invalid(error.reason())),
             };
             match (decoded.events.pop().map(|(_, event)| event), result) {
                 (Some(Event::Response(message)), _) => {
@@ -210,7 +210,7 @@ impl Session {
                 }
                 (Some(Event::Unprocessed), _) => return Err(invalid("the server refused the request")),
                 (Some(Event::Reset), _) => return Err(invalid("the server reset the request")),
-                (Some(Event::Invalid(reason)), _) => return Err(invalid(reason)),
+                (Some(Event::Invalid(error)), _) => return Err(invalid(error.reason())),
                 (_, Err(error)) if error.kind() == ErrorKind::UnexpectedEof => {
                     return written.and(Err(error));
                 }

@@ -40,8 +40,8 @@ mod supply;
 mod tls;
 mod validity;
 
-pub use codec::commands::{Login, end_command, push_argument};
-pub use codec::{Codec, CodecFactory, Decoded, Event, Link, Message, TOO_LARGE};
+pub use codec::commands::{CommandError, Login, end_command, push_argument};
+pub use codec::{Codec, CodecFactory, DecodeError, Decoded, Event, Link, Message};
 pub use control::Control;
 pub use descriptors::reserve_files;
 pub use endpoint::Endpoint;

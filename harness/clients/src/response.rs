@@ -9,7 +9,7 @@ use ruzstd::decoding::StreamingDecoder;
 use thiserror::Error;
 
 use crate::codec::Message;
-use crate::codec::commands::CODE;
+use crate::codec::commands::{CODE, CommandError};
 use crate::codec::http1::{Parsed, Parser, chunk};
 
 /// The maximum size of a decompressed body; a few compressed bytes can expand to any size.
@@ -21,6 +21,7 @@ const ZSTD_WINDOW: u64 = 8 << 20;
 #[derive(Clone, Debug)]
 pub struct Response {
     status: u16,
+    error: Option<CommandError>,
     /// Head and body as received; the head is UTF-8.
     bytes: Vec<u8>,
     body: usize,
@@ -85,6 +86,7 @@ impl Response {
         copy.extend_from_slice(body);
         Self {
             status: message.status,
+            error: message.error,
             bytes: copy,
             body: start,
             chunked: message.chunked,
@@ -118,7 +120,12 @@ impl Response {
         Some(Self::new(bytes, &message))
     }
 
-    /// The HTTP status.
+    /// For commands that failed: whether they may have had an effect.
+    pub const fn command_error(&self) -> Option<CommandError> {
+        self.error
+    }
+
+    /// The HTTP status; zero for a reply to commands.
     pub const fn status(&self) -> u16 {
         self.status
     }
@@ -225,7 +232,7 @@ impl Response {
 
 /// The name of the error in a response to commands; none for a success.
 pub fn error_code(response: &Response) -> Option<&str> {
-    (response.status() != 200).then(|| response.header(CODE))?
+    response.error.and_then(|_| response.header(CODE))
 }
 
 /// Splits header lines into names and values.

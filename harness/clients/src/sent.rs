@@ -61,7 +61,7 @@ pub struct Sent {
     pub first_byte_ns: u64,
     /// Last byte of the response that resolved it, or when it was given up.
     pub last_byte_ns: u64,
-    /// The HTTP status, or the one that the codec gave in its place; zero when `error` is set.
+    /// The HTTP status; zero without a response, and in other protocols.
     pub status: u16,
     /// The ticket that its response gave; see [`crate::Options::ticket`].
     pub id: Option<u128>,

@@ -14,6 +14,9 @@ pub struct FailureCount {
     pub detail: String,
     /// How many requests.
     pub count: u64,
+    /// The status and the start of one such response, on one line and without secrets; empty if they had none.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub response: String,
 }
 
 impl FailureCount {

@@ -52,6 +52,7 @@ mod run;
 mod scaling;
 mod seal;
 mod selection;
+mod status;
 mod summary;
 mod trial;
 mod usage;
@@ -95,6 +96,7 @@ pub use run::{Document, RunRecord, RunStart, RunStatus, RunWriter};
 pub use scaling::{Reaction, Scaling, reversals};
 pub use seal::{describe_changes, seal, verify_seal};
 pub use selection::Selection;
+pub use status::{Code, Meaning, Status, StatusName};
 pub use summary::{
     Breakdown, Counts, FaultTimes, Group, Quantiles, Second, Summary, WindowSummary, histogram, histogram_of,
 };

@@ -205,7 +205,7 @@ metrics! {
     Failed = "failed", ALL, DuringTrial, Source::Requested(|counts| counts.failed),
         "Requests whose response reports a failure of the service, such as status 500 or `internal`, or fails a check. Rejections such as 404, and timeouts, do not count: `error_rate` covers them all.";
     Timeout = "timeout", ALL, AtTheEnd, Source::Requested(|counts| counts.timeout),
-        "Requests without a response when the client stopped waiting.";
+        "Requests without a response when the client stopped waiting, or when their connection was lost.";
     Lost = "lost", ALL, AtTheEnd, Source::Checked,
         "Acknowledged requests whose result is gone or never arrived. Must be 0.";
     Duplicated = "duplicated", ALL, DuringTrial, Source::Checked,

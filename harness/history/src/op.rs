@@ -8,6 +8,8 @@ pub(crate) use plain::PlainReader;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::status::Status;
+
 /// What the client knows about the effect of an operation (Jepsen's ok, fail and info).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -159,9 +161,9 @@ pub struct Completion {
     pub reason: Option<String>,
     /// See [`Timing`].
     pub timing: Timing,
-    /// The HTTP status, or 0 without a response. For a gRPC call, the status that `google/rpc/code.proto` maps its code to.
-    pub status: u16,
-    /// The name of the gRPC code, unless it is `OK`.
+    /// The status in the terms of its protocol; none without a response.
+    pub status: Option<Status>,
+    /// The name under which reports count an error, unless that is an HTTP status.
     pub code: Option<String>,
     /// How often the request was sent.
     pub attempts: u32,
@@ -196,7 +198,7 @@ pub struct Completion {
 
 impl Completion {
     /// A completion after one attempt, without a cause.
-    pub const fn new(outcome: Outcome, status: u16, timing: Timing) -> Self {
+    pub const fn new(outcome: Outcome, status: Option<Status>, timing: Timing) -> Self {
         Self {
             outcome,
             cause: None,
@@ -227,7 +229,7 @@ impl Completion {
         self.cause.filter(|cause| match cause {
             _ if self.output.is_some() => false,
             Cause::Timeout | Cause::Reset | Cause::Refused => true,
-            Cause::Status => self.status >= 500 || (self.status == 400 && self.code.is_some()),
+            Cause::Status => self.status.is_some_and(Status::suggests_outage),
             _ => false,
         })
     }

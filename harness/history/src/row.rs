@@ -76,7 +76,7 @@ impl Row {
             _ if done.too_slow => End::TooSlow,
             Outcome::Ok => End::Answered,
             Outcome::Fail => End::Refused,
-            Outcome::Unknown if done.status == 0 => End::Unanswered,
+            Outcome::Unknown if done.status.is_none() => End::Unanswered,
             Outcome::Unknown => End::Failed,
         };
         Self {

@@ -136,6 +136,9 @@ pub struct Counts {
     pub failed: u64,
     /// Sent, not refused, and without an outcome.
     pub timeout: u64,
+    /// Of those, the ones that lost their connection instead of running out of time.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub reset: u64,
     /// Answered although the first attempt was not.
     pub recovered: u64,
     /// Got a response that Tally could not decode or evaluate: neither a success nor the service's failure.

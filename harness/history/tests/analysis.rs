@@ -35,7 +35,7 @@ fn trial(fails: impl Fn(u64, bool, u64) -> bool, more: impl FnOnce(&mut TrialWri
         };
         let mut done = Completion::new(
             Outcome::Ok,
-            200,
+            Some(200.into()),
             Timing {
                 sent: Some(n * MS),
                 first_byte: end,
@@ -45,7 +45,8 @@ fn trial(fails: impl Fn(u64, bool, u64) -> bool, more: impl FnOnce(&mut TrialWri
         );
         (done.bytes_sent, done.bytes_received) = (10, 100);
         if fails(n, is_write, n % 3) {
-            (done.outcome, done.status, done.cause) = (Outcome::Unknown, 503, Some(Cause::Status));
+            (done.outcome, done.status, done.cause) =
+                (Outcome::Unknown, Some(503.into()), Some(Cause::Status));
         }
         writer.request(RequestRecord { op, done }).unwrap();
     }
@@ -153,7 +154,7 @@ fn of_requests(requests: impl IntoIterator<Item = (u64, u64, bool)>, faults: &[F
         };
         let (op, mut done) = (
             Op::new(n, 0, "GET /", due * MS),
-            Completion::new(Outcome::Ok, 200, timing),
+            Completion::new(Outcome::Ok, Some(200.into()), timing),
         );
         if too_slow {
             (done.outcome, done.cause, done.too_slow) = (Outcome::Unknown, Some(Cause::Check), true);
@@ -252,7 +253,7 @@ fn a_load_with_very_many_urls_has_a_bounded_number_of_endpoints() {
             for n in 0..1_000 {
                 let (op, done) = (
                     Op::new(n, 0, format!("GET /{n}"), 0),
-                    Completion::new(Outcome::Ok, 200, Timing::default()),
+                    Completion::new(Outcome::Ok, Some(200.into()), Timing::default()),
                 );
                 writer.request(RequestRecord { op, done }).unwrap();
             }

@@ -47,7 +47,7 @@ fn request(n: u64) -> RequestRecord {
     };
     RequestRecord {
         op: Op::new(n, 0, "GET /", intended),
-        done: Completion::new(Outcome::Ok, 200, timing),
+        done: Completion::new(Outcome::Ok, Some(200.into()), timing),
     }
 }
 

@@ -25,7 +25,7 @@ impl Empty {
     pub(crate) fn of(request: &PreparedRequest, exchange: &Exchange) -> Option<Self> {
         let response = exchange.response.as_ref()?;
         match request.protocol.status(response) {
-            Status::Named(_, 200..300) => request
+            Status::OK => request
                 .decode(response, Duration::ZERO, |view| {
                     Self::of_json((view.size() <= LONGEST).then(|| view.json())??)
                 })

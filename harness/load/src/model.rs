@@ -18,7 +18,7 @@ use tally_clients::{Exchange, Failure, SendError, Sent};
 use tally_config::{Experiment, ModelFunction as Function, ModelSpec, Plan, Service, has_placeholder};
 use tally_consistency::Model;
 use tally_history::{Cause, InitialState, ModelInput, Op, Outcome, RequestRecord, Transcript};
-use tally_request::{Cell, CellType, Scope, Syntax, Values};
+use tally_request::{Cell, CellType, Scope, Values};
 use tally_trial::TrialError;
 use tally_workloads::Stream;
 
@@ -41,7 +41,6 @@ pub(crate) struct ModelLoad<'a> {
     plan: &'a Plan,
     service: &'a Service,
     spec: &'a ModelSpec,
-    syntax: Option<Syntax>,
     /// For each operation.
     extractors: Vec<Extractors>,
     /// What its keys begin with, and those of no other load, trial or run. So they start empty.
@@ -166,7 +165,6 @@ impl<'a> ModelLoad<'a> {
                 load,
                 loads,
                 spec,
-                syntax: service.syntax(),
                 extractors: extractors.collect::<Result<_, _>>()?,
                 prefix: format!("k{:010x}", Stream::new(0, &loads.tag, name).word() >> 24),
                 names_owner,

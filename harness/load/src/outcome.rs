@@ -107,19 +107,14 @@ fn failure(sent: &Sent) -> (Cause, &'static str) {
 
 /// [`Completion::outage`] of a read-back.
 pub(crate) fn outage(request: &PreparedRequest, exchange: &Exchange) -> Option<Cause> {
-    let done = match &exchange.response {
-        None => without_response(&exchange.sent),
-        Some(response) => Completion {
-            cause: Some(Cause::Status),
-            code: request.protocol.error(response).0,
-            ..Completion::new(
-                Outcome::Unknown,
-                request.protocol.status(response).http(),
-                Timing::default(),
-            )
-        },
-    };
-    done.outage()
+    match &exchange.response {
+        None => without_response(&exchange.sent).outage(),
+        Some(response) => request
+            .protocol
+            .status(response)
+            .suggests_outage()
+            .then_some(Cause::Status),
+    }
 }
 
 fn without_response(sent: &Sent) -> Completion {
@@ -136,7 +131,7 @@ fn without_response(sent: &Sent) -> Completion {
     Completion {
         cause: Some(cause),
         reason: Some(reason.to_owned()),
-        ..Completion::new(outcome, 0, timing)
+        ..Completion::new(outcome, None, timing)
     }
 }
 
@@ -150,7 +145,7 @@ fn responded(
 ) -> (Completion, String) {
     let status = request.protocol.status(response);
     // A success needs no check that expects it, and asking the checks costs more than applying them.
-    let is_expected = !(200..300).contains(&status.http())
+    let is_expected = !status.is_success()
         && load
             .checks
             .iter()
@@ -161,8 +156,8 @@ fn responded(
         done: Some(sent.last_byte_ns),
         gave_up: None,
     };
-    let mut done = Completion::new(Outcome::Ok, status.http(), timing);
-    let is_error = status.meaning() != Meaning::Done;
+    let mut done = Completion::new(Outcome::Ok, Some(status), timing);
+    let is_error = status.is_error();
     if is_error {
         done.code = request.protocol.error(response).0;
     }
@@ -383,7 +378,7 @@ fn checked(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_>) -> (
     if status.is_gone() && !is_expected {
         return (Found::Gone, format!("the status is {status}"));
     }
-    if status.leaves_open() || !(is_expected || (200..300).contains(&status.http())) {
+    if status.leaves_open() || !(is_expected || status.is_success()) {
         let why = format!("the status is {status}, which does not say whether the write is there");
         return (Found::Unknown, why);
     }
@@ -425,6 +420,13 @@ pub(crate) fn describe(exchange: &Exchange, request: &PreparedRequest) -> String
     let body = request.decode(response, Duration::ZERO, |decoded| {
         transcript::excerpt(&decoded.text())
     });
+    // A failed gRPC call has no body, but a message beside its status.
+    let (_, message) = request.protocol.error(response);
+    let body = if message.is_empty() {
+        body
+    } else {
+        Ok(transcript::excerpt(&message))
+    };
     let location = response.header("location").map(transcript::excerpt);
     let location = location.map(|location| format!(" [location: {location}]"));
     let followed = response.redirected_to().map(transcript::excerpt);

@@ -35,7 +35,7 @@ pub fn schemes() -> Vec<Scheme> {
         .collect()
 }
 
-/// How requests are written, and what responses mean. The defaults suit a codec that reports the nearest HTTP status.
+/// How requests are written, and what responses mean. The defaults are those of HTTP.
 pub(crate) trait Protocol: Debug + Sync {
     /// How experiment files select it. The HTTP family is the default, and needs nothing.
     fn scheme(&self) -> Option<Scheme> {

@@ -69,7 +69,11 @@ mod tests {
                 done: Some(if n % 8 == 3 { 9_000_000 } else { 1_000_000 }),
                 ..Timing::default()
             };
-            let done = Completion::new(if n < 100_000 { Outcome::Ok } else { Outcome::Fail }, 200, timing);
+            let done = Completion::new(
+                if n < 100_000 { Outcome::Ok } else { Outcome::Fail },
+                Some(200.into()),
+                timing,
+            );
             recent.observe(&RequestRecord {
                 op: Op::new(n, 0, "", 0),
                 done,

@@ -9,16 +9,13 @@ use std::ops::Range;
 
 use tally_clients::{Exchange, Response};
 use tally_config::{Branch, Think};
-use tally_history::{Completion, Op, Outcome, RequestRecord};
+use tally_history::{Completion, Meaning, Op, Outcome, RequestRecord, Status};
 use tally_request::Random;
 
 use crate::outcome::Completed;
 use crate::requests::{RequestPosition, Session, Version};
 use crate::users::{Behavior, Next, Turn};
 pub(crate) use step::Steps;
-
-/// The status after which a user logs in again. gRPC's `UNAUTHENTICATED` maps to it.
-const UNAUTHORIZED: u16 = 401;
 
 /// The users of a scenario.
 pub(crate) struct ScenarioUsers<'a> {
@@ -92,7 +89,8 @@ impl User {
         let Some(iteration) = &mut self.iteration else {
             return Next::End(think);
         };
-        let is_denied = done.status == UNAUTHORIZED || done.code.as_deref() == Some(crate::sign_in::CODE);
+        let is_denied = done.status.is_some_and(Status::is_unauthenticated)
+            || done.code.as_deref() == Some(crate::sign_in::CODE);
         if is_denied && done.outcome != Outcome::Ok && !spec.login.is_empty() {
             self.login = spec.login.clone();
             if done.outcome == Outcome::Fail && !std::mem::replace(&mut iteration.is_repeated, true) {
@@ -117,8 +115,8 @@ impl User {
         done: &mut Completion,
     ) {
         let step = self.step();
-        let is_refused =
-            done.outcome == Outcome::Fail || ((400..500).contains(&done.status) && !done.may_repeat);
+        let is_refused = done.outcome == Outcome::Fail
+            || (done.status.map(Status::meaning) == Some(Meaning::Refused) && !done.may_repeat);
         if let (Some(effect), Some(iteration)) = (steps.scenario.spec.steps[step].effect, &mut self.iteration)
             && !is_refused
             && !steps.load.read_backs.is_empty()
@@ -203,7 +201,7 @@ impl Behavior for ScenarioUsers<'_> {
         let (mut done, may_continue) = steps.complete(step, &mut user.session, exchange);
         user.note_effect(steps, which, exchange, &mut done);
         let next = user.next(steps, &done, may_continue);
-        if done.status == UNAUTHORIZED
+        if done.status.is_some_and(Status::is_unauthenticated)
             && matches!(next, Next::Step(_))
             && user
                 .iteration

@@ -3,7 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 
 use tally_core::{Capability, FaultSpec};
-use tally_history::{Cause, FaultRecord, Outcome, RequestRecord, Shutdown};
+use tally_history::{Cause, FaultRecord, Meaning, Outcome, RequestRecord, Shutdown, Status};
 
 #[derive(Debug)]
 struct Flight {
@@ -49,7 +49,10 @@ impl Flights {
                 (done.outcome != Outcome::Unknown, true)
             }
             Some(Cause::Reset | Cause::Timeout) => (false, true),
-            _ => (false, done.outcome != Outcome::Ok && done.status >= 500),
+            _ => (
+                false,
+                done.outcome != Outcome::Ok && done.status.map(Status::meaning) == Some(Meaning::Unknown),
+            ),
         };
         let flight = Flight {
             sent: done.timing.sent.unwrap_or(end),
@@ -136,7 +139,7 @@ mod tests {
                 },
                 done: Completion {
                     cause,
-                    ..Completion::new(outcome, status, timing)
+                    ..Completion::new(outcome, (status > 0).then_some(Status::Http(status)), timing)
                 },
             });
         }

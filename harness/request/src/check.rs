@@ -11,6 +11,7 @@ use std::time::Duration;
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
+use crate::Status;
 use crate::cell::Cell;
 use crate::command::Syntax;
 use crate::error::ParseError;
@@ -19,7 +20,6 @@ use crate::path::Path;
 use crate::response::ResponseView;
 use crate::schema::Call;
 use crate::scope::{Bound, Name, Scope, Values, candidates, unknown};
-use crate::status::Status;
 use vacuity::Statuses;
 
 /// A parsed condition.

@@ -21,7 +21,6 @@ mod request;
 mod response;
 mod schema;
 mod scope;
-mod status;
 mod targets;
 mod template;
 
@@ -39,6 +38,6 @@ pub use request::{Binary, BoundRequest, MAX_BODY, Method, Part, Request, body_te
 pub use response::{Headers, ResponseView};
 pub use schema::{Call, Files, Schema};
 pub use scope::{Name, Scope, Values};
-pub use status::{Code, Meaning, Status, StatusName};
+pub use tally_history::{Code, Meaning, Status, StatusName};
 pub use targets::{Target, targets};
 pub use template::{BoundTemplate, Template, Within};

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use crate::json::{Json, unquote_documents};
 use crate::schema::Call;
-use crate::status::{Code, Status};
+use crate::{Code, Status};
 
 /// Finds the first header of a name, whatever its case.
 pub type Headers<'a> = dyn Fn(&str) -> Option<&'a str> + 'a;

@@ -11,12 +11,13 @@ use crate::run_report::{AgentFacts, Correctness, GeneratorFacts, TrialReport};
 use crate::table::{Layout, Table, Text, Tone, named_row};
 use crate::{phrase, row, unit};
 
-const COLUMNS: [&str; 10] = [
+const COLUMNS: [&str; 11] = [
     "offered",
     "succeeded",
     "refused",
     "failed",
     "timeout",
+    "reset",
     "p50",
     "p95",
     "p99",
@@ -164,23 +165,34 @@ fn windows(doc: &mut Document, trial: &TrialReport) {
     doc.table(table("window", rows.collect()));
 }
 
-/// A table of [`COLUMNS`], whose shares are those of the metrics of the same names. Timeouts are left out if there are none.
+/// A table of [`COLUMNS`], without timeouts or resets if there are none.
 fn table(first: &'static str, rows: Vec<(String, &WindowSummary)>) -> Table {
-    let has_timeouts = rows.iter().any(|(_, window)| window.counts.timeout > 0);
-    let columns = COLUMNS
-        .into_iter()
-        .filter(|name| has_timeouts || *name != "timeout");
+    let shown = [0, 1].map(|kind| rows.iter().any(|(_, window)| unanswered(window)[kind] > 0));
+    let columns = COLUMNS.into_iter().filter(|name| match *name {
+        "timeout" => shown[0],
+        "reset" => shown[1],
+        _ => true,
+    });
     let rows = rows
         .into_iter()
-        .map(|(name, window)| numbers(name, window, has_timeouts));
+        .map(|(name, window)| numbers(name, window, shown));
     Table::new([first].into_iter().chain(columns), rows)
 }
 
+/// The requests that timed out, and those that lost their connection.
+const fn unanswered(window: &WindowSummary) -> [u64; 2] {
+    [
+        window.counts.timeout.saturating_sub(window.counts.reset),
+        window.counts.reset,
+    ]
+}
+
 /// The row of [`COLUMNS`].
-fn numbers(name: String, window: &WindowSummary, has_timeouts: bool) -> Vec<Text> {
+fn numbers(name: String, window: &WindowSummary, shown: [bool; 2]) -> Vec<Text> {
     let (counts, latency) = (&window.counts, &window.latency);
     let shares = [counts.answered, counts.refused, counts.failed].into_iter();
-    let shares = shares.chain(has_timeouts.then_some(counts.timeout));
+    let unanswered = unanswered(window).into_iter().zip(shown);
+    let shares = shares.chain(unanswered.filter_map(|(count, is_shown)| is_shown.then_some(count)));
     let shares = shares.map(|count| unit::share(count, counts.offered));
     let times = [
         (0.5, latency.p50),
@@ -227,17 +239,7 @@ fn requests(doc: &mut Document, window: &WindowSummary) {
     if doc.shows(Summary) {
         doc.paragraph(format!("requests: {}", parts.join(", ")));
     }
-    let causes = window.failures.iter().map(|cause| (cause.label(), cause.count));
-    if doc.shows(Full) {
-        let rows =
-            causes.map(|(label, count)| [label, unit::count(count), unit::share(count, counts.offered)]);
-        doc.table(Table::new(["cause of error", "requests", "share"], rows));
-    } else if !window.failures.is_empty() {
-        let causes: Vec<String> = causes
-            .map(|(label, count)| format!("{label}: {}", unit::count(count)))
-            .collect();
-        doc.paragraph(format!("errors: {}", causes.join(", ")));
-    }
+    super::errors::causes(doc, window);
 }
 
 /// Gaps in the history, and the first violations with the operations that prove them.

@@ -83,6 +83,15 @@ impl std::fmt::Debug for Login {
     }
 }
 
+/// What an error says about the effect of its request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CommandError {
+    /// It had none.
+    Definite,
+    /// It may have had one.
+    Indefinite,
+}
+
 /// An error in place of a result.
 #[derive(Debug)]
 pub(super) struct ErrorReply {
@@ -102,17 +111,21 @@ impl ErrorReply {
         }
     }
 
-    /// Reports it as the response to request `id`, with the status 400 if it is definite and 500 otherwise.
+    /// Reports it as the response to request `id`.
     pub(super) fn report(&self, id: u32, decoded: &mut Decoded) {
         let mut bytes = format!("\n{CODE}: {}\n", self.code.escape_default()).into_bytes();
         let body = bytes.len();
         push_string(self.message.as_bytes(), &mut bytes);
-        let status = if self.is_definite { 400 } else { 500 };
+        let error = Some(if self.is_definite {
+            CommandError::Definite
+        } else {
+            CommandError::Indefinite
+        });
         decoded.message(
             id,
             &bytes,
             Message {
-                status,
+                error,
                 body,
                 end: bytes.len(),
                 keep_alive: true,
@@ -139,20 +152,25 @@ pub(super) mod testing {
         bytes
     }
 
-    /// Decodes `input` byte by byte. Returns the status with the body or the error's name, or why there is no response.
+    /// Decodes `input` byte by byte. Returns the outcome with the body or the error's name, or why there is no response.
     pub(crate) fn respond(codec: &mut dyn Codec, input: &[u8], out: &mut Vec<u8>) -> String {
         let mut decoded = Decoded::default();
         if let Err(why) = input
             .chunks(1)
             .try_for_each(|byte| codec.decode(byte, &mut decoded, out))
         {
-            return why.to_owned();
+            return why.reason().to_owned();
         }
         let Some((_, Event::Response(message))) = decoded.events.last() else {
             return "no response".to_owned();
         };
         let text = str::from_utf8(&decoded.bytes[message.start..message.end]).unwrap();
         let code = text.strip_prefix("\ncode: ").and_then(|rest| rest.lines().next());
-        format!("{} {}", message.status, code.unwrap_or(text))
+        let outcome = match message.error {
+            None => "ok",
+            Some(CommandError::Definite) => "fail",
+            Some(CommandError::Indefinite) => "unknown",
+        };
+        format!("{outcome} {}", code.unwrap_or(text))
     }
 }

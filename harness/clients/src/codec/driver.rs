@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
 use super::commands::{Arguments, Commands, ErrorReply, push_string};
-use super::{Codec, Decoded, Event, Link, TOO_LARGE};
+use super::{Codec, DecodeError, Decoded, Event, Link};
 
 const MALFORMED: &str = "the driver's output cannot be used";
 /// Operations in flight on one connection.
@@ -50,10 +50,10 @@ impl Driver {
             ("invalid", _, why) => {
                 self.fatal
                     .get_or_init(|| serde_json::from_str(why).unwrap_or_default());
-                decoded.event(id, Event::Invalid(MALFORMED));
+                decoded.event(id, Event::Invalid(MALFORMED.into()));
             }
-            (.., json) if json.len() > self.limit => decoded.event(id, Event::Invalid(TOO_LARGE)),
-            ("ok", _, value) => decoded.response(id, 200, value.as_bytes()),
+            (.., json) if json.len() > self.limit => decoded.event(id, Event::Invalid(DecodeError::TooLarge)),
+            ("ok", _, value) => decoded.response(id, value.as_bytes()),
             (outcome @ ("fail" | "unknown"), code, message) => {
                 ErrorReply::new(
                     code,
@@ -110,7 +110,7 @@ impl Codec for Driver {
     }
 
     /// The host limits the length of a line.
-    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, _: &mut Vec<u8>) -> Result<(), &'static str> {
+    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, _: &mut Vec<u8>) -> Result<(), DecodeError> {
         for part in input.split_inclusive(|byte| *byte == b'\n') {
             self.line.extend_from_slice(part);
             if part.ends_with(b"\n") {

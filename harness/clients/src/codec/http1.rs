@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use httparse::Status;
 
-use super::{Codec, Decoded, Event, Link, Message, TOO_LARGE};
+use super::{Codec, DecodeError, Decoded, Event, Link, Message};
 
 const HEADERS: usize = 128;
 
@@ -45,7 +45,7 @@ impl Codec for Http1 {
         Ok(())
     }
 
-    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, _: &mut Vec<u8>) -> Result<(), &'static str> {
+    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, _: &mut Vec<u8>) -> Result<(), DecodeError> {
         let Some((id, headless)) = self.request else {
             self.is_dirty = true;
             return Ok(());
@@ -96,7 +96,7 @@ pub(crate) enum Parsed {
     /// Head and body are here.
     Complete(Message),
     /// Not a response this client reads; the connection is of no further use.
-    Refused(&'static str),
+    Refused(DecodeError),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,20 +125,20 @@ impl Parser {
             None => match self.read_head(bytes, headless) {
                 Ok(Some(head)) => head,
                 Ok(None) if bytes.len() < limit => return Parsed::Partial,
-                Ok(None) => return Parsed::Refused(TOO_LARGE),
-                Err(reason) => return Parsed::Refused(reason),
+                Ok(None) => return Parsed::Refused(DecodeError::TooLarge),
+                Err(reason) => return Parsed::Refused(reason.into()),
             },
         };
         let end = match ending {
             Ending::Length(length) => Some(message.body.saturating_add(length)),
             Ending::Chunked => match self.read_chunks(bytes) {
                 Ok(end) => end,
-                Err(reason) => return Parsed::Refused(reason),
+                Err(reason) => return Parsed::Refused(reason.into()),
             },
             Ending::Close => None,
         };
         if end.unwrap_or(bytes.len()) > limit {
-            return Parsed::Refused(TOO_LARGE);
+            return Parsed::Refused(DecodeError::TooLarge);
         }
         match end {
             Some(end) if end <= bytes.len() => {
@@ -279,6 +279,7 @@ fn describe(
     };
     let message = Message {
         status,
+        error: None,
         start,
         body,
         end: body,

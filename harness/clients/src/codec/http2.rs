@@ -16,7 +16,7 @@ use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use super::{Codec, Decoded, Event, Link, Message, TOO_LARGE};
+use super::{Codec, DecodeError, Decoded, Event, Link, Message};
 
 /// The most streams on one connection, if the server allows more.
 const MAX_STREAMS: usize = 1_024;
@@ -134,7 +134,7 @@ impl Codec for Http2 {
         Ok(())
     }
 
-    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), &'static str> {
+    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), DecodeError> {
         self.frames.pass(input, &mut self.pipe.lock().input)?;
         let result = self.drive(out);
         let (limit, mut has_cancelled) = (self.link.response_limit, false);
@@ -158,11 +158,11 @@ impl Codec for Http2 {
             has_cancelled |= stream.cancel();
             false
         });
-        if has_cancelled {
+        Ok(if has_cancelled {
             result.and(self.drive(out))
         } else {
             result
-        }
+        }?)
     }
 
     fn eof(&mut self, _: &mut Decoded) -> Option<&'static str> {
@@ -269,7 +269,7 @@ impl Stream {
             // This fails only for more than was received.
             let _ = body.flow_control().release_capacity(data.len());
         }
-        Poll::Ready(Err(Event::Invalid(TOO_LARGE)))
+        Poll::Ready(Err(Event::Invalid(DecodeError::TooLarge)))
     }
 }
 
@@ -285,7 +285,7 @@ fn before_response(error: h2::Error) -> Event {
 
 fn aborted(error: h2::Error) -> Event {
     if error.is_library() {
-        Event::Invalid(VIOLATION)
+        Event::Invalid(VIOLATION.into())
     } else {
         Event::Reset
     }

@@ -18,7 +18,7 @@ use postgres_protocol::message::backend::{ErrorFields, ErrorResponseBody, Messag
 use postgres_protocol::message::frontend;
 
 use super::commands::{Commands, ErrorReply};
-use super::{Codec, Decoded, Event, TOO_LARGE};
+use super::{Codec, DecodeError, Decoded, Event};
 pub(super) use auth::Account;
 use auth::Authentication;
 use rows::{Column, Results};
@@ -289,9 +289,9 @@ impl Postgres {
             }
             None if progress.is_left_open => decoded.event(
                 id,
-                Event::Invalid("a request has `BEGIN` without `COMMIT`; it was rolled back"),
+                Event::Invalid("a request has `BEGIN` without `COMMIT`; it was rolled back".into()),
             ),
-            None => decoded.response(id, 200, self.results.finish()),
+            None => decoded.response(id, self.results.finish()),
         }
         Ok(())
     }
@@ -335,16 +335,16 @@ impl Codec for Postgres {
         Ok(())
     }
 
-    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), &'static str> {
+    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), DecodeError> {
         self.input.extend_from_slice(input);
         while let (Some(&[_, a, b, c, d]), false) = (self.input.first_chunk(), self.is_closing) {
             // Checked first, because the parser reserves as much as a message claims.
             let length = u32::from_be_bytes([a, b, c, d]) as usize + 1;
             if self.progress.received + length > self.limit {
                 return Err(if self.authentication.is_some() {
-                    MALFORMED
+                    MALFORMED.into()
                 } else {
-                    TOO_LARGE
+                    DecodeError::TooLarge
                 });
             }
             let Some(message) = Message::parse(&mut self.input).map_err(|_| MALFORMED)? else {

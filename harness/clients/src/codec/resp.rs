@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use super::commands::{Arguments, Commands, ErrorReply, Login, push_string};
-use super::{Codec, Decoded, Event, TOO_LARGE};
+use super::{Codec, DecodeError, Decoded, Event};
 
 const MALFORMED: &str = "the response is not RESP2";
 /// The deepest nesting of arrays. The replies of Redis' own commands have fewer than 10 levels.
@@ -139,22 +139,24 @@ enum Parsed<'a> {
 }
 
 /// Parses the first element. One that announces more than `limit` bytes is refused before they come.
-fn parse(input: &[u8], limit: usize) -> Result<Parsed<'_>, &'static str> {
+fn parse(input: &[u8], limit: usize) -> Result<Parsed<'_>, DecodeError> {
     if input.first().is_some_and(|kind| !b"+-:$*".contains(kind)) {
-        return Err(MALFORMED);
+        return Err(MALFORMED.into());
     }
     let Some(end) = memchr::memchr(b'\n', input) else {
         return Ok(Parsed::Partial(None));
     };
     let ([kind, line @ .., b'\r', _], mut rest) = input.split_at(end + 1) else {
-        return Err(MALFORMED);
+        return Err(MALFORMED.into());
     };
     let element = match (kind, integer(line)) {
         (b'+', _) => Element::Text(line),
         (b'-', _) => Element::Error(line),
         (b':', Some(number)) => Element::Integer(number),
         (b'$' | b'*', Some(-1)) => Element::Null,
-        (b'$' | b'*', Some(length @ 0..)) if length as u64 > limit as u64 => return Err(TOO_LARGE),
+        (b'$' | b'*', Some(length @ 0..)) if length as u64 > limit as u64 => {
+            return Err(DecodeError::TooLarge);
+        }
         (b'*', Some(length @ 0..)) => Element::Array(length),
         (b'$', Some(length @ 0..)) => {
             let length = length as usize + 2;
@@ -164,7 +166,7 @@ fn parse(input: &[u8], limit: usize) -> Result<Parsed<'_>, &'static str> {
             rest = after;
             Element::Text(text.strip_suffix(b"\r\n").ok_or(MALFORMED)?)
         }
-        _ => return Err(MALFORMED),
+        _ => return Err(MALFORMED.into()),
     };
     Ok(Parsed::Complete(element, rest))
 }
@@ -313,8 +315,8 @@ impl Resp {
                 ..error
             }
             .report(id, decoded),
-            None if self.replied == 1 => decoded.response(id, 200, &self.json[1..self.json.len() - 1]),
-            None => decoded.response(id, 200, &self.json),
+            None if self.replied == 1 => decoded.response(id, &self.json[1..self.json.len() - 1]),
+            None => decoded.response(id, &self.json),
         }
         self.id = None;
     }
@@ -385,10 +387,10 @@ impl Codec for Resp {
         Ok(())
     }
 
-    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), &'static str> {
+    fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), DecodeError> {
         self.received += input.len();
         if self.received > self.limit {
-            return Err(TOO_LARGE);
+            return Err(DecodeError::TooLarge);
         }
         let is_reply = self.login_replies == 0;
         // An incomplete element is parsed again only when it can be complete, or a long one would take quadratic time.

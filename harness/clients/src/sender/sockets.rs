@@ -8,7 +8,7 @@ use rustix::io::Errno;
 use rustix::net::{RecvFlags, recv};
 
 use super::Sender;
-use crate::codec::{Event, TOO_LARGE};
+use crate::codec::{DecodeError, Event};
 use crate::connection::{Connection, InFlight, Phase, UNSCHEDULED};
 use crate::endpoint::is_self_connected;
 use crate::options::Options;
@@ -331,12 +331,12 @@ impl Sender<'_> {
     }
 
     /// Counts a request or response that cannot be used.
-    fn reject(&mut self, reason: &'static str) -> Failure {
-        self.counters.malformed(reason);
-        if reason == TOO_LARGE {
-            Failure::TooLarge
-        } else {
-            Failure::Malformed
+    fn reject(&mut self, error: impl Into<DecodeError>) -> Failure {
+        let error = error.into();
+        self.counters.malformed(error.reason());
+        match error {
+            DecodeError::TooLarge => Failure::TooLarge,
+            DecodeError::Malformed(_) => Failure::Malformed,
         }
     }
 

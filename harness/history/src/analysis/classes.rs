@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use crate::contract::Contract;
 use crate::failures::FailureCount;
-use crate::op::{Cause, RegisterOp, RequestRecord};
+use crate::op::{Cause, Outcome, RegisterOp, RequestRecord};
 use crate::selection::Selection;
+use crate::status::Status;
 use crate::summary::WindowSummary;
 
 /// The most distinct request lines, and the most error codes, that are told apart. The rest are counted together.
@@ -44,7 +45,10 @@ pub(super) struct Class {
     pub(super) step: Option<u16>,
     pub(super) request: u16,
     pub(super) node: Option<u16>,
+    /// See [`Status::http`]; 0 without a response.
     status: u16,
+    is_named: bool,
+    is_reset: bool,
     code: u16,
     cause: Option<Cause>,
     check: u16,
@@ -67,6 +71,8 @@ pub(super) struct Classes {
     requests: Names,
     codes: Names,
     checks: Names,
+    /// The first response of each class of errors.
+    responses: BTreeMap<Class, String>,
 }
 
 impl Classes {
@@ -95,7 +101,10 @@ impl Classes {
             step: op.step,
             request: self.requests.index(path.unwrap_or(&op.function)),
             node: op.node,
-            status: done.status,
+            status: done.status.map_or(0, Status::http),
+            is_named: matches!(done.status, Some(Status::Grpc(_) | Status::Named(..))),
+            is_reset: done.outcome == Outcome::Unknown
+                && matches!(done.cause, Some(Cause::Reset | Cause::Refused | Cause::Tls)),
             code: done.code.as_ref().map_or(0, |code| self.codes.index(code)),
             cause: done.cause,
             check: done
@@ -112,6 +121,9 @@ impl Classes {
             class.is_write = Some(self.step(&class) != Some("read"));
         }
         *self.indices.entry(class).or_insert_with(|| {
+            if let (Some(_), Some(_), Some(transcript)) = (done.cause, done.status, &done.transcript) {
+                self.responses.insert(class, transcript.response.clone());
+            }
             self.all.push(class);
             self.all.len() as u32 - 1
         })
@@ -141,7 +153,9 @@ impl Classes {
 
     /// The status as its protocol names it; none without a response.
     fn status(&self, class: &Class) -> Option<String> {
-        let is_http = !self.contract.has_named_statuses && !self.request(class).starts_with("GRPC ");
+        // Older histories have 200 for a success in any protocol.
+        let is_http =
+            !class.is_named && !self.contract.has_named_statuses && !self.request(class).starts_with("GRPC ");
         match (class.status, self.codes.name(class.code)) {
             (0, _) => None,
             (_, Some(code)) => Some(code.to_owned()),
@@ -164,6 +178,7 @@ impl Classes {
             cause,
             detail: detail.unwrap_or_default(),
             count: 0,
+            response: self.responses.get(class).cloned().unwrap_or_default(),
         })
     }
 
@@ -206,8 +221,9 @@ impl Classes {
 
     /// Adds statuses and causes to `window`, from the number of requests in each class.
     pub(super) fn count(&self, requests: impl IntoIterator<Item = u64>, window: &mut WindowSummary) {
-        let mut failures = BTreeMap::<_, u64>::new();
+        let mut failures = BTreeMap::new();
         for (class, count) in self.all.iter().zip(requests).filter(|(_, count)| *count > 0) {
+            window.counts.reset += u64::from(class.is_reset) * count;
             window.counts.resent += u64::from(class.is_resent) * count;
             window.counts.followed_redirect += u64::from(class.followed_redirect) * count;
             window.counts.session_expired += u64::from(class.session_expired) * count;
@@ -219,13 +235,13 @@ impl Classes {
                 window.counts.redirected += count;
             }
             if let Some(failure) = self.failure(class) {
-                *failures.entry((failure.cause, failure.detail)).or_default() += count;
+                failures
+                    .entry((failure.cause, failure.detail.clone()))
+                    .or_insert(failure)
+                    .count += count;
             }
         }
-        window.failures = failures
-            .into_iter()
-            .map(|((cause, detail), count)| FailureCount { cause, detail, count })
-            .collect();
+        window.failures = failures.into_values().collect();
         window
             .failures
             .sort_by_key(|failure| std::cmp::Reverse(failure.count));

@@ -4,6 +4,10 @@
 //! and any line that is spelled differently, takes the general path.
 
 use super::{Completion, Op, Outcome, RequestRecord, Timing};
+use crate::status::{Code, Status};
+
+const CALL_OK: &[u8] = br#","fate":"ok","status":"OK","grpc":0"#;
+const COMMAND_OK: &[u8] = br#","fate":"ok","status":"OK""#;
 
 /// Whether JSON stores this byte of a string as it is.
 fn is_literal(byte: u8) -> bool {
@@ -25,7 +29,7 @@ impl RequestRecord {
                     done: Some(_),
                     gave_up: None,
                 },
-            status: _,
+            status: Some(Status::Http(_) | Status::Grpc(Code::OK) | Status::OK),
             code: None,
             attempts: _,
             bytes_sent: _,
@@ -86,7 +90,11 @@ impl RequestRecord {
             done.timing.first_byte.unwrap_or_default(),
         );
         field(line, br#","done":"#, done.timing.done.unwrap_or_default());
-        field(line, br#","fate":"ok","status":"#, done.status.into());
+        match done.status {
+            Some(Status::Http(status)) => field(line, br#","fate":"ok","status":"#, status.into()),
+            Some(Status::Grpc(_)) => line.extend_from_slice(CALL_OK),
+            _ => line.extend_from_slice(COMMAND_OK),
+        }
         field(line, br#","attempts":"#, done.attempts.into());
         if done.bytes_sent > 0 {
             field(line, br#","tx":"#, done.bytes_sent.into());
@@ -109,7 +117,7 @@ impl Default for PlainReader {
     fn default() -> Self {
         Self(RequestRecord {
             op: Op::new(0, 0, String::new(), 0),
-            done: Completion::new(Outcome::Ok, 0, Timing::default()),
+            done: Completion::new(Outcome::Ok, None, Timing::default()),
         })
     }
 }
@@ -136,14 +144,26 @@ impl PlainReader {
         done.timing.sent = Some(field(rest, br#","sent":"#)?);
         done.timing.first_byte = Some(field(rest, br#","first_byte":"#)?);
         done.timing.done = Some(field(rest, br#","done":"#)?);
-        done.status = field(rest, br#","fate":"ok","status":"#)?.try_into().ok()?;
+        done.status = Some(status(rest)?);
         done.attempts = field(rest, br#","attempts":"#)?.try_into().ok()?;
         done.bytes_sent = optional(rest, br#","tx":"#).unwrap_or(0);
         done.bytes_received = optional(rest, br#","rx":"#).unwrap_or(0);
         done.needs_read_back = *rest == br#","owed":true}}"#;
-        // The general path marks a success with an error status as unconfirmed.
-        ((done.needs_read_back || *rest == b"}}") && done.status < 400).then_some(&self.0)
+        (done.needs_read_back || *rest == b"}}").then_some(&self.0)
     }
+}
+
+/// Consumes the outcome and the status. An error status is left to the general path, which marks such a success as unconfirmed.
+fn status(rest: &mut &[u8]) -> Option<Status> {
+    if let Some(status) = optional(rest, br#","fate":"ok","status":"#) {
+        return (1..400).contains(&status).then_some(Status::Http(status));
+    }
+    let status;
+    (status, *rest) = match rest.strip_prefix(CALL_OK) {
+        Some(after) => (Status::Grpc(Code::OK), after),
+        None => (Status::OK, rest.strip_prefix(COMMAND_OK)?),
+    };
+    Some(status)
 }
 
 /// Like [`field`], but consumes nothing if it fails, so that a malformed field makes the next one fail.
@@ -208,7 +228,7 @@ mod tests {
             let mut done = Completion {
                 attempts,
                 needs_read_back,
-                ..Completion::new(Outcome::Ok, status, timing)
+                ..Completion::new(Outcome::Ok, Some(status.into()), timing)
             };
             let text = || "x".to_owned();
             match change {
@@ -243,6 +263,8 @@ mod tests {
                     (done.bytes_sent, done.bytes_received) = (attempts, status.into());
                 }
                 22 => done.redirects = 1,
+                23 => done.status = Some(Status::OK),
+                24 => done.status = Some(Status::Grpc(Code::OK)),
                 _ => {}
             }
             RequestRecord { op, done }
@@ -278,7 +300,7 @@ mod tests {
     fn an_ordinary_success_takes_the_fast_path() {
         let line = br#"{"asked":{"n":7,"load":0,"request":"GET /","intended":5,"sent":6,"first_byte":7,"done":8,"fate":"ok","status":200,"attempts":1}}"#;
         assert!(PlainReader::default().read(line).unwrap().is_plain());
-        let line = br#"{"asked":{"n":7,"load":0,"step":2,"node":0,"request":"GET /","intended":5,"sent":6,"first_byte":7,"done":8,"fate":"ok","status":200,"attempts":1,"tx":40,"rx":90}}"#;
+        let line = br#"{"asked":{"n":7,"load":0,"step":2,"node":0,"request":"GET /","intended":5,"sent":6,"first_byte":7,"done":8,"fate":"ok","status":"OK","attempts":1,"tx":40,"rx":90}}"#;
         assert!(PlainReader::default().read(line).unwrap().is_plain());
     }
 }

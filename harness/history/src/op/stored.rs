@@ -7,6 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 use super::{Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing, Transcript};
+use crate::status::{Code, Meaning, Status};
 
 #[derive(Serialize, Deserialize)]
 struct Stored<'a> {
@@ -29,7 +30,13 @@ struct Stored<'a> {
     fate: Outcome,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     cause: Option<Cause>,
-    status: u16,
+    status: StoredStatus,
+    /// The number of a gRPC status.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    grpc: Option<u8>,
+    /// An error of commands that rules out any effect of this attempt.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    definite: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     code: Option<Cow<'a, str>>,
     attempts: u32,
@@ -73,6 +80,43 @@ struct Stored<'a> {
     transcript: Option<Cow<'a, Transcript>>,
 }
 
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum StoredStatus {
+    /// Of HTTP, or 0 without a response. Older histories have the nearest HTTP status in every protocol.
+    Number(u16),
+    Name(String),
+}
+
+impl Stored<'_> {
+    fn status(&self) -> Option<Status> {
+        let error = |name, is_definite| {
+            Status::named(
+                name,
+                if is_definite {
+                    Meaning::Refused
+                } else {
+                    Meaning::Unknown
+                },
+            )
+        };
+        Some(match (&self.status, self.grpc, self.code.as_deref()) {
+            (StoredStatus::Number(0), ..) => return None,
+            (_, Some(code), _) => Status::Grpc(Code::numbered(code.into())),
+            (StoredStatus::Name(name), _, None) if name == "OK" => Status::OK,
+            (StoredStatus::Name(name), ..) => error(name, self.definite),
+            (StoredStatus::Number(number @ 400..), _, Some(name)) => {
+                match Code::named(name).map(Status::Grpc) {
+                    Some(call) if call.http() == *number => call,
+                    _ if matches!(number, 400 | 500) => error(name, *number == 400),
+                    _ => Status::Http(*number),
+                }
+            }
+            (StoredStatus::Number(number), ..) => Status::Http(*number),
+        })
+    }
+}
+
 /// Keeps a `null` that is stored apart from a field that is absent: a read may well return `null`.
 fn present<'de, 'a, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Cow<'a, Value>>, D::Error> {
     Value::deserialize(deserializer).map(|value| Some(Cow::Owned(value)))
@@ -112,7 +156,16 @@ impl Serialize for RequestRecord {
             gave_up: done.timing.gave_up,
             fate: done.outcome,
             cause: done.cause,
-            status: done.status,
+            status: match done.status {
+                None => StoredStatus::Number(0),
+                Some(Status::Http(status)) => StoredStatus::Number(status),
+                Some(named) => StoredStatus::Name(named.to_string()),
+            },
+            grpc: match done.status {
+                Some(Status::Grpc(code)) => Some(code.number()),
+                _ => None,
+            },
+            definite: matches!(done.status, Some(Status::Named(_, Meaning::Refused))),
             code: done.code.as_ref().map(Cow::from),
             attempts: done.attempts,
             tx: done.bytes_sent,
@@ -140,10 +193,13 @@ impl Serialize for RequestRecord {
 impl<'de> Deserialize<'de> for RequestRecord {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let stored = Stored::deserialize(deserializer)?;
+        let status = stored.status();
         // Older histories mark an error status as acknowledged if it passed the checks, and have an `access` for every read
         // that got a response.
-        let unconfirmed = stored.unconfirmed || (stored.fate == Outcome::Ok && stored.status >= 400);
-        let has_seen = (stored.fate == Outcome::Ok && !unconfirmed) || matches!(stored.status, 404 | 410);
+        let unconfirmed =
+            stored.unconfirmed || (stored.fate == Outcome::Ok && status.is_some_and(Status::is_error));
+        let has_seen = (stored.fate == Outcome::Ok && !unconfirmed)
+            || status.is_some_and(|status| matches!(status.http(), 404 | 410));
         let (register, observed) = match stored.access {
             None => (None, None),
             Some(access) => {
@@ -178,7 +234,7 @@ impl<'de> Deserialize<'de> for RequestRecord {
                     done: stored.done,
                     gave_up: stored.gave_up,
                 },
-                status: stored.status,
+                status,
                 code: stored.code.map(Cow::into_owned),
                 attempts: stored.attempts,
                 bytes_sent: stored.tx,
@@ -216,6 +272,35 @@ mod tests {
             r#"{"n":9,"load":0,"step":1,"node":0,"request":"GET k","intended":5,"fate":"ok","status":200,"attempts":1,"tx":9,"rx":5,"input":["r",1],"output":null}"#,
         ] {
             assert_eq!(serde_json::to_string(&read(line)).unwrap(), line);
+        }
+    }
+
+    #[test]
+    fn a_status_is_stored_by_its_name_and_read_from_the_number_of_older_histories() {
+        let line = |fields: &str| {
+            format!(r#"{{"n":1,"load":0,"request":"x","intended":5,"fate":"info",{fields},"attempts":1}}"#)
+        };
+        for (old, new, status) in [
+            (
+                r#""status":400,"code":"READONLY""#,
+                r#""status":"READONLY","definite":true,"code":"READONLY""#,
+                Status::named("READONLY", Meaning::Refused),
+            ),
+            (
+                r#""status":500,"code":"57P01""#,
+                r#""status":"57P01","code":"57P01""#,
+                Status::named("57P01", Meaning::Unknown),
+            ),
+            (
+                r#""status":404,"code":"NOT_FOUND""#,
+                r#""status":"NOT_FOUND","grpc":5,"code":"NOT_FOUND""#,
+                Status::Grpc(Code::NOT_FOUND),
+            ),
+        ] {
+            let record = read(&line(old));
+            assert_eq!(record.done.status, Some(status));
+            assert_eq!(serde_json::to_string(&record).unwrap(), line(new));
+            assert_eq!(read(&line(new)), record);
         }
     }
 

@@ -6,7 +6,7 @@ use tally_base::nanos;
 use tally_clients::Exchange;
 use tally_config::{ModelFunction as Function, Think};
 use tally_consistency::Model;
-use tally_history::{Completion, Outcome};
+use tally_history::{Completion, Outcome, Status};
 use tally_request::Random;
 
 use super::ModelLoad;
@@ -106,12 +106,12 @@ pub(super) fn follow_up(
         {
             (next(Function::Release), Duration::ZERO)
         }
-        (Function::Release, None) if may_hold || (done.outcome == Outcome::Fail && done.status == 0) => {
+        (Function::Release, None) if may_hold || (done.outcome == Outcome::Fail && done.status.is_none()) => {
             (next(Function::Release), RELEASE_INTERVAL)
         }
         (Function::Release, None)
             if done.outcome == Outcome::Fail
-                && (model.syntax.is_some() || matches!(done.status, 408 | 429))
+                && done.status.is_some_and(Status::may_be_temporary)
                 && call.refusals < MAX_REFUSALS =>
         {
             (

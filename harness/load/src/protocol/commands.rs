@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use tally_clients::{CodecFactory, Login, Response, end_command, error_code, push_argument};
+use tally_clients::{CodecFactory, CommandError, Login, Response, end_command, error_code, push_argument};
 use tally_config::{Scheme, Service};
 use tally_request::{
-    BoundRequest, Headers, ParseError, Request, ResponseView, Scope, Status, Values, Within,
+    BoundRequest, Headers, Meaning, ParseError, Request, ResponseView, Scope, Status, Values, Within,
 };
 
 use super::Protocol;
@@ -68,7 +68,12 @@ impl Protocol for Commands {
     }
 
     fn status(&self, response: &Response) -> Status {
-        Status::named(error_code(response).unwrap_or("OK"), response.status())
+        let meaning = match response.command_error() {
+            None => return Status::OK,
+            Some(CommandError::Definite) => Meaning::Refused,
+            Some(CommandError::Indefinite) => Meaning::Unknown,
+        };
+        Status::named(error_code(response).unwrap_or_default(), meaning)
     }
 
     fn error(&self, response: &Response) -> (Option<String>, String) {

@@ -219,7 +219,7 @@ fn passes(check: &ReadBackCheck, values: &Values<'_>, content: Option<&str>) -> 
         (_, content) => content.unwrap_or_default().to_owned(),
     };
     let status = match (syntax, request.bound.call(), content) {
-        (Some(_), ..) => Status::named("OK", 200),
+        (Some(_), ..) => Status::OK,
         (None, Some(_), None) => Status::Grpc(Code::NOT_FOUND),
         (None, Some(_), Some(_)) => Status::Grpc(Code::OK),
         (None, None, _) => Status::Http(if content.is_some() { 200 } else { 404 }),

@@ -107,8 +107,9 @@ pub(crate) fn found(
     let status = exchange
         .response
         .as_ref()
-        .map(|response| check.request.protocol.status(response).http());
-    let is_denied = found == Found::Unknown && matches!(status, Some(200..=403));
+        .map(|response| check.request.protocol.status(response));
+    let is_denied = found == Found::Unknown
+        && status.is_some_and(|status| !status.is_error() || status.may_deny_access());
     let mut table = scenario.items.lock();
     let reader = table.readers.entry(item.user).or_default();
     if !is_denied && !is_absent(&seen) {

@@ -131,11 +131,11 @@ impl<'a> Steps<'a> {
         }
         with_issued(secrets, || {
             let (mut done, _) = self.evaluate(index, &values, exchange);
-            let response = if has_unknown_secrets && (200..400).contains(&done.status) {
-                format!(
-                    "{} (the body is not recorded, because it may contain credentials)",
-                    done.status
-                )
+            let response = if let Some(status) = done
+                .status
+                .filter(|status| has_unknown_secrets && !status.is_error())
+            {
+                format!("{status} (the body is not recorded, because it may contain credentials)")
             } else {
                 describe(exchange, step.request())
             };
@@ -180,9 +180,11 @@ impl<'a> Steps<'a> {
             .iter()
             .zip(&captured)
             .find(|(_, value)| !matches!(value, Ok(Some(_))));
-        if let Some((capture, value)) = missing.filter(|_| done.outcome == Outcome::Ok && done.status < 400) {
+        if let Some((capture, value)) = missing.filter(|_| done.outcome == Outcome::Ok)
+            && let Some(status) = done.status.filter(|status| !status.is_error())
+        {
             let (cause, why) = match value {
-                _ if done.unconfirmed => (Cause::Status, format!("the status is {}", done.status)),
+                _ if done.unconfirmed => (Cause::Status, format!("the status is {status}")),
                 Err(why) => (Cause::Undecided, why.clone()),
                 Ok(_) => (
                     Cause::Check,

@@ -7,12 +7,12 @@ use base64::engine::general_purpose::STANDARD;
 
 use super::value::Value;
 use super::{CheckOutcome, Node, Operator};
+use crate::Status;
 use crate::cell::{Cell, CellType};
 use crate::json::{Json, Kind};
 use crate::path::Path;
 use crate::response::{ResponseView, Unreadable};
 use crate::scope::{Bound, Values};
-use crate::status::Status;
 
 pub(super) fn judge(root: &Node<Bound>, answer: &ResponseView<'_>, values: &Values<'_>) -> CheckOutcome {
     let context = Context::new(answer, values);

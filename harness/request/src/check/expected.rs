@@ -6,7 +6,7 @@ use super::evaluate::{is_given, judge};
 use super::{CheckOutcome, Node, Operator};
 use crate::response::{Headers, ResponseView};
 use crate::scope::{Bound, Values};
-use crate::status::{Code, Status};
+use crate::{Code, Meaning, Status};
 
 /// What a condition says about one status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -58,7 +58,7 @@ fn stance(node: &Node<Bound>, negated: bool, status: Status, values: Option<&Val
     // `status >= 200` holds for every status, so it singles out none.
     let extremes = match status {
         Status::Http(_) => [200, 399, 400, 599].map(Status::Http),
-        Status::Named(..) => ["00000", "ERR", "OK", "XX000"].map(|name| Status::named(name, 200)),
+        Status::Named(..) => ["00000", "ERR", "OK", "XX000"].map(|name| Status::named(name, Meaning::Done)),
         Status::Grpc(_) => [0, 1, 15, 16].map(|code| Status::Grpc(Code::numbered(code))),
     };
     if !holds(status) {

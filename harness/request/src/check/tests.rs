@@ -420,8 +420,7 @@ fn paths_reach_into_json_that_a_command_returns_as_a_string() {
             r#"{"rows": [{"doc": "{\"n\": 7}"}]}"#,
         ),
     ] {
-        let view =
-            ResponseView::of_commands(Status::named("OK", 200), headers, body.as_bytes(), Duration::ZERO);
+        let view = ResponseView::of_commands(Status::OK, headers, body.as_bytes(), Duration::ZERO);
         let bound = Check::parse(check).unwrap().bind(&scope()).unwrap();
         assert_eq!(bound.judge(&view, &Values::NONE), CheckOutcome::Passed, "{check}");
     }

@@ -1,10 +1,10 @@
 //! Rejects conditions that are always true or always false, before a run.
 
 use super::{Node, Operator};
+use crate::Code;
 use crate::command::Syntax;
 use crate::error::{ParseError, suggest};
 use crate::scope::Name;
-use crate::status::Code;
 
 /// The statuses that responses can have.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -3,10 +3,10 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
+use crate::Code;
 use crate::json::{Json, Kind, MAX_DEPTH};
 use crate::number::Number;
 use crate::response::Unreadable;
-use crate::status::Code;
 
 #[derive(Clone, Debug)]
 pub(super) enum Value<'a> {

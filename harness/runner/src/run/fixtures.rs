@@ -41,7 +41,7 @@ pub(super) fn request(id: u64, intended: u64, lag: u64, latency: u64) -> Request
     };
     RequestRecord {
         op: Op::new(id, 0, "GET /", intended),
-        done: Completion::new(Outcome::Ok, 200, timing),
+        done: Completion::new(Outcome::Ok, Some(200.into()), timing),
     }
 }
 

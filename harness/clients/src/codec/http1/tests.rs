@@ -114,7 +114,7 @@ fn what_cannot_be_delimited_is_refused() {
     ] {
         let parsed = read(bytes);
         assert!(
-            matches!(parsed, Parsed::Refused(given) if given.contains(reason)),
+            matches!(parsed, Parsed::Refused(given) if given.reason().contains(reason)),
             "{parsed:?} for {}",
             String::from_utf8_lossy(&bytes[..bytes.len().min(80)])
         );

@@ -6,7 +6,7 @@ use crate::codec::commands::testing::{request, respond};
 /// A login, and the result of the query for standbys: none, or one.
 const LOGIN: &str = "R|||| K|||a|||b ZI D|\x01|||| CSHOW| ZI";
 const LOGIN_WITH_STANDBY: &str = "R|||| K|||a|||b ZI D|\x01|||\x01* CSHOW| ZI";
-const EMPTY: &str = r#"200 {"rows":[],"value":null,"count":0}"#;
+const EMPTY: &str = r#"ok {"rows":[],"value":null,"count":0}"#;
 
 /// Each word is a message: its type and its body, with `|` for NUL.
 fn messages(text: &str) -> Vec<u8> {
@@ -40,30 +40,30 @@ fn an_error_is_definite_only_if_nothing_can_have_been_committed() {
         ("X", "LOGIN 3 1 n 2 CX| ZI", EMPTY),
         ("X", "R|||| ZI ESERROR|C42704|| ZI 3 1 n 2 CX| ZI", EMPTY),
         ("X", "LOGIN 3 1 n 2 CX|", "no response"),
-        ("X", "LOGIN 3 1 n 2 CX| ESERROR|C40001|| ZI", "400 40001"),
-        ("X", "LOGIN ESERROR|C40003|| ZI", "500 40003"),
-        ("X", "LOGIN ESPANIC|C53100||", "500 53100"),
-        ("X", "ESFATAL|C57P03||", "400 57P03"),
-        ("X", "R|||| ZI ESFATAL|C08P01||", "400 08P01"),
-        ("call", "LOGIN ESERROR|C23505|| ZI", "500 23505"),
+        ("X", "LOGIN 3 1 n 2 CX| ESERROR|C40001|| ZI", "fail 40001"),
+        ("X", "LOGIN ESERROR|C40003|| ZI", "unknown 40003"),
+        ("X", "LOGIN ESPANIC|C53100||", "unknown 53100"),
+        ("X", "ESFATAL|C57P03||", "fail 57P03"),
+        ("X", "R|||| ZI ESFATAL|C08P01||", "fail 08P01"),
+        ("call", "LOGIN ESERROR|C23505|| ZI", "unknown 23505"),
         (
             "BEGIN; X; COMMIT",
             "LOGIN CBEGIN| ESERROR|C23505|| ZE CROLLBACK| ZI",
-            "400 23505",
+            "fail 23505",
         ),
         (
             "X; COMMIT; Y",
             "LOGIN CX| CCOMMIT| ESERROR|C23505|| ZI",
-            "500 23505",
+            "unknown 23505",
         ),
         ("BEGIN", "LOGIN CBEGIN| ZT CROLLBACK| ZI", "no response"),
         (
             "X",
             "LOGIN CX| NVWARNING|RSyncRepWaitForLSN|| ZI",
-            "500 UNCONFIRMED",
+            "unknown UNCONFIRMED",
         ),
         ("X", "LOGIN CX| NVWARNING|Rexec_stmt_raise|| ZI", EMPTY),
-        ("X", &long, TOO_LARGE),
+        ("X", &long, DecodeError::TooLarge.reason()),
     ] {
         assert_eq!(
             exchange(&mut connection(), statements, replies).0,
@@ -80,10 +80,10 @@ fn a_request_whose_prepared_statement_is_lost_starts_over_without_names() {
     assert_ne!(name, codec.server.statement_name(b"Y"));
     assert!(exchange(codec, "X", "LOGIN 3 1 n 2 CX| ZI").1.contains(&name));
     // The error of a statement that was found is the user's own.
-    assert_eq!(exchange(codec, "X", "2 ESERROR|C26000|| ZI").0, "400 26000");
+    assert_eq!(exchange(codec, "X", "2 ESERROR|C26000|| ZI").0, "fail 26000");
     assert_eq!(exchange(codec, "X", "ESERROR|C26000|| ZI 1 n 2 CX| ZI").0, EMPTY);
     let (response, sent) = exchange(codec, "X", "ESERROR|C26000|| ZI");
-    assert_eq!((response.as_str(), sent.contains(&name)), ("400 26000", false));
+    assert_eq!((response.as_str(), sent.contains(&name)), ("fail 26000", false));
 }
 
 #[test]

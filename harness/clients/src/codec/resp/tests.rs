@@ -10,40 +10,40 @@ use crate::codec::commands::testing::{request, respond};
 fn a_request_fails_only_if_nothing_can_have_been_written() {
     let long = format!("$200|{}|", "x".repeat(200));
     for (commands, replies, expected) in [
-        ("GET k", "$4|a|\"|", r#"200 "a\r\n\"""#),
-        ("GET k", "$-1|", "200 null"),
+        ("GET k", "$4|a|\"|", r#"ok "a\r\n\"""#),
+        ("GET k", "$-1|", "ok null"),
         (
             "ROLE; PING",
             "*3|:-1|*0|*1|*1|$0||+PONG|",
-            r#"200 [[-1,[],[[""]]],"PONG"]"#,
+            r#"ok [[-1,[],[[""]]],"PONG"]"#,
         ),
-        ("SET k v; WAIT 2 9", "+OK|:2|", r#"200 ["OK",2]"#),
-        ("SET k v; WAIT 2 9", "+OK|:1|", "500 UNCONFIRMED"),
-        ("SET k v; WAITAOF 1 2 9", "+OK|*2|:1|:1|", "500 UNCONFIRMED"),
-        ("SET k v; WAITAOF 1 0 9", "+OK|*2|:1|:0|", r#"200 ["OK",[1,0]]"#),
+        ("SET k v; WAIT 2 9", "+OK|:2|", r#"ok ["OK",2]"#),
+        ("SET k v; WAIT 2 9", "+OK|:1|", "unknown UNCONFIRMED"),
+        ("SET k v; WAITAOF 1 2 9", "+OK|*2|:1|:1|", "unknown UNCONFIRMED"),
+        ("SET k v; WAITAOF 1 0 9", "+OK|*2|:1|:0|", r#"ok ["OK",[1,0]]"#),
         (
             "SET k v; WAIT 2 9",
             "-READONLY no|-ERR WAIT cannot|",
-            "400 READONLY",
+            "fail READONLY",
         ),
-        ("SET k v; LPOP k", "+OK|-WRONGTYPE no|", "500 WRONGTYPE"),
-        ("SET k v", "-upstream failure|", "500 ERR"),
-        ("EVAL s 0", "-LOADING no|", "400 LOADING"),
-        ("EVAL s 0", "-WRONGTYPE no|", "500 WRONGTYPE"),
+        ("SET k v; LPOP k", "+OK|-WRONGTYPE no|", "unknown WRONGTYPE"),
+        ("SET k v", "-upstream failure|", "unknown ERR"),
+        ("EVAL s 0", "-LOADING no|", "fail LOADING"),
+        ("EVAL s 0", "-WRONGTYPE no|", "unknown WRONGTYPE"),
         (
             "MULTI; X; Y; EXEC",
             "+OK|-OOM no|+QUEUED|-EXECABORT no|",
-            "400 OOM",
+            "fail OOM",
         ),
-        ("MULTI; X; EXEC", "-NOPERM no|+OK|-NOPERM no|", "500 NOPERM"),
+        ("MULTI; X; EXEC", "-NOPERM no|+OK|-NOPERM no|", "unknown NOPERM"),
         (
             "MULTI; X; Y; EXEC",
             "+OK|+QUEUED|+QUEUED|*2|:1|-WRONGTYPE no|",
-            "500 WRONGTYPE",
+            "unknown WRONGTYPE",
         ),
-        ("WATCH k; MULTI; X; EXEC", "+OK|+OK|+QUEUED|*-1|", "400 ABORTED"),
+        ("WATCH k; MULTI; X; EXEC", "+OK|+OK|+QUEUED|*-1|", "fail ABORTED"),
         ("PING", "HTTP/1.1 400 Bad Request|", MALFORMED),
-        ("GET k", &long, TOO_LARGE),
+        ("GET k", &long, DecodeError::TooLarge.reason()),
     ] {
         let (mut codec, mut out) = (Resp::new(100, Arc::default()), Vec::new());
         codec.encode(0, &request(commands), &mut out).unwrap();
@@ -67,7 +67,7 @@ fn a_transaction_must_end_in_its_request() {
 fn a_request_is_sent_only_after_a_successful_login() {
     for (reply, response, is_sent) in [
         ("+OK\r\n", "no response", true),
-        ("-WRONGPASS no\r\n", "400 WRONGPASS", false),
+        ("-WRONGPASS no\r\n", "fail WRONGPASS", false),
     ] {
         let login = Login {
             password: Some("p".to_owned()),
@@ -105,8 +105,11 @@ fn awaiting(limit: usize) -> Resp {
 fn a_reply_beyond_a_limit_is_refused_at_its_start() {
     let nested = |depth| "*1\r\n".repeat(depth);
     for (start, expected) in [
-        ("$9223372036854775807\r\n".to_owned(), TOO_LARGE),
-        ("*1001\r\n".to_owned(), TOO_LARGE),
+        (
+            "$9223372036854775807\r\n".to_owned(),
+            DecodeError::TooLarge.reason(),
+        ),
+        ("*1001\r\n".to_owned(), DecodeError::TooLarge.reason()),
         ("<".to_owned(), MALFORMED),
         (nested(MAX_DEPTH + 1), TOO_DEEP),
         (nested(MAX_DEPTH), "no response"),
@@ -124,7 +127,7 @@ fn a_long_reply_may_arrive_byte_by_byte() {
     let (text, zeros) = ("x".repeat(300_000), "0".repeat(300_000));
     for reply in [format!("+{text}\r\n"), format!("${zeros}300000\r\n{text}\r\n")] {
         let response = respond(&mut awaiting(1 << 20), reply.as_bytes(), &mut Vec::new());
-        assert!(response == format!("200 \"{text}\""));
+        assert!(response == format!("ok \"{text}\""));
     }
 }
 
@@ -156,7 +159,9 @@ fn serialize(reply: &Value) -> String {
 fn decode(bytes: &[u8], chunk: usize) -> Result<Option<Vec<u8>>, &'static str> {
     let (mut codec, mut decoded) = (awaiting(1 << 20), Decoded::default());
     for part in bytes.chunks(chunk) {
-        codec.decode(part, &mut decoded, &mut Vec::new())?;
+        codec
+            .decode(part, &mut decoded, &mut Vec::new())
+            .map_err(DecodeError::reason)?;
     }
     Ok(decoded.events.iter().find_map(|(_, event)| match event {
         Event::Response(message) => Some(decoded.bytes[message.body..message.end].to_vec()),

@@ -334,7 +334,7 @@ fn outage(root: &std::path::Path, fault: FaultRecord) -> TrialReader {
         let mut record = request(n, n * 100 * MILLI, 0, MILLI);
         if n >= 30 {
             (record.done.outcome, record.done.cause, record.done.status) =
-                (Outcome::Unknown, Some(Cause::Status), 503);
+                (Outcome::Unknown, Some(Cause::Status), Some(503.into()));
         }
         trial.request(record).unwrap();
     }

@@ -21,7 +21,7 @@ struct Order<const STATUS: u16, const BAD: u64, const IS_UNSAFE: bool> {
 impl<const STATUS: u16, const BAD: u64, const IS_UNSAFE: bool> Checker for Order<STATUS, BAD, IS_UNSAFE> {
     fn observe(&mut self, line: Line<'_>) {
         if let Line::Request(record) = line
-            && record.done.status == STATUS
+            && record.done.status == Some(STATUS.into())
         {
             self.examined += 1;
             if record.op.id == BAD {

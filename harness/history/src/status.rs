@@ -34,8 +34,8 @@ pub enum Status {
     Http(u16),
     /// Of a gRPC call.
     Grpc(Code),
-    /// Of commands: `OK` or the name of an error, and the HTTP status with the same meaning.
-    Named(StatusName, u16),
+    /// Of commands: `OK` or the name of an error, and what its protocol says about the effect.
+    Named(StatusName, Meaning),
 }
 
 /// A name such as `READONLY` or `40001`, of at most 32 bytes.
@@ -61,10 +61,12 @@ impl Code {
     pub const OK: Self = Self(0);
     /// The server does not have the method, or the service.
     pub const UNIMPLEMENTED: Self = Self(12);
-    pub(crate) const UNKNOWN: Self = Self(2);
+    /// An error without a code of its own.
+    pub const UNKNOWN: Self = Self(2);
     /// What was asked for is not there.
     pub const NOT_FOUND: Self = Self(5);
-    pub(crate) const DATA_LOSS: Self = Self(15);
+    const DATA_LOSS: Self = Self(15);
+    const UNAUTHENTICATED: Self = Self(16);
 
     /// The code of that number. Others mean `UNKNOWN`.
     pub fn numbered(number: u32) -> Self {
@@ -112,31 +114,74 @@ impl Code {
     }
 
     /// All names.
-    pub(crate) fn names() -> [&'static str; CODES.len()] {
+    pub fn names() -> [&'static str; CODES.len()] {
         CODES.map(|(name, _)| name)
     }
 }
 
 impl Status {
+    /// The success of commands.
+    pub const OK: Self = Self::named("OK", Meaning::Done);
+
     /// The status of commands; a long `name` is cut off.
-    pub fn named(name: &str, http: u16) -> Self {
-        let mut bytes = [0; 32];
-        let length = name.len().min(bytes.len());
-        bytes[..length].copy_from_slice(&name.as_bytes()[..length]);
-        Self::Named(
-            StatusName {
-                bytes,
-                length: length as u8,
-            },
-            http,
-        )
+    pub const fn named(name: &str, meaning: Meaning) -> Self {
+        let (mut bytes, mut length) = ([0; 32], 0_u8);
+        while (length as usize) < name.len() && (length as usize) < bytes.len() {
+            bytes[length as usize] = name.as_bytes()[length as usize];
+            length += 1;
+        }
+        Self::Named(StatusName { bytes, length }, meaning)
     }
 
-    /// The HTTP status; of a call, the one that its code is mapped to.
-    pub fn http(self) -> u16 {
+    /// The nearest HTTP status. `status = "5xx"` selects responses by it in every protocol, and older histories store it.
+    pub(crate) fn http(self) -> u16 {
         match self {
-            Self::Http(status) | Self::Named(_, status) => status,
+            Self::Http(status) => status,
             Self::Grpc(code) => CODES[usize::from(code.0)].1,
+            Self::Named(_, Meaning::Done) => 200,
+            Self::Named(_, Meaning::Refused) => 400,
+            Self::Named(_, Meaning::Unknown) => 500,
+        }
+    }
+
+    /// Whether it is 2xx or `OK`. A redirect is neither a success nor an error.
+    pub fn is_success(self) -> bool {
+        match self {
+            Self::Http(status) => (200..300).contains(&status),
+            _ => !self.is_error(),
+        }
+    }
+
+    /// Whether it reports an error.
+    pub fn is_error(self) -> bool {
+        self.meaning() != Meaning::Done
+    }
+
+    /// Whether it asks the client to log in.
+    pub const fn is_unauthenticated(self) -> bool {
+        matches!(self, Self::Http(401) | Self::Grpc(Code::UNAUTHENTICATED))
+    }
+
+    /// Whether it is an error that a service may give for an expired session.
+    pub fn may_deny_access(self) -> bool {
+        match self {
+            Self::Named(_, meaning) => meaning == Meaning::Refused,
+            _ => (400..=403).contains(&self.http()),
+        }
+    }
+
+    /// Whether a request that was refused with it may succeed later. The errors of commands do not say.
+    pub fn may_be_temporary(self) -> bool {
+        matches!(self, Self::Named(..)) || matches!(self.http(), 408 | 429)
+    }
+
+    /// Whether a service that gives only this status is out of order. Databases refuse commands while they load or are read-only,
+    /// and so does gRPC's `FAILED_PRECONDITION`.
+    pub fn suggests_outage(self) -> bool {
+        match self {
+            Self::Http(status) => status >= 500,
+            Self::Grpc(_) => matches!(self.http(), 400 | 500..),
+            Self::Named(..) => self.is_error(),
         }
     }
 
@@ -146,7 +191,7 @@ impl Status {
             Self::Http(400..=499) => Meaning::Refused,
             Self::Http(500..) => Meaning::Unknown,
             Self::Http(_) => Meaning::Done,
-            Self::Named(_, status) => Self::Http(status).meaning(),
+            Self::Named(_, meaning) => meaning,
             Self::Grpc(code) => match code.name() {
                 "OK" => Meaning::Done,
                 // Each of these can come after the work was done.
