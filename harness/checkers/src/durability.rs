@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tally_history::{
-    CheckResult, Coverage, Doubt, Found, Line, Metric, ReadBack, RequestRecord, Result, Step,
+    CheckResult, Coverage, Doubt, Found, Line, Loss, Metric, ReadBack, RequestRecord, Result, Step,
 };
 
 use crate::checker::{Checker, OpLines, Trial, step};
@@ -31,6 +31,8 @@ pub(crate) struct Durability {
 struct Write {
     id: u32,
     load: u16,
+    /// `u16::MAX` without a cluster; an `Option` would make every write half as large again.
+    node: u16,
     acknowledged: u64,
 }
 
@@ -64,6 +66,8 @@ enum State {
 #[derive(Clone, Copy, Debug)]
 struct Verdict {
     id: u32,
+    /// The node that acknowledged it.
+    node: u16,
     state: State,
     read: Option<Read>,
     acknowledged: u64,
@@ -112,6 +116,7 @@ impl Checker for Durability {
             self.writes.push(Write {
                 id: op.id as u32,
                 load: op.load,
+                node: op.node.unwrap_or(u16::MAX),
                 acknowledged: done.timing.done.unwrap_or(op.intended),
             });
         }
@@ -138,7 +143,7 @@ impl Checker for Durability {
             .chunk_by(|a, b| (a.id, a.check) == (b.id, b.check))
             .count() as u64;
         let mut groups = BTreeMap::<State, Group>::new();
-        let mut losses = vec![0; self.suspects.len()];
+        let mut losses = BTreeMap::new();
         for verdict in self
             .verdicts(trial)
             .filter(|verdict| verdict.state != State::Kept)
@@ -148,13 +153,21 @@ impl Checker for Durability {
             if group.first.len() < EXAMPLES {
                 group.first.push(verdict);
             }
-            if let (State::Missed(_), Some(index)) =
-                (verdict.state, verdict.read.and_then(|read| read.suspects))
-            {
-                losses[index as usize] += 1;
+            if let (State::Missed(_), Some(read)) = (verdict.state, verdict.read) {
+                let at = verdict.acknowledged;
+                let loss = losses
+                    .entry((verdict.node, read.suspects))
+                    .or_insert_with(|| Loss {
+                        node: trial.contract.nodes.get(usize::from(verdict.node)).cloned(),
+                        faults: self.suspects_of(&read),
+                        count: 0,
+                        from: at,
+                        to: at,
+                    });
+                (loss.count, loss.from, loss.to) = (loss.count + 1, loss.from.min(at), loss.to.max(at));
             }
         }
-        self.attribute(&losses, report);
+        attribute(losses.into_values().collect(), report);
         let cited = groups.values().flat_map(|group| &group.first);
         let lines = trial.fetch(
             &cited
@@ -194,20 +207,29 @@ impl Checker for Durability {
     }
 }
 
-impl Durability {
-    /// Charges the losses of each set of suspects to its faults.
-    fn attribute(&self, losses: &[u64], report: &mut CheckReport) {
-        for (names, index) in &self.suspects {
-            let count = losses[*index as usize];
-            let counts = if names.len() == 1 {
-                &mut report.by_fault
-            } else {
-                &mut report.maybe_by_fault
-            };
-            for name in names.iter().filter(|_| count > 0) {
-                *counts.entry(name.clone()).or_default() += count;
-            }
+/// Reports the losses in the order of time, and charges them to their faults.
+fn attribute(mut losses: Vec<Loss>, report: &mut CheckReport) {
+    losses.sort_by_key(|loss| loss.from);
+    for loss in &losses {
+        let counts = if loss.faults.len() == 1 {
+            &mut report.by_fault
+        } else {
+            &mut report.maybe_by_fault
+        };
+        for name in &loss.faults {
+            *counts.entry(name.clone()).or_default() += loss.count;
         }
+    }
+    report.losses = losses;
+}
+
+impl Durability {
+    fn suspects_of(&self, read: &Read) -> Vec<String> {
+        let found = self
+            .suspects
+            .iter()
+            .find(|(_, index)| Some(**index) == read.suspects);
+        found.map(|(names, _)| names.clone()).unwrap_or_default()
     }
 
     fn observe_read_back(&mut self, read: &ReadBack) {
@@ -252,6 +274,7 @@ impl Durability {
             let (state, read) = worst.unwrap_or((State::Unread, None));
             Verdict {
                 id: write.id,
+                node: write.node,
                 state,
                 read,
                 acknowledged: write.acknowledged,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use tally_history::{CheckResult, Doubt, Extra, Metric, Validity, is_default};
+use tally_history::{CheckResult, Doubt, Extra, Loss, Metric, Validity, is_default};
 
 use crate::finding::Finding;
 
@@ -165,6 +165,9 @@ pub struct CheckReport {
     /// How many more each fault may have caused. Such a write counts for every fault that it met since it was last seen.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub maybe_by_fault: BTreeMap<String, u64>,
+    /// The same writes, and those that met no fault, by node and fault.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<Loss>,
     /// The violations that checkers define themselves.
     #[serde(default, skip_serializing_if = "none_occurred")]
     pub anomalies: Vec<Anomaly>,

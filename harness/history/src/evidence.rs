@@ -31,6 +31,21 @@ pub struct Doubt {
     pub remedy: String,
 }
 
+/// The lost, wrong or duplicated writes that one node acknowledged, and that the same faults may have harmed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Loss {
+    /// The node; none without a cluster.
+    pub node: Option<String>,
+    /// The names of the faults.
+    pub faults: Vec<String>,
+    /// The number of writes.
+    pub count: u64,
+    /// When the first of them was acknowledged, in nanoseconds since the start of the trial.
+    pub from: u64,
+    /// When the last one was.
+    pub to: u64,
+}
+
 /// The result of one checker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CheckResult {

@@ -73,7 +73,7 @@ pub use data::{DataAccess, keep_data, remove_data};
 pub use durable::read_json;
 pub use environment::{Build, Environment, load_average};
 pub use error::{HistoryError, Result};
-pub use evidence::{CheckResult, Doubt, Step, Validity};
+pub use evidence::{CheckResult, Doubt, Loss, Step, Validity};
 pub use extra::Extra;
 pub use failures::FailureCount;
 pub use frame::{
