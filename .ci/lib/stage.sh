@@ -67,7 +67,7 @@ experiment() {
   local file="$1"
   [[ $file == *.toml ]] || file="workloads/catalog/$1.toml"
   untimed "$file"
-  attempt measured "$tally" run --progress plain "$work/untimed/$(basename "$file")" "${@:2}"
+  attempt measured "$tally" run -v --progress plain "$work/untimed/$(basename "$file")" "${@:2}"
 }
 
 # is_full: whether this is `.ci/run --full`.

@@ -23,7 +23,7 @@ use serde::Serialize;
 pub(crate) use arms::latency as latency_of_arms;
 pub use arms::{longest_trial, median_over_time, median_per_second, per_arm};
 pub use axis::Axis;
-pub(crate) use cluster::cluster;
+pub(crate) use cluster::lanes;
 pub(crate) use curve::{lag, percentiles};
 pub(crate) use differences::forest;
 use faults::Band;

@@ -10,7 +10,7 @@ use crate::unit;
 /// How much a format shows. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Detail {
-    /// A comment on a pull request.
+    /// A comment on a pull request, or one screen of a terminal.
     Brief,
     /// A terminal.
     Summary,
@@ -21,7 +21,7 @@ pub enum Detail {
 #[derive(Debug, Serialize)]
 #[serde(tag = "kind", content = "body", rename_all = "lowercase")]
 pub(crate) enum Block {
-    /// The verdict, the count of expectations, and the exit code.
+    /// The verdict, its reason, and the exit code.
     Verdict(Badge, String, u8),
     Title(String),
     Lead(Text),
@@ -140,9 +140,9 @@ impl Document {
         }
     }
 
-    pub(crate) fn verdict(&mut self, tone: Tone, word: &str, counted: String, exit_code: u8) {
+    pub(crate) fn verdict(&mut self, tone: Tone, word: &str, reason: String, exit_code: u8) {
         let badge = Badge::new(tone, word);
-        self.blocks.push(Block::Verdict(badge, counted, exit_code));
+        self.blocks.push(Block::Verdict(badge, reason, exit_code));
     }
 
     /// The main heading.
@@ -214,6 +214,16 @@ impl Document {
         if count > 0 {
             let text = Text::from(format!("{} more are in ", unit::count(count as u64)));
             self.paragraph(text.then_code(source).then("."));
+        }
+    }
+
+    /// Says that `count` items need `-v`, if there are any.
+    pub(crate) fn more(&mut self, count: usize, noun: &str) {
+        if count > 0 {
+            self.paragraph(format!(
+                "and {} (-v)",
+                unit::plural(count, &format!("more {noun}"))
+            ));
         }
     }
 

@@ -35,7 +35,7 @@ pub use error::Error;
 pub use format::html::{MOST_BYTES, comparison_html, html, to_html, to_svg};
 pub use format::junit::{JunitFound, JunitSuite, junit};
 pub use format::markdown::{comparison_markdown, markdown, to_markdown};
-pub use format::text::{comparison_text, grid, text, to_text};
+pub use format::text::{comparison_text, grid, screen, text, to_text};
 pub use format::{FORMATS, Format, MeasuredRun, Options};
 pub use metric::{ComparedMetric, Difference, Estimate, MetricResult, Significance, Unit};
 pub use plugin::{Plugins, Sections, Slot, Subject};

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tally_history::{
-    CheckResult, Draw, Extra, FaultRecord, InvalidReason, Sample, Step, Summary, TrialValidity, Validity,
-    Window, WorkloadSummary, independent, is_default,
+    CheckResult, Draw, Extra, FaultRecord, InvalidReason, Loss, Sample, Step, Summary, TrialValidity,
+    Validity, Window, WorkloadSummary, independent, is_default,
 };
 
 use crate::table::{Text, Tone};
@@ -160,6 +160,9 @@ pub struct Correctness {
     /// For a service: those that several faults may have lost or corrupted, counted for each of them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub maybe_by_fault: BTreeMap<String, u64>,
+    /// For a service: the lost or corrupted writes, by node and fault.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub losses: Vec<Loss>,
     /// Gaps in the record itself, in words.
     #[serde(default)]
     pub gaps: Vec<String>,
@@ -213,6 +216,15 @@ impl Correctness {
         self.lost + self.wrong + self.duplicated + self.conflicting
     }
 
+    /// Whether the history proves any violation.
+    pub(crate) fn is_violated(&self) -> bool {
+        self.lost_or_corrupted() + self.overdue + self.unexpected + self.non_monotonic > 0
+            || !self.violations.is_empty()
+            || self.checkers.iter().any(|result| result.validity == Validity::Violated)
+            // Only a service has examples that are no violations.
+            || self.unmet.is_none() && !self.examples.is_empty()
+    }
+
     /// Whether a checker found no violation, but could not test its promise.
     pub fn cannot_tell(&self) -> bool {
         self.checkers
@@ -220,7 +232,7 @@ impl Correctness {
             .any(|result| result.validity == Validity::CannotTell)
     }
 
-    /// The result in one line: `clean: of 30 acknowledged, 0 lost, 0 wrong`.
+    /// The result in one line: `clean: of 30 that succeeded, 0 lost, 0 wrong`.
     pub fn summary<'a>(
         &self,
         violations: u64,
@@ -317,6 +329,20 @@ pub struct Warning {
 pub(crate) const SIMULATED: &str = "sim";
 
 impl TrialReport {
+    /// Sorts trials with violations first, and then those with doubts.
+    pub(crate) fn soundness(&self) -> [bool; 5] {
+        let lacks = |flaw: fn(&Correctness) -> bool| !self.correctness.as_ref().is_some_and(flaw);
+        [
+            lacks(|found| found.lost_or_corrupted() > 0),
+            lacks(Correctness::is_violated),
+            lacks(Correctness::cannot_tell),
+            self.faults
+                .iter()
+                .all(|fault| fault.effective.is_some() && fault.healed.is_some()),
+            self.validity().counts(),
+        ]
+    }
+
     /// The measure phase.
     pub fn measure_phase(&self) -> Option<Window> {
         self.summary.window("")?.spans.first().copied()
@@ -330,6 +356,11 @@ impl TrialReport {
 }
 
 impl RunReport {
+    /// The first of the trials that went worst.
+    pub(crate) fn worst_trial(&self) -> Option<&TrialReport> {
+        self.trials.iter().min_by_key(|trial| trial.soundness())
+    }
+
     /// The trials whose times may be reported: the valid ones; simulated trials with the same seed and plan count once.
     pub fn valid_trials(&self) -> Vec<&TrialReport> {
         let valid_trials = self.trials.iter().filter(|trial| trial.validity().counts());

@@ -5,11 +5,15 @@ mod breakdown;
 mod cluster;
 mod comparison;
 mod errors;
+mod evidence;
 mod faults;
+mod headline;
 mod run;
+mod screen;
 mod trial;
 mod workload;
 
 pub(crate) use comparison::comparison;
 pub use comparison::overview_chart;
 pub(crate) use run::run;
+pub(crate) use screen::screen;

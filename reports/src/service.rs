@@ -71,7 +71,8 @@ impl Sections for Service {
 
     fn trial(&self, doc: &mut Document, slot: Slot, trial: &TrialReport) {
         if let (Slot::Correctness, Some(found)) = (slot, &trial.correctness) {
-            correctness(doc, found, recovery(trial));
+            let recovery = recovery(trial).filter(|_| doc.shows(Detail::Summary));
+            correctness(doc, found, recovery);
         }
     }
 }
@@ -138,7 +139,9 @@ fn correctness(doc: &mut Document, found: &Correctness, recovery: Option<Vec<Tex
     }
     let late = (found.late > 0).then_some((found.late, "late"));
     let counts = counted().map(|kind| (kind.0, kind.1)).chain(late);
-    doc.paragraph(found.summary(violations, "acknowledged", counts));
+    if doc.shows(Detail::Summary) || found.checkers.is_empty() {
+        doc.paragraph(found.summary(violations, "that succeeded", counts));
+    }
     let mut rows: Vec<Vec<Text>> = found.checkers.iter().map(checker).chain(recovery).collect();
     if doc.shows(Detail::Full) {
         // Older results have no checkers, so they list the zeros too.
@@ -152,30 +155,46 @@ fn correctness(doc: &mut Document, found: &Correctness, recovery: Option<Vec<Tex
             row![Text::badge(Tone::Good, "allowed"), name, details]
         }));
     }
-    doc.table(table(rows));
-}
-
-pub(crate) fn validity_badge(validity: Validity) -> Text {
-    match validity {
-        Validity::Valid => Text::badge(Tone::Good, "valid"),
-        Validity::Violated => Text::badge(Tone::Bad, "violated"),
-        Validity::CannotTell => Text::badge(Tone::Doubtful, "cannot tell"),
+    if doc.shows(Detail::Summary) {
+        return doc.table(table(rows));
+    }
+    for result in &found.checkers {
+        let (tone, word) = describe(result.validity);
+        doc.paragraph(Text::badge(tone, &format!("{word} {}", result.checker)).then(examined(result)));
     }
 }
 
-fn checker(result: &CheckResult) -> Vec<Text> {
+const fn describe(validity: Validity) -> (Tone, &'static str) {
+    match validity {
+        Validity::Valid => (Tone::Good, "valid"),
+        Validity::Violated => (Tone::Bad, "violated"),
+        Validity::CannotTell => (Tone::Doubtful, "cannot tell"),
+    }
+}
+
+pub(crate) fn validity_badge(validity: Validity) -> Text {
+    let (tone, word) = describe(validity);
+    Text::badge(tone, word)
+}
+
+/// What a checker examined, found and covered.
+fn examined(result: &CheckResult) -> String {
     let examined = match result.checker.as_str() {
         "responses" => "responses checked",
         "durability" => "acknowledged writes read back",
         _ => "operations examined",
     };
-    let cause = result.doubt.as_ref().map_or("", |doubt| doubt.cause.as_str());
-    let details = Text::from(format!(
+    format!(
         "{} {examined}{}{}",
         unit::count(result.examined),
         result.anomalies_in_words(),
         result.coverage_in_words()
-    ));
+    )
+}
+
+fn checker(result: &CheckResult) -> Vec<Text> {
+    let cause = result.doubt.as_ref().map_or("", |doubt| doubt.cause.as_str());
+    let details = Text::from(examined(result));
     row![
         validity_badge(result.validity),
         &result.checker,

@@ -25,6 +25,7 @@ mod formats;
 mod junit;
 mod opened;
 mod page;
+mod screen;
 mod summary;
 mod validity;
 

@@ -99,7 +99,7 @@ fn agents_together_send_the_plan_once() {
         "{sent:?}"
     );
     sandbox.tally(&["check", "latest"]).expect(0);
-    let reported = sandbox.tally(&["report", "latest"]).expect(0).out;
+    let reported = sandbox.tally(&["report", "-v", "latest"]).expect(0).out;
     assert!(
         reported.contains("of the 3 that reported theirs") && reported.contains("agent 2: "),
         "{reported}"
@@ -182,7 +182,7 @@ check = [{ name = "kept", when = "after", request = "GET /orders/{{ n }}", that 
     assert!(unset.err.contains("`DOOR` and no `SHOP`"), "{}", unset.err);
     let environment = [("SHOP", "east".as_ref()), ("DOOR", "2".as_ref())];
     let done = sandbox.start_with(&line, &environment).wait().expect(4);
-    assert!(done.out.contains("of 20 acknowledged, 1 lost"), "{}", done.out);
+    assert!(done.out.contains("Safety was violated: 1 lost"), "{}", done.out);
     let requested = server.requests();
     for n in 0..20 {
         let start = format!("PUT /{n}/{}/east2 ", ["ann", "bob"][n % 2]);

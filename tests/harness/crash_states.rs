@@ -58,7 +58,7 @@ fn experiment(sandbox: &Sandbox, defect: &str, keys: &str) -> String {
 }
 
 fn run(sandbox: &Sandbox, defect: &str, keys: &str) -> Done {
-    sandbox.tally(&["run", "--json", &experiment(sandbox, defect, keys)])
+    sandbox.tally(&["run", "-v", "--json", &experiment(sandbox, defect, keys)])
 }
 
 pub(crate) fn first_fault(done: &Done) -> Value {

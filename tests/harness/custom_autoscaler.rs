@@ -54,7 +54,7 @@ fn a_failing_autoscaler_is_reported() {
     );
     let file = sandbox.write("small.toml", SMALL);
     let done = sandbox
-        .tally(&["run", &file, "--set", "platform.scaler=./mine.py"])
+        .tally(&["run", "-v", &file, "--set", "platform.scaler=./mine.py"])
         .expect_of_run(0);
     assert!(
         done.out.contains("answered `lots`, which is not a number"),
@@ -71,7 +71,7 @@ fn an_autoscaler_that_cannot_run_is_refused() {
     let file = sandbox.write("small.toml", SMALL);
     for (name, says) in [("./mine.py", "chmod +x"), ("./other.py", "No such file")] {
         let change = format!("platform.scaler={name}");
-        let done = sandbox.tally(&["run", &file, "--set", &change]).expect(2);
+        let done = sandbox.tally(&["run", "-v", &file, "--set", &change]).expect(2);
         assert!(done.err.contains(says), "{}", done.err);
         let done = sandbox.tally(&["sim", &file, "--policies", name]).expect(2);
         assert!(done.err.contains(says), "{}", done.err);

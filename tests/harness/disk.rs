@@ -64,7 +64,9 @@ fn a_disk_that_nobody_wrote_to_proves_nothing() {
         ("disk-fail", "did not sync"),
         ("power-loss", "had written nothing"),
     ] {
-        let done = sandbox.tally(&["run", &reader(&sandbox, kind, 1)]).expect(3);
+        let done = sandbox
+            .tally(&["run", "-v", &reader(&sandbox, kind, 1)])
+            .expect(3);
         assert!(done.out.contains(reported), "{}", done.out);
     }
 }
@@ -82,7 +84,7 @@ fn no_mount_is_left_when_the_harness_is_killed() {
             .unwrap()
             .contains(&folder)
     };
-    let mut job = sandbox.start(&["run", &reader(&sandbox, "disk-full", 50)]);
+    let mut job = sandbox.start(&["run", "-v", &reader(&sandbox, "disk-full", 50)]);
     job.says("load ");
     assert!(is_mounted());
     send(job.process(), Signal::KILL);

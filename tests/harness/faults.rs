@@ -15,7 +15,7 @@ fn the_network_faults_of_the_manual_take_effect() {
     let sandbox = Sandbox::new();
     sandbox.write("orders.py", &blocks("guides/http-services.md", "python")[0]);
     let file = sandbox.write("network.toml", &blocks("reference/network-faults.md", "toml")[0]);
-    let done = sandbox.tally(&["run", &file]).expect_of_run(0);
+    let done = sandbox.tally(&["run", "-v", &file]).expect_of_run(0);
     assert!(done.out.contains("were held up"), "{}", done.out);
 }
 
@@ -64,7 +64,7 @@ fn a_fault_that_is_not_proven_is_inconclusive() {
         ),
     ] {
         let file = sandbox.write("x.toml", &experiment(fault));
-        let done = sandbox.tally(&["run", &file]).expect(3);
+        let done = sandbox.tally(&["run", "-v", &file]).expect(3);
         assert!(done.out.contains(reported), "{}", done.out);
     }
 }
@@ -95,7 +95,7 @@ fn faults_apply_to_a_service_behind_a_url() {
         server.address
     );
     let done = sandbox
-        .tally(&["run", &sandbox.write("x.toml", &text)])
+        .tally(&["run", "-v", &sandbox.write("x.toml", &text)])
         .expect_of_run(0);
     assert!(done.out.contains("`proof` holds"), "{}", done.out);
     let without_folder = text.replace("\"on\"", "\"{{ folder }}/on\"");

@@ -52,7 +52,7 @@ const FLAGS: &[(&str, &str, Proof)] = &[
     ("evaluate", "target", Changes(&["evaluate", "--dry-run"], &["--target", "kind"])),
     ("evaluate", "trials", Refused(&["evaluate", "--trials", "0"])),
     ("evaluate", "only", Changes(&["evaluate", "--dry-run"], &["--only", "burst"])),
-    ("evaluate", "into", Shown("an_interrupted_evaluation_resumes")),
+    ("evaluate", "out", Shown("an_interrupted_evaluation_resumes")),
     ("evaluate", "dry-run", Shown("an_evaluation_says_how_long_it_takes_before_it_touches_a_cluster")),
     ("evaluate", "context", Refused(&["evaluate", "--context", "kind-x"])),
     ("evaluate", "gateway", Refused(&["evaluate", "--gateway", "127.0.0.1:1"])),
@@ -119,11 +119,11 @@ const FLAGS: &[(&str, &str, Proof)] = &[
     ("replay", "expect", Refused(&["replay", "latest", "--expect", "x"])),
     ("explain", "expr", Changes(&["explain"], &["--expr", "1+2"])),
     ("explain", "expr", Refused(&["explain", "latency", "--expr", "1+2"])),
-    ("report", "html", Refused(&["report", "a", "b", "--html", "x.html"])),
+    ("report", "out", Refused(&["report", "a", "b", "--out", "x.html"])),
     ("report", "format", Shown("a_run_is_printed_in_other_formats")),
     ("compare", "fail-if", Shown("a_gate_fails_the_arm_that_is_worse_and_needs_enough_trials")),
     ("compare", "recovery", Shown("recovery_is_compared_across_different_experiments")),
-    ("compare", "into", Shown("a_comparison_is_reproducible")),
+    ("compare", "out", Shown("a_comparison_is_reproducible")),
     ("compare", "format", Shown("a_comparison_names_the_arm_that_failed")),
     ("check", "model", Shown("each_flag_for_histories_changes_a_verdict")),
     ("check", "isolation", Shown("each_flag_for_histories_changes_a_verdict")),
@@ -133,7 +133,7 @@ const FLAGS: &[(&str, &str, Proof)] = &[
     ("check", "initial", Shown("each_flag_for_histories_changes_a_verdict")),
     ("check", "nil-is-unknown", Shown("each_flag_for_histories_changes_a_verdict")),
     ("check", "failed-cas-is-mismatch", Shown("each_flag_for_histories_changes_a_verdict")),
-    ("check", "html", Shown("each_flag_for_histories_changes_a_verdict")),
+    ("check", "out", Shown("each_flag_for_histories_changes_a_verdict")),
     ("check", "time-limit", Shown("each_flag_for_histories_changes_a_verdict")),
     ("check", "memory-limit", Shown("each_flag_for_histories_changes_a_verdict")),
     ("export", "load", Shown("each_model_catches_a_broken_store_and_so_does_its_export")),
@@ -195,7 +195,7 @@ fn message(Done { code, out, err, .. }: Done) -> (i32, String, String) {
 fn every_flag_acts_or_is_refused() {
     let sandbox = Sandbox::new();
     sandbox.write("small.toml", SMALL);
-    let page = sandbox.tally(&["--help"]).expect(0).out;
+    let page = sandbox.tally(&["help"]).expect(0).out;
     let known = |command: &str, flag: &str| FLAGS.iter().any(|(of, name, _)| (*of, *name) == (command, flag));
     let mut seen = 0;
     for command in commands(&page)
@@ -215,7 +215,7 @@ fn every_flag_acts_or_is_refused() {
         }
     }
     assert!(seen > 50, "{seen} flags were found in the help");
-    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/commands");
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/harness");
     let tests: String = std::fs::read_dir(tests)
         .unwrap()
         .map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap())

@@ -54,12 +54,12 @@ fn lost_orders_are_found() {
     let _turn = service_turn();
     let sandbox = Sandbox::new();
     let lossy = experiment(&sandbox, "yes");
-    let done = sandbox.tally(&["run", &lossy]).expect(4);
+    let done = sandbox.tally(&["run", "-v", &lossy]).expect(4);
     assert!(done.out.contains("the status is NOT_FOUND"), "{}", done.out);
     assert!(done.out.contains("before `crash`"), "{}", done.out);
     sandbox.tally(&["check", "latest"]).expect(4);
     let safe = experiment(&sandbox, "no");
-    let done = sandbox.tally(&["run", &safe]).expect_of_run(0);
+    let done = sandbox.tally(&["run", "-v", &safe]).expect_of_run(0);
     assert!(done.out.contains(" 0 lost"), "{}", done.out);
 }
 
@@ -73,7 +73,7 @@ fn methods_are_found_by_reflection() {
     let text = text.replace("proto = \"orders.proto\"\n", "");
     assert!(!text.contains("orders.proto"));
     let file = sandbox.write("orders.toml", &text);
-    let done = sandbox.tally(&["run", &file]).expect_of_run(0);
+    let done = sandbox.tally(&["run", "-v", &file]).expect_of_run(0);
     assert!(done.out.contains(" 0 lost"), "{}", done.out);
     let done = sandbox
         .tally(&[
@@ -100,11 +100,11 @@ fn a_refusal_has_its_reason() {
         r#"load.create.body={"key": "{{ id }}", "amount": -1}"#,
     ];
     let changes = changes.iter().flat_map(|change| ["--set", change]);
-    let words: Vec<&str> = ["run", &file].into_iter().chain(changes).collect();
+    let words: Vec<&str> = ["run", "-v", &file].into_iter().chain(changes).collect();
     let done = sandbox.tally(&words);
     let reported = "the status is FAILED_PRECONDITION: nobody is paid for an order: 100 %";
     assert!(
-        done.out.contains("refused: request") && done.out.contains(reported),
+        done.out.contains("error: request") && done.out.contains(reported),
         "{}{}",
         done.out,
         done.err
@@ -143,7 +143,7 @@ fn a_run_keeps_what_its_service_imports() {
     let file = sandbox.write("orders.toml", &text);
     let short = ["--set", "phases.measure=1s", "--set", "fault.crash.at=0s"];
     sandbox
-        .tally(&[&["run", &file][..], &short].concat())
+        .tally(&[&["run", "-v", &file][..], &short].concat())
         .expect_of_run(0);
     std::fs::remove_dir_all(sandbox.path("proto")).unwrap();
     let again = std::process::Command::new("sh")

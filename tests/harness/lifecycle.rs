@@ -189,7 +189,7 @@ fn a_stored_run_gives_the_same_bytes_again() {
     let _turn = turn();
     let sandbox = Sandbox::new();
     let small = sandbox.write("small.toml", SMALL);
-    let run = sandbox.tally(&["run", &small]).expect_of_run(0);
+    let run = sandbox.tally(&["run", "-v", &small]).expect_of_run(0);
     sandbox.is_deserted();
     let text = std::fs::read_to_string(sandbox.path("runs/small/latest/summary.txt")).unwrap();
     assert!(run.out.contains(text.trim()), "{}\n{text}", run.out);
@@ -198,7 +198,7 @@ fn a_stored_run_gives_the_same_bytes_again() {
     let made = (read("report.html"), read("check.json"));
     let mut outputs = Vec::new();
     for _ in 0..2 {
-        let report = sandbox.tally(&["report", "small/latest"]).expect(0).out;
+        let report = sandbox.tally(&["report", "-v", "small/latest"]).expect(0).out;
         let check = sandbox.tally(&["check", "small/latest"]).expect(0).out;
         assert!(check.contains("lost 0"), "{check}");
         outputs.push((report, check, sandbox.tally(&["check", "--json"]).expect(0).out));

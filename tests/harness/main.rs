@@ -34,6 +34,7 @@ mod load;
 mod mock_server;
 mod models;
 mod offline;
+mod one_screen;
 mod overwrite;
 mod planted_secret;
 mod policies;

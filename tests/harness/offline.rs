@@ -26,7 +26,7 @@ expr = { kind = "flat" }
 
 /// Every command there is, as clap lists them.
 fn all_commands(sandbox: &Sandbox) -> Vec<String> {
-    let mut all = commands(&sandbox.tally(&["--help"]).expect(0).out);
+    let mut all = commands(&sandbox.tally(&["help"]).expect(0).out);
     all.retain(|command| command != "help");
     for known in ["run", "load", "import", "hpa-replay"] {
         assert!(all.iter().any(|command| command == known), "{known}: {all:?}");
@@ -38,7 +38,7 @@ fn all_commands(sandbox: &Sandbox) -> Vec<String> {
 #[test]
 fn help_lists_every_exit_code_and_every_command() {
     let sandbox = Sandbox::new();
-    let help = sandbox.tally(&["--help"]).expect(0).out;
+    let help = sandbox.tally(&["help"]).expect(0).out;
     let table = help.split("Exit codes:").nth(1).unwrap();
     for code in ["0", "1", "2", "3", "4", "5", "6", "7", "70", "130"] {
         let listed = table
@@ -280,7 +280,7 @@ fn verdicts_and_exit_codes_are_explained() {
         assert!(out.contains(reported), "{requested:?}: {out}");
     }
     sandbox.tally(&["explain", "8"]).expect(2);
-    let help = sandbox.tally(&["--help"]).expect(0).out;
+    let help = sandbox.tally(&["help"]).expect(0).out;
     assert!(help.contains(sandbox.tally(&["explain", "exit"]).expect(0).out.trim()));
 }
 

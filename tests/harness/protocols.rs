@@ -11,7 +11,11 @@ use super::program::{Done, Sandbox, installed, service_turn};
 pub(crate) fn run(sandbox: &Sandbox, tables: &str) -> Done {
     let _turn = service_turn();
     let head = "version = 1\nname = 'x'\nphases = { warmup = '0s', measure = '1s', drain = '10s' }";
-    sandbox.tally(&["run", &sandbox.write("x.toml", &format!("{head}\n{tables}"))])
+    sandbox.tally(&[
+        "run",
+        "-v",
+        &sandbox.write("x.toml", &format!("{head}\n{tables}")),
+    ])
 }
 
 /// The requests of one load in the latest run, by their number.
@@ -288,7 +292,7 @@ fn postgres_logs_in_with_md5_over_tls_by_a_url_from_the_environment() {
         "postgresql://ann:sesame%201234@127.0.0.1:{port}/postgres?sslmode=prefer&options=-cwork_mem%3D5MB"
     );
     let _turn = service_turn();
-    let arguments = ["run", &sandbox.write("x.toml", &file)];
+    let arguments = ["run", "-v", &sandbox.write("x.toml", &file)];
     let done = sandbox
         .start_with(&arguments, &[("DATABASE_URL", Path::new(&url))])
         .wait();

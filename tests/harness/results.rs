@@ -67,6 +67,7 @@ fn an_endpoint_that_fails_is_named_in_every_format() {
     let tables = expectations.map(|(key, that)| format!("[[expect]]\n{key}\nthat = '{that}'\n"));
     let done = sandbox.tally(&[
         "run",
+        "-v",
         &sandbox.write("shop.toml", &(SHOP.replace("URL", &url) + &tables.concat())),
     ]);
     assert_has(
@@ -127,6 +128,7 @@ fn a_redirect_that_is_followed_is_counted_with_its_bytes() {
     let done = sandbox
         .tally(&[
             "load",
+            "-v",
             &format!("{url}/old"),
             "-L",
             "--rate",

@@ -18,7 +18,7 @@ pub(crate) fn run(sandbox: &Sandbox, name: &str, environment: &[(&str, &Path)]) 
     let file = root().join("examples").join(format!("{name}.toml"));
     let file = file.display().to_string();
     sandbox
-        .start_with(&["run", "--progress", "plain", &file], environment)
+        .start_with(&["run", "-v", "--progress", "plain", &file], environment)
         .wait()
 }
 
@@ -41,7 +41,7 @@ fn the_lost_writes_of_the_page_are_found() {
     let sandbox = Sandbox::new();
     sandbox.write("orders.py", &blocks("guides/http-services.md", "python")[0]);
     let file = sandbox.write("orders.toml", &blocks("guides/http-services.md", "toml")[0]);
-    let done = sandbox.tally(&["run", &file]).expect(4);
+    let done = sandbox.tally(&["run", "-v", &file]).expect(4);
     assert!(done.out.contains("before `crash`"), "{}", done.out);
     let reported = done
         .err
@@ -104,9 +104,11 @@ fn captured_ids_are_read_back() {
         );
         sandbox.write("links.toml", &text)
     };
-    let done = sandbox.tally(&["run", &file(links(true).address)]).expect(4);
-    assert!(done.out.contains("of 20 acknowledged, 1 lost"), "{}", done.out);
-    let done = sandbox.tally(&["run", &file(links(false).address)]);
+    let done = sandbox
+        .tally(&["run", "-v", &file(links(true).address)])
+        .expect(4);
+    assert!(done.out.contains("Safety was violated: 1 lost"), "{}", done.out);
+    let done = sandbox.tally(&["run", "-v", &file(links(false).address)]);
     assert!(done.out.contains("nothing to capture"), "{}", done.out);
 }
 
@@ -124,7 +126,7 @@ fn redis_keeps_writes_only_with_an_append_only_file() {
 }
 
 pub(crate) fn redis_kept_all(done: Done) {
-    assert!(done.out.contains("acknowledged, 0 lost, 0 wrong"), "{}", done.out);
+    assert!(done.out.contains("succeeded, 0 lost, 0 wrong"), "{}", done.out);
     done.expect_of_run(0);
 }
 
@@ -156,7 +158,7 @@ fn a_loss_is_seen_while_the_load_goes_on() {
     ];
     let file = with_orders(&sandbox, "orders", &changes);
     let done = sandbox
-        .tally(&["run", &file, "--quiet", "--junit", "verdicts.xml"])
+        .tally(&["run", "-v", &file, "--quiet", "--junit", "verdicts.xml"])
         .expect(4);
     assert!(done.out.starts_with("UNSAFE"), "{}", done.out);
     assert_eq!(done.out.lines().count(), 1, "{}", done.out);
@@ -175,10 +177,12 @@ fn versions_of_a_service_are_compared() {
     let sandbox = Sandbox::new();
     let changes = [("measure = \"4s\"", "measure = \"1s\"")];
     let file = with_orders(&sandbox, "versions", &changes);
-    let done = sandbox.tally(&["run", &file, "--trials", "1"]).expect_of_run(0);
+    let done = sandbox
+        .tally(&["run", "-v", &file, "--trials", "1"])
+        .expect_of_run(0);
     for message in [
         "versions: old, new and again",
-        "target.environment.WORK  0.010  0.011  0.010",
+        "program.orders.environment.WORK  0.010  0.011  0.010",
     ] {
         assert!(done.out.contains(message), "{}", done.out);
     }
@@ -229,7 +233,7 @@ fn no_process_of_a_service_is_left() {
         ("\"python3\", \"orders.py\"", stubborn),
     ];
     let file = with_orders(&sandbox, "orders", &changes);
-    let mut job = sandbox.start(&["run", &file]);
+    let mut job = sandbox.start(&["run", "-v", &file]);
     job.says("load ");
     assert!(inside(&sandbox).len() >= 5, "{:?}", inside(&sandbox));
     // Signals in quick succession can merge into one.
@@ -242,7 +246,7 @@ fn no_process_of_a_service_is_left() {
     until("the end of every program", || {
         inside(&sandbox).is_empty().then_some(())
     });
-    assert!(sandbox.path("runs/orders/latest/data-0001/service").is_dir());
+    assert!(sandbox.path("runs/orders/latest/data-0001/orders").is_dir());
 }
 
 /// `tally load` gives a verdict: a pass, a failure, or a server that does not respond.
@@ -295,7 +299,7 @@ check = [{ name = "same", that = "body == id" }]
 "#;
     let sandbox = Sandbox::new();
     let file = sandbox.write("echo.toml", &text.replace("ADDRESS", &server.address.to_string()));
-    sandbox.tally(&["run", &file]).expect_of_run(0);
+    sandbox.tally(&["run", "-v", &file]).expect_of_run(0);
     assert!(!server.requests().concat().contains("json"));
 }
 

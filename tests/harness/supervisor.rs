@@ -62,7 +62,7 @@ fn a_program_that_hangs_or_exits_at_its_restart_fails_and_keeps_its_data() {
         );
         let file = experiment(&sandbox, &script, &format!("patience = \"8s\"\n{}", fault(kind)));
         let done = sandbox.tally(&["run", &file]).expect(1);
-        assert_says(&done, "`service` did not come back after `hit`.");
+        assert_says(&done, "`service` did not come back after `hit`");
         assert_says(&done, "torn log");
         assert_eq!(kept_log(&sandbox).as_deref(), Some("entry\n"), "{kind}");
     }

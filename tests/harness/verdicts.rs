@@ -55,7 +55,7 @@ fn register(server: &MockServer, value: &str, target: &str) -> String {
 
 fn run(sandbox: &Sandbox, text: &str) -> Done {
     let file = sandbox.write("case.toml", text);
-    sandbox.tally(&["run", &file, "--progress", "plain"])
+    sandbox.tally(&["run", "-v", &file, "--progress", "plain"])
 }
 
 fn stored(sandbox: &Sandbox, file: &str) -> String {
@@ -112,12 +112,11 @@ fn an_error_comes_with_the_start_of_a_response_and_a_reset_is_no_timeout() {
     assert!(!page.contains("<b>postcode"));
     let counts = trial(&sandbox)["summary"]["windows"][0]["counts"].take();
     assert_eq!([&counts["reset"], &counts["timeout"]], [1, 1]);
-    let head = done
-        .out
-        .lines()
-        .find(|line| line.contains("refused") && line.contains("p95"))
-        .unwrap();
-    assert!(head.contains("reset") && !head.contains("timeout"), "{head}");
+    assert!(
+        done.out.contains("connection reset: 1") && !done.out.contains("timeout"),
+        "{}",
+        done.out
+    );
 }
 
 #[test]
@@ -437,7 +436,7 @@ fn every_failure_has_a_counted_cause_in_the_terminal_the_page_and_the_json() {
 fn a_stopped_run_does_not_count_the_requests_that_never_came_due() {
     let (sandbox, store) = (Sandbox::new(), server(|_, _, _| status(200)));
     let text = writes(&store, "that = 'status == 200'", "").replace("measure = '1s'", "measure = '10m'");
-    let job = sandbox.start(&["run", &sandbox.write("long.toml", &text)]);
+    let job = sandbox.start(&["run", "-v", &sandbox.write("long.toml", &text)]);
     until("some requests", || (store.requests().len() > 10).then_some(()));
     send(job.process(), Signal::TERM);
     job.wait().expect(143);
@@ -483,7 +482,7 @@ fn a_loss_in_the_history_of_a_killed_run_is_unsafe() {
          [[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GET /{{{{ n }}}}'\nthat = 'status == 200'\nwithin = '1s'\n\
          [[fault]]\nname = 'crash'\nkind = 'kill'\nat = '1s'\nfor = '200ms'\n"
     );
-    let job = sandbox.start(&["run", &sandbox.write("killed.toml", &text)]);
+    let job = sandbox.start(&["run", "-v", &sandbox.write("killed.toml", &text)]);
     until("a proven loss", || {
         (sandbox.tally(&["check", "latest"]).code == 4).then_some(())
     });
@@ -568,7 +567,7 @@ fn a_dry_run_refuses_what_the_run_would() {
     ] {
         let file = sandbox.write("case.toml", &scenario(&store, keys));
         let done = sandbox
-            .tally(&["run", &file, "--dry-run", "--agents", "2"])
+            .tally(&["run", "-v", &file, "--dry-run", "--agents", "2"])
             .expect(2);
         assert!(done.err.contains(reason), "{}", done.err);
     }

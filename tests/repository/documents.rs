@@ -3,8 +3,11 @@
 mod commands;
 mod examples;
 mod figures;
+mod flags;
 mod fragments;
+mod history;
 mod keys;
+mod spellings;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

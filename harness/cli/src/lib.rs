@@ -65,3 +65,8 @@ pub fn main() -> ExitCode {
 pub fn check_arguments(words: &[String]) -> Result<(), clap::Error> {
     tally_commands::parse(words.iter().map(Into::into), COMMANDS).map(drop)
 }
+
+/// The commands of this build, from which the manual's reference is generated.
+pub fn command_line() -> clap::Command {
+    tally_commands::definition(COMMANDS)
+}

@@ -36,23 +36,23 @@ pub trait CommandPlugin {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Load an HTTP or gRPC service and check its responses: `tally load http://127.0.0.1:8080 --rate 200/s --for 30s`.
+    /// Load-test one URL: `tally load URL --rate 200/s --for 30s`.
     Load(Box<load::Load>),
-    /// Run experiments: load, faults, expectations, verdict, report.
+    /// Run experiment files: load, faults, checks and a verdict.
     Run(run::Run),
-    /// Search for a violation by varying the faults of an experiment, and shrink it to a small file.
+    /// Vary the faults until something breaks, then shrink the case.
     Hunt(hunt::Hunt),
-    /// Write an experiment file, its schema and a CI snippet to start from.
+    /// Write an experiment file to start from.
     Init(init::Init),
-    /// Create an experiment file from a HAR file, from curl commands, or from an Azure Functions trace (2019 or 2021).
+    /// Create an experiment from a HAR file, curl commands or a trace.
     Import(import::Import),
     /// Check experiment files without running anything.
     Validate(validate::Validate),
-    /// Explain what an experiment will do, or what a name means; without an argument, list all names.
+    /// Describe an experiment, a key, a metric or an exit code.
     Explain(explain::Explain),
-    /// Render stored runs again.
+    /// Show a stored run again, or print it in another format.
     Report(report::Report),
-    /// Compare stored runs, arm against arm, with confidence intervals over their trials.
+    /// Compare stored runs, with confidence intervals.
     Compare(compare::Compare),
     /// Check stored histories again, against the plan of their run; or, with --model, histories of Jepsen.
     Check(check::Check),
@@ -81,7 +81,8 @@ enum Command {
     Serve(serve::Serve),
 }
 
-fn definition(plugin: Option<&dyn CommandPlugin>) -> clap::Command {
+/// Every command, with its flags and help.
+pub fn definition(plugin: Option<&dyn CommandPlugin>) -> clap::Command {
     let cli = Command::augment_subcommands(Global::augment_args(clap::Command::new("tally")))
         .about("Load a service, inject faults, check every response and get a verdict")
         .long_about(None)
@@ -105,7 +106,11 @@ pub fn parse(
     words: impl IntoIterator<Item = OsString>,
     plugin: Option<&dyn CommandPlugin>,
 ) -> Result<ArgMatches, clap::Error> {
-    let mut cli = definition(plugin);
+    let (mut cli, words) = (definition(plugin), Vec::from_iter(words));
+    if !words.iter().any(|word| word == "help") {
+        let overview = crate::overview::overview(&cli);
+        cli = cli.override_help(overview);
+    }
     let matches = cli.try_get_matches_from_mut(words)?;
     match unused_flags::find(&matches, &cli, plugin.map_or(&[], CommandPlugin::rules)) {
         Some(problem) => Err(cli.error(ErrorKind::ArgumentConflict, problem)),

@@ -18,7 +18,7 @@ pub(crate) struct Compare {
     #[arg(value_name = "RUN")]
     pub(crate) runs: Vec<String>,
     /// Write page, text and JSON here instead of into a new directory of comparisons.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long = "out", alias = "into", value_name = "DIR")]
     pub(crate) into: Option<PathBuf>,
     /// Print the comparison in this format.
     #[arg(long, value_parser = crate::report::formats(|format| format.comparison.is_some()))]
@@ -109,7 +109,7 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
     let directory = match directory {
         Ok(directory) => directory,
         Err(problem) => {
-            output.error(&problem, Some("choose another place with --into"));
+            output.error(&problem, Some("choose another place with --out"));
             return Exit::Environment;
         }
     };

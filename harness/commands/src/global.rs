@@ -27,7 +27,7 @@ pub struct Global {
     /// Print results only, and of each experiment one line.
     #[arg(short, long, global = true, help_heading = HEADING)]
     pub quiet: bool,
-    /// Log more; twice for everything.
+    /// Print the whole report instead of one screen, and log more; twice logs everything.
     #[arg(short, long, global = true, action = ArgAction::Count, help_heading = HEADING)]
     pub verbose: u8,
     /// When to use colour.

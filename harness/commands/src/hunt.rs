@@ -63,7 +63,7 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
     let Some(service) = experiment.service().filter(|service| service.workload.is_none()) else {
         output.error(
             "`tally hunt` does not support Kubernetes workloads or Tally's own platform",
-            Some("give [target] a `command`, `program`, `container` or `url`; `tally sim` searches the platform"),
+            Some("add a [[program]], or give [target] a `container` or `url`; `tally sim` searches the platform"),
         );
         return Err(Exit::BadInput);
     };

@@ -32,7 +32,7 @@ pub(crate) struct Init {
 
 /// A CI job that runs every experiment of the folder.
 const CI: &str = "\
-# A job that fails when an experiment does not pass. Exit codes: 1 fail, 3 inconclusive, 4 unsafe (`tally --help`).
+# A job that fails when an experiment does not pass. Exit codes: 1 fail, 3 inconclusive, 4 unsafe (`tally help`).
 set -e
 cd \"$(dirname \"$0\")\"
 tally doctor

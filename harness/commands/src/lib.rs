@@ -17,6 +17,7 @@ mod init;
 mod latest;
 mod load;
 mod manual;
+mod overview;
 pub mod overwrite;
 mod report;
 pub mod run;
@@ -28,7 +29,7 @@ pub mod unused_flags;
 mod validate;
 mod workload;
 
-pub use cli::{CommandPlugin, main, parse};
+pub use cli::{CommandPlugin, definition, main, parse};
 pub use global::Global;
 pub use summary::Entry;
 pub use validate::load;

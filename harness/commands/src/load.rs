@@ -37,12 +37,7 @@ pub(crate) struct Load {
     #[arg(long, value_name = "RATE")]
     pub(crate) max_rate: Option<String>,
     /// Duration of the measured load.
-    #[arg(
-        long = "for",
-        visible_alias = "duration",
-        value_name = "TIME",
-        default_value = "10s"
-    )]
+    #[arg(long = "for", alias = "duration", value_name = "TIME", default_value = "10s")]
     pub(crate) length: String,
     /// Duration of the warm-up, which is not measured.
     #[arg(long, value_name = "TIME", default_value = "0s")]
@@ -68,7 +63,7 @@ pub(crate) struct Load {
     #[arg(
         short = 'd',
         long = "data-raw",
-        visible_aliases = ["body", "data-binary"],
+        aliases = ["body", "data-binary"],
         value_name = "BODY",
         help_heading = "Request"
     )]
@@ -80,7 +75,7 @@ pub(crate) struct Load {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["method", "headers", "body", "data"], help_heading = "Request")]
     pub(crate) targets: Option<PathBuf>,
     /// gRPC: the service's `.proto` file, or a set of descriptors from `protoc` or `buf`. The body is then the message as JSON.
-    #[arg(long, visible_alias = "protoset", value_name = "FILE", conflicts_with_all = ["method", "targets"], help_heading = "Request")]
+    #[arg(long, alias = "protoset", value_name = "FILE", conflicts_with_all = ["method", "targets"], help_heading = "Request")]
     pub(crate) proto: Option<PathBuf>,
     /// gRPC: a directory to search for imports, besides the file's own and its parents.
     #[arg(long, value_name = "DIR", requires = "proto", help_heading = "Request")]
@@ -122,7 +117,7 @@ pub(crate) struct Load {
     #[arg(long, default_value_t = 1)]
     pub(crate) seed: u64,
     /// Write the equivalent experiment file instead of running it.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long = "out", alias = "save", value_name = "FILE")]
     pub(crate) save: Option<PathBuf>,
     /// Write the verdict as JUnit XML, for CI systems.
     #[arg(long, value_name = "FILE", conflicts_with = "save")]
@@ -225,6 +220,7 @@ fn experiment(args: &Load) -> Result<String, Wrong> {
             table([("warmup", text(&args.warmup)), ("measure", text(&args.length))]),
         ),
         ("target", target(args, &url)?),
+        ("program", Value::Array(Vec::from_iter(program(args)))),
         ("load", Value::Array(vec![load(args, &path)?])),
         ("check", Value::Array(checks.collect())),
         (
@@ -251,18 +247,18 @@ fn experiment(args: &Load) -> Result<String, Wrong> {
     written(keys)
 }
 
+/// The `[[program]]` of the words after `--`.
+fn program(args: &Load) -> Option<Value> {
+    let command = Value::Array(args.command.iter().map(|word| text(word)).collect());
+    (!args.command.is_empty()).then(|| table([("name", text("service")), ("command", command)]))
+}
+
 fn target(args: &Load, url: &Url) -> Result<Value, Wrong> {
     let mut target = Table::new();
     let mut put = |key: &str, value: Value| drop(target.insert(key.to_owned(), value));
     put("url", text(url.to_string().trim_end_matches('/')));
     put("timeout", text(&args.timeout));
     put("connections", Value::Integer(i64::from(args.connections)));
-    if !args.command.is_empty() {
-        put(
-            "command",
-            Value::Array(args.command.iter().map(|word| text(word)).collect()),
-        );
-    }
     if args.http2 {
         put("http", text("2"));
     }
@@ -304,14 +300,8 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
     let mut put = |key: &str, value: Value| drop(load.insert(key.to_owned(), value));
     put("name", text("load"));
     match args.users {
-        Some(users) => {
-            put("pattern", text("closed"));
-            put("users", Value::Integer(i64::from(users)));
-        }
-        None => {
-            put("pattern", text("constant"));
-            put("rate", text(&args.rate));
-        }
+        Some(users) => put("users", Value::Integer(i64::from(users))),
+        None => put("rate", text(&args.rate)),
     }
     if let Some(targets) = &args.targets {
         put("targets", named(targets)?);

@@ -20,7 +20,7 @@ pub(crate) struct Report {
     #[arg(default_value = "latest")]
     pub(crate) runs: Vec<String>,
     /// Write the HTML page here instead of into the run.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long = "out", alias = "html", value_name = "FILE")]
     pub(crate) html: Option<PathBuf>,
     /// Print the report in this format instead of writing text and page.
     #[arg(long, value_parser = formats(|_| true), conflicts_with = "html")]
@@ -42,7 +42,7 @@ const NAMES: &str =
 pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
     if args.html.is_some() && args.runs.len() != 1 {
         output.error(
-            "--html takes one run",
+            "--out takes one run",
             Some("leave it out; each page goes into its run"),
         );
         return Exit::BadInput;
@@ -146,7 +146,7 @@ fn one(wanted: &str, args: &Report, global: &Global, output: &Output) -> Result<
         .attach(&run, &registry().reports)
         .map_err(|error| error.to_string())?;
     let options = registry().report_options().color(output.is_colored());
-    output.line(&tally_reports::text(&report, options));
+    crate::summary::print(&report, output);
     let page = tally_reports::html(&report, options).map_err(|error| error.to_string())?;
     let place = match &args.html {
         Some(file) => {

@@ -313,8 +313,7 @@ pub fn run_all(
 /// Prints the summary of a finished experiment.
 pub fn show(finished: &tally_runner::run::Finished, output: &Output) {
     if let Some(report) = &finished.report {
-        let options = tally_runner::registry().report_options();
-        output.line(&tally_reports::text(report, options.color(output.is_colored())));
+        crate::summary::print(report, output);
     }
     if let Some(directory) = &finished.directory {
         output.line(&format!("report: {}", directory.join("report.html").display()));

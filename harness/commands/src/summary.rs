@@ -68,6 +68,28 @@ fn reason(exit: Exit, report: &RunReport) -> String {
     tally_reports::sanitize(&message)
 }
 
+/// Prints a run on one screen, or with `-v` in full.
+pub(crate) fn print(report: &RunReport, output: &Output) {
+    let mut options = tally_runner::registry()
+        .report_options()
+        .color(output.is_colored());
+    options.width = options
+        .width
+        .min(tally_output::terminal_width().unwrap_or(usize::MAX));
+    if output.is_verbose() {
+        return output.line(&tally_reports::text(report, options));
+    }
+    output.line(&tally_reports::screen(report, options));
+    match &report.data[..] {
+        [] => {}
+        [only] => output.line(&format!("data:   {only}")),
+        [first, others @ ..] => output.line(&format!("data:   {first}, and {} more", others.len())),
+    }
+    if !report.trials.is_empty() {
+        output.line(&format!("more:   tally report -v {}", report.run_id));
+    }
+}
+
 /// The lines of all experiments, if there are several and they were not printed one by one.
 pub(super) fn table(entries: &[Entry], output: &Output) {
     if entries.len() > 1 && !output.is_quiet() {

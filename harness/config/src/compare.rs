@@ -46,7 +46,7 @@ impl Default for CompareOrder {
 keys! {
     pub(crate) struct CompareKeys in "[compare]" {
         /// A list of names as for `--against`, or a table of changes for each arm:
-        /// `arms.new.target.command = ["./orders-1.5"]`.
+        /// `arms.new.program.orders.command = ["./orders-1.5"]`.
         arms: Option<Node> = Kind::Arms, required;
         /// The order in which trials run.
         order: CompareOrder, default "interleaved";
@@ -129,7 +129,7 @@ fn changed(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics) -> Ve
             .help("1 to 40 letters, digits, `-` and `_`");
     }
     let Value::Table(entries) = &arm.node.value else {
-        let help = "an arm is a table of changes: `target.command = [\"./orders-1.5\"]`";
+        let help = "an arm is a table of changes: `program.orders.command = [\"./orders-1.5\"]`";
         return arm.node.wrong_type(help, diagnostics).unwrap_or_default();
     };
     for entry in entries

@@ -91,9 +91,7 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
             .service()
             .is_some_and(|service| service.loads[index].scenario.is_some());
         let count = match planned.pattern {
-            Pattern::Closed { .. } | Pattern::Users { .. } => {
-                format!("closed loop, at most {}", target.max_closed)
-            }
+            Pattern::Closed { .. } | Pattern::Users { .. } => "closed loop".to_owned(),
             _ if is_scenario => format!("{} iterations", planned.requests),
             _ => format!("{} requests", planned.requests),
         };

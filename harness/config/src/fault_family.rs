@@ -80,7 +80,7 @@ impl FaultTable<'_> {
             diagnostics,
         )
         .label("somebody else runs it")
-        .help("give `[target]` a `command`, or inject the fault there with `kind = \"command\"`");
+        .help("start the service as a `[[program]]`, or inject the fault there with `kind = \"command\"`");
     }
 
     /// Reports each of `keys` that the table has as belonging to other kinds.

@@ -74,6 +74,35 @@ impl<'a> Scope<'a> {
     }
 }
 
+fn entry<'a>(entries: &'a [Entry], key: &str) -> Option<&'a Entry> {
+    entries.iter().find(|entry| entry.key == key)
+}
+
+/// Adds an empty `[target]` to a file that has only `[[program]]`.
+pub(crate) fn imply_target(document: &mut Document) {
+    if let [Some(program), None, None] =
+        ["program", "target", "platform"].map(|key| entry(&document.entries, key))
+    {
+        let mut target = program.clone();
+        (target.key, target.node.value) = ("target".to_owned(), Value::Table(Vec::new()));
+        document.entries.push(target);
+    }
+}
+
+/// The path that `target.command.N` stands for if the service is a `[[program]]`. `--against` replaces a binary in this way.
+fn in_program(document: &Document, key: &str) -> Option<String> {
+    let word = key.strip_prefix("target.command.")?;
+    let value = |key| Some(&entry(&document.entries, key)?.node.value);
+    let (Value::Table(target), Value::Array(programs)) = (value("target")?, value("program")?) else {
+        return None;
+    };
+    let name =
+        entry(target, "program").map_or_else(|| name_of(programs.last()?), |chosen| chosen.node.text())?;
+    entry(target, "command")
+        .is_none()
+        .then(|| format!("program.{name}.command.{word}"))
+}
+
 /// Sets `key`, or reports why that is impossible. Unknown keys are reported later, by the reader of the table.
 pub(crate) fn apply(
     document: &mut Document,
@@ -82,7 +111,8 @@ pub(crate) fn apply(
     value: &str,
     diagnostics: &mut Diagnostics,
 ) {
-    let parts: Vec<&str> = key.split('.').map(str::trim).collect();
+    let path = in_program(document, key).unwrap_or_else(|| key.to_owned());
+    let parts: Vec<&str> = path.split('.').map(str::trim).collect();
     let place = Place {
         span: None,
         set: Some(format!("{key}={value}")),

@@ -74,6 +74,7 @@ pub fn parse_variant(
     };
     let mut variants = Vec::new();
     if diagnostics.count() == 0 {
+        overrides::imply_target(&mut document);
         set_all(&mut document, &mut diagnostics);
         let tables = document
             .entries

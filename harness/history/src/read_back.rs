@@ -49,7 +49,7 @@ pub struct ReadBack {
     /// What it shows.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub found: Found,
-    /// See [`Completion::outage`](crate::Completion::outage).
+    /// The cause of an error that is a sign of an outage: no response, or a server error.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage: Option<Cause>,
     /// The check's `within` had not passed yet, so a miss proves no loss.
@@ -70,7 +70,7 @@ pub struct ReadBack {
     /// The check would also pass if the write had been lost: a later one has replaced or deleted its item.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub overwritten: bool,
-    /// This is the check's negative control: it asked for an item like that of write `n` that was never written. `Kept` means that
+    /// This is the check's negative control: it asked for an item like that of write `n` that was never written. Finding it means that
     /// the check cannot see a loss.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub control: bool,

@@ -30,6 +30,7 @@ pub use style::{Color, ProgressForm, Style};
 pub struct Output {
     json: bool,
     quiet: bool,
+    verbosity: u8,
     colors: Colors,
     progress: ProgressForm,
     shows_progress: bool,
@@ -96,6 +97,7 @@ impl Output {
         Self {
             json: style.json,
             quiet: style.quiet,
+            verbosity: style.verbose,
             colors,
             progress: style.progress,
             shows_progress: true,
@@ -117,6 +119,11 @@ impl Output {
     /// True if only results are wanted.
     pub const fn is_quiet(&self) -> bool {
         self.quiet
+    }
+
+    /// True if results are wanted in full.
+    pub const fn is_verbose(&self) -> bool {
+        self.verbosity > 0
     }
 
     /// True if results are to be coloured.
@@ -284,6 +291,13 @@ impl Output {
             self.shows_steps,
         )
     }
+}
+
+/// The number of columns of standard output, if it is a terminal.
+pub fn terminal_width() -> Option<usize> {
+    console::Term::stdout()
+        .size_checked()
+        .map(|(_, columns)| usize::from(columns))
 }
 
 /// The first error in writing to standard output.

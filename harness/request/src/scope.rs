@@ -237,7 +237,7 @@ impl Name {
                 Some(folder) => Ok(Bound::Text(folder.clone())),
                 None => invalid(
                     "there is no folder".into(),
-                    "only programs that Tally starts get one: give `command`".into(),
+                    "only programs that Tally starts get one: add a `[[program]]`".into(),
                 ),
             },
             Self::Environment(name) => match scope.environment.get(name) {
@@ -258,11 +258,11 @@ impl Name {
                     (Some((_, port)), _) => Ok(Bound::Text(port.to_string())),
                     (None, None) => invalid(
                         "there is no port".into(),
-                        "only programs that Tally starts get one: give `command`".into(),
+                        "only programs that Tally starts get one: add a `[[program]]`".into(),
                     ),
                     (None, Some(program)) => invalid(
                         format!("no program is named `{}`", program.escape_debug()),
-                        suggest(program, &known, "give `command` or a `[[program]]`"),
+                        suggest(program, &known, "add a `[[program]]`"),
                     ),
                 }
             }

@@ -1,10 +1,11 @@
-//! A cluster over time: a lane for each node with its roles and faults, for each link that a fault hit, and for the failovers.
+//! A cluster over time: a lane for each node with its roles, faults and violations, for each link that a fault hit, and for the failovers.
 
 use std::collections::BTreeMap;
 
 use tally_history::{ClusterSummary, FaultRecord, RolePeriod};
 
 use super::{Axis, Band, Chart, Error, LegendEntry, ROWS, Row, Rows, Style, Timeline};
+use crate::run_report::{Correctness, TrialReport};
 use crate::table::{Layout, Table};
 use crate::unit;
 
@@ -14,6 +15,7 @@ const NO_LEADER: Style = Style::Series(1);
 const SEVERAL_LEADERS: Style = Style::Series(3);
 const UNREACHABLE: Style = Style::Series(5);
 const FAILOVER: Style = Style::Series(6);
+const VIOLATION: Style = Style::Bound;
 /// The most lanes of nodes, and of links.
 const MAX_LANES: usize = 32;
 /// Time is rounded to this many steps, which keeps the shortest bar visible and bounds the size of the drawing.
@@ -62,6 +64,46 @@ impl Lanes {
         let band = Band::of(0, fault, self.end);
         if let Some(active) = band.active {
             self.bar(lane, active, band.style(), &format!("fault: {}", fault.kind));
+        }
+    }
+
+    /// Marks a period in the lane of `node`, or in a lane for all violations.
+    fn mark(&mut self, node: Option<&str>, period: [u64; 2], meaning: &str) {
+        let find = |name: &str| self.rows.iter().position(|row| row.name == name);
+        let lane = node
+            .and_then(find)
+            .or_else(|| find("violations"))
+            .unwrap_or(self.rows.len());
+        if lane == self.rows.len() {
+            self.bar("violations", (0.0, self.end), Style::Outside, "");
+        }
+        let [from, to] = period.map(|at| seconds(at).min(self.end));
+        self.rows[lane].bars.push((from, to, VIOLATION));
+        self.rows[lane].dots.extend([(from, VIOLATION), (to, VIOLATION)]);
+        if self.legend.iter().all(|entry| entry.text != meaning) {
+            self.legend
+                .insert(0, LegendEntry::filled(VIOLATION, "dot", meaning));
+        }
+    }
+
+    fn violations(&mut self, found: &Correctness) {
+        for loss in found.losses.iter().take(ROWS) {
+            self.mark(
+                loss.node.as_deref(),
+                [loss.from, loss.to],
+                "lost or corrupted writes, from the first to the last",
+            );
+        }
+        for violation in &found.violations {
+            let steps = &violation.evidence;
+            let is_marked = !found.losses.is_empty() && steps.iter().any(|step| step.action == "read-back");
+            let step = steps
+                .iter()
+                .find(|step| Some(step.op) == violation.request && !is_marked);
+            if let Some((step, at)) = step.and_then(|step| Some((step, step.done.or(step.sent)?))) {
+                let node = step.model.as_ref().and_then(|model| model.node.as_deref());
+                self.mark(node, [at; 2], "the first violations");
+            }
         }
     }
 
@@ -124,11 +166,9 @@ fn links(faults: &[FaultRecord]) -> BTreeMap<String, Vec<&FaultRecord>> {
     lanes
 }
 
-pub(crate) fn cluster(
-    time: &Timeline,
-    cluster: &ClusterSummary,
-    faults: &[FaultRecord],
-) -> Result<Chart, Error> {
+pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error> {
+    let (single, faults) = (ClusterSummary::default(), &trial.faults[..]);
+    let cluster = trial.summary.cluster.as_ref().unwrap_or(&single);
     let mut lanes = Lanes {
         end: time.end,
         rows: Vec::new(),
@@ -136,6 +176,16 @@ pub(crate) fn cluster(
     };
     for node in cluster.nodes.iter().take(MAX_LANES) {
         lanes.node(node, cluster, faults);
+    }
+    if cluster.nodes.is_empty() {
+        let mut by_victim = Vec::from_iter(faults);
+        by_victim.sort_by_key(|fault| &fault.role);
+        for fault in by_victim.into_iter().take(ROWS) {
+            lanes.fault(&fault.role, fault);
+        }
+    }
+    if let Some(found) = &trial.correctness {
+        lanes.violations(found);
     }
     let links = links(faults);
     for (link, faults) in links.iter().take(MAX_LANES) {
@@ -181,7 +231,7 @@ pub(crate) fn cluster(
         upright: None,
     }
     .panel("")?;
-    let mut description = "A lane for each node, with the role that it claimed and the faults that hit it, and one for each link that a fault hit.".to_owned();
+    let mut description = "A lane for each node, with its roles, faults and violations, and one for each link that a fault hit.".to_owned();
     if cluster.nodes.len().max(links.len()) > MAX_LANES {
         description += &format!(" The first {MAX_LANES} of each are shown.");
     }
@@ -195,5 +245,10 @@ pub(crate) fn cluster(
     });
     let table = Table::new(["from", "role", "claimed by", "not responding"], rows).layout(Layout::Words);
     let note = (cluster.roles.len() > ROWS).then(|| "The rest is in roles.jsonl.".to_owned());
-    Ok(Chart::new("Nodes over time", description, vec![panel], lanes.legend).data(table, note))
+    let chart = Chart::new("Nodes over time", description, vec![panel], lanes.legend);
+    Ok(if cluster.roles.is_empty() {
+        chart
+    } else {
+        chart.data(table, note)
+    })
 }

@@ -9,19 +9,18 @@ use crate::unit;
 type Of = fn(&Second) -> u64;
 
 /// The columns of the data table, and the style of those that are drawn.
-const SERIES: [(&str, Of, Option<Style>); 5] = [
-    ("offered", |second| second.offered, Some(Style::Series(0))),
+const SERIES: [(&str, Of, Option<Style>); 4] = [
+    ("requests", |second| second.offered, Some(Style::Series(0))),
     ("of those succeeded", |second| second.answered, None),
     (
         "responses received",
         |second| second.completed,
         Some(Style::Series(2)),
     ),
-    ("refused", |second| second.refused, Some(Style::Series(1))),
     (
-        "failed or timed out",
-        |second| second.failed,
-        Some(Style::Series(3)),
+        "errors",
+        |second| second.refused + second.failed,
+        Some(Style::Series(1)),
     ),
 ];
 
@@ -42,10 +41,9 @@ pub(crate) fn throughput(time: &Timeline, seconds: &[Second]) -> Result<Chart, E
         &lines,
         &[],
     )?;
-    let [offered, succeeded, _, refused, failed] = totals(seconds).map(unit::count);
-    let description = format!(
-        "Of {offered} requests in all phases, {succeeded} succeeded, {refused} were refused, and {failed} failed or timed out."
-    );
+    let [offered, succeeded, _, errors] = totals(seconds).map(unit::count);
+    let description =
+        format!("Of {offered} requests in all phases, {succeeded} succeeded and {errors} ended in an error.");
     let each = per_row(seconds.len(), ROWS);
     let rows = seconds
         .chunks(each)

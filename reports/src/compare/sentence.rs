@@ -312,7 +312,7 @@ pub fn safety(comparison: &Comparison) -> String {
             list(&broken)
         ),
         (true, true) => format!(
-            "{} requests were acknowledged, but not every trial checked for lost writes.",
+            "{} requests succeeded, but not every trial checked for lost writes.",
             unit::count(accepted)
         ),
         (true, false) if accepted == 0 => "No request was accepted, so there was nothing to check.".into(),

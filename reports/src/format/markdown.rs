@@ -40,7 +40,9 @@ fn blocks(all: &[Block], level: usize) -> String {
     let hashes = "#".repeat(level);
     let block = |block: &Block| {
         Some(match block {
-            Block::Verdict(badge, counted, _) => format!("{hashes} {}: {counted}\n", escape(&badge.plain())),
+            Block::Verdict(badge, reason, _) => {
+                format!("{hashes} {}: {}\n", escape(&badge.plain()), escape(reason))
+            }
             Block::Title(title) => format!("{hashes} {}\n", escape(title)),
             Block::Lead(text) | Block::Paragraph(text) => inline(text) + "\n",
             Block::Facts(facts) => {

@@ -10,7 +10,7 @@ use crate::table::{Badge, Layout, Table, Text, Tone, sanitize};
 
 pub(super) const FORMAT: Format = Format {
     name: "text",
-    help: "The summary for a terminal",
+    help: "The whole report, for a terminal",
     needs_histograms: false,
     runs: |runs, options| {
         let texts: Vec<String> = runs.iter().map(|run| text(&run.report, options)).collect();
@@ -24,7 +24,14 @@ const WIDEST: usize = 44;
 /// The width to which the headers of a wide table are wrapped.
 const HEADER: usize = 11;
 
-/// The summary of a run.
+/// A run on one screen.
+pub fn screen(report: &RunReport, options: Options<'_>) -> String {
+    render(Detail::Brief, options, |doc| {
+        sections::screen(doc, report, options.plugins, options.width);
+    })
+}
+
+/// The whole report on a run.
 pub fn text(report: &RunReport, options: Options<'_>) -> String {
     to_text(options, |doc| sections::run(doc, report, options.plugins))
 }
@@ -38,12 +45,16 @@ pub fn comparison_text(comparison: &Comparison, arms: &[Arm], options: Options<'
 
 /// Renders what `write` writes, wrapped to the width of `options` where possible.
 pub fn to_text(options: Options<'_>, write: impl FnOnce(&mut Document)) -> String {
+    render(Detail::Summary, options, write)
+}
+
+fn render(detail: Detail, options: Options<'_>, write: impl FnOnce(&mut Document)) -> String {
     let mut terminal = Terminal {
         out: String::new(),
         width: options.width.clamp(40, 200),
         color: options.color,
     };
-    terminal.blocks(Document::build(Detail::Summary, 0, write).blocks(), 0);
+    terminal.blocks(Document::build(detail, 0, write).blocks(), 0);
     terminal.out
 }
 
@@ -58,7 +69,7 @@ impl Terminal {
     fn blocks(&mut self, blocks: &[Block], depth: usize) {
         for (index, block) in blocks.iter().enumerate() {
             match block {
-                Block::Verdict(badge, counted, code) => self.verdict(badge, counted, *code),
+                Block::Verdict(badge, reason, code) => self.verdict(badge, reason, *code),
                 Block::Title(title) => self.heading(title),
                 Block::Lead(text) | Block::Paragraph(text) => {
                     self.wrapped(2, &text.plain(": "), text.badge.as_ref());
@@ -104,15 +115,21 @@ impl Terminal {
         }
     }
 
-    fn verdict(&mut self, badge: &Badge, counted: &str, code: u8) {
-        let (word, counted, exit) = (sanitize(&badge.word), sanitize(counted), format!("exit {code}"));
-        let used = length(&word) + 2 + length(&counted) + exit.len();
-        let padding = " ".repeat(self.width.saturating_sub(used).max(2));
+    fn verdict(&mut self, badge: &Badge, reason: &str, code: u8) {
+        let (word, exit) = (sanitize(&badge.word), format!("exit {code}"));
+        let indent = length(&word) + 2;
+        let room = self.width.saturating_sub(indent + 2 + exit.len());
+        let mut lines = wrap(&sanitize(reason), room).into_iter();
         let word = self.styled(&format!("1;{}", color(badge.tone)), &word);
-        self.out.push_str(&format!("{word}  {counted}{padding}{exit}\n"));
+        let first = lines.next().unwrap_or_default();
+        self.out.push_str(&format!("{word}  {first:room$}  {exit}\n"));
+        lines.for_each(|line| self.line(indent, &line, None));
     }
 
     fn heading(&mut self, text: &str) {
+        if text.is_empty() {
+            return self.out.push('\n');
+        }
         let gap = if self.out.is_empty() { "" } else { "\n" };
         let text = self.styled("1", &sanitize(text));
         self.out.push_str(&format!("{gap}{text}\n"));
@@ -370,7 +387,19 @@ fn wrap(text: &str, width: usize) -> Vec<String> {
 
 /// The words of `text`, a number with its unit as one.
 fn words(text: &str) -> Vec<String> {
-    const UNITS: [&str; 8] = ["ns", "\u{b5}s", "ms", "s", "min", "%", "KiB", "MiB"];
+    const UNITS: [&str; 11] = [
+        "lost",
+        "wrong",
+        "conflicting",
+        "ns",
+        "\u{b5}s",
+        "ms",
+        "s",
+        "min",
+        "%",
+        "KiB",
+        "MiB",
+    ];
     let mut words: Vec<String> = Vec::new();
     for word in text.split(' ') {
         let is_unit = UNITS.contains(&word.trim_end_matches([',', '.', ')', ';']));

@@ -23,16 +23,20 @@ pub(super) fn averages(doc: &mut Document, window: &WindowSummary) {
     }
 }
 
+/// The rates of successes and of requests.
+pub(super) fn throughput(window: &WindowSummary) -> Option<String> {
+    let [goodput, rate] = [window.goodput()?, window.rate()?].map(unit::digits);
+    Some(format!(
+        "throughput: {goodput} successful responses/s ({rate} requests/s sent)"
+    ))
+}
+
 /// The rate, bytes and statuses of all requests.
 pub(super) fn traffic(doc: &mut Document, window: &WindowSummary) {
-    let Some((goodput, rate)) = window.goodput().zip(window.rate()) else {
+    let Some(throughput) = throughput(window) else {
         return;
     };
-    let mut parts = vec![format!(
-        "{} successful responses/s ({} requests/s sent)",
-        unit::digits(goodput),
-        unit::digits(rate)
-    )];
+    let mut parts = vec![throughput];
     for (bytes, verb) in [
         (window.counts.bytes_sent, "sent"),
         (window.counts.bytes_received, "received"),
@@ -40,7 +44,7 @@ pub(super) fn traffic(doc: &mut Document, window: &WindowSummary) {
         let pace = unit::bytes((bytes as f64 * 1e9 / window.length as f64) as u64);
         parts.extend((bytes > 0).then(|| format!("{} {verb} ({pace}/s)", unit::bytes(bytes))));
     }
-    doc.paragraph(format!("throughput: {}", parts.join(", ")));
+    doc.paragraph(parts.join(", "));
     if !window.statuses.is_empty() {
         doc.paragraph(format!(
             "statuses: {}",
@@ -122,7 +126,7 @@ pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, time: &Timeline)
 }
 
 /// At most `most` characters of `name`, from both of its ends.
-fn shortened(name: &str, most: usize) -> String {
+pub(super) fn shortened(name: &str, most: usize) -> String {
     let mut characters: Vec<char> = name.chars().collect();
     if let Some(excess @ 1..) = characters.len().checked_sub(most) {
         characters.splice(most / 2..=most / 2 + excess, ['\u{2026}']);

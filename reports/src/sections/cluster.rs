@@ -1,15 +1,12 @@
-//! The section on a cluster: its nodes over time, its failovers, and when it had no leader or several.
+//! The section on a cluster: its failovers, and when it had no leader or several.
 
 use tally_history::{ClusterSummary, RolePeriod};
 
-use crate::chart::{self, Timeline};
 use crate::document::Document;
-use crate::run_report::TrialReport;
 use crate::table::{Table, Text};
 use crate::unit;
 
-pub(super) fn cluster(doc: &mut Document, cluster: &ClusterSummary, trial: &TrialReport, time: &Timeline) {
-    doc.chart(|| chart::cluster(time, cluster, &trial.faults));
+pub(super) fn cluster(doc: &mut Document, cluster: &ClusterSummary) {
     let rows = cluster.failovers.iter().map(|failover| {
         let after = |nanos: Option<u64>| {
             nanos.map_or_else(

@@ -92,6 +92,23 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
     });
 }
 
+/// A fault in one line.
+pub(super) fn line(fault: &FaultRecord) -> Text {
+    let (tone, word, result) = match (problem(fault), &fault.recovered) {
+        (Some(problem), _) => (Tone::Doubtful, "unverified", problem.to_owned()),
+        _ if fault.had_no_outage() => (Tone::Good, "verified", "no outage".to_owned()),
+        (_, None) => (Tone::Good, "verified", "no recovery was observed".to_owned()),
+        (_, step) => (
+            Tone::Good,
+            "verified",
+            format!("recovered {}", since_effect(fault, step.as_ref())),
+        ),
+    };
+    let at = unit::moment(fault.effective.as_ref().map_or(fault.planned, |effect| effect.at));
+    let what = super::breakdown::shortened(&phrase::fault(fault), 60);
+    Text::badge(tone, &format!("{word} {}", fault.name)).then(format!("{what} at {at}; {result}"))
+}
+
 /// The writes that `fault` lost or corrupted; a range if another fault may have lost some of them.
 fn losses(found: Option<&Correctness>, fault: &str) -> String {
     let of = |counts: &BTreeMap<String, u64>| counts.get(fault).copied().unwrap_or(0);
@@ -122,7 +139,7 @@ fn since_effect(fault: &FaultRecord, step: Option<&Effect>) -> String {
 }
 
 /// Why a fault is unverified; none if both its effect and its end were observed.
-fn problem(fault: &FaultRecord) -> Option<&str> {
+pub(super) fn problem(fault: &FaultRecord) -> Option<&str> {
     match (&fault.problem, &fault.effective, &fault.healed) {
         (Some(problem), ..) => Some(problem),
         (_, None, _) => Some("no effect was observed"),

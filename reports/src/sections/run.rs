@@ -2,15 +2,15 @@
 
 use tally_history::{Counts, FaultRecord, Function, Metric};
 
-use super::{faults, trial};
+use super::{evidence, faults, headline, trial};
 use crate::document::Detail::{Brief, Full, Summary};
 use crate::document::Document;
 use crate::metric::FAULT_METRICS;
 use crate::plugin::{Plugins, Subject};
-use crate::run_report::{Correctness, RunReport, TrialReport, Warning};
+use crate::run_report::{Correctness, ExpectationLine, RunReport, TrialReport, Warning};
 use crate::service::sections_of;
 use crate::statistics::median;
-use crate::table::{Layout, Table, Text, Tone};
+use crate::table::{Layout, Table, Text};
 use crate::{phrase, row, unit};
 
 const METHOD: [(&str, &str); 8] = [
@@ -56,12 +56,33 @@ const METHOD: [(&str, &str); 8] = [
 pub(crate) fn run(doc: &mut Document, report: &RunReport, plugins: Plugins<'_>) {
     let system = sections_of(plugins, report.trials.iter());
     let subject = system.subject();
-    header(doc, report);
-    doc.section(Full, "summary", |doc| doc.tiles(tiles(report, subject)));
-    doc.section(Brief, "expectations", |doc| expectations(doc, report));
+    headline::headline(doc, report);
+    if !doc.shows(Full) {
+        identity(doc, report);
+    }
+    let summary = |doc: &mut Document| doc.section(Full, "summary", |doc| doc.tiles(tiles(report, subject)));
+    let is_pass = report.verdict == "PASS";
+    if is_pass {
+        summary(doc);
+    } else if let Some(worst) = report.worst_trial() {
+        let which = (report.trials.len() > 1).then(|| format!(" from trial {}", worst.number));
+        doc.section(Full, format!("evidence{}", which.unwrap_or_default()), |doc| {
+            evidence::opening(doc, worst)
+        });
+    }
+    doc.section(Brief, "expectations", |doc| {
+        expectations(doc, &Vec::from_iter(&report.expectations))
+    });
     // A page is read from the top; in a terminal, the end stays on the screen.
     if doc.shows(Full) {
-        warnings(doc, report);
+        warnings(doc, report, usize::MAX);
+    }
+    if !is_pass {
+        let whole = report.worst_trial().and_then(|worst| worst.summary.window(""));
+        if let Some(whole) = whole.filter(|whole| !whole.failures.is_empty()) {
+            doc.section(Full, "errors", |doc| trial::requests(doc, whole));
+        }
+        summary(doc);
     }
     if let [only] = &report.trials[..] {
         trial::trial(doc, only, system, true);
@@ -81,9 +102,10 @@ pub(crate) fn run(doc: &mut Document, report: &RunReport, plugins: Plugins<'_>) 
         faults::gaps(doc, report);
     });
     if !doc.shows(Full) {
-        warnings(doc, report);
+        warnings(doc, report, usize::MAX);
     }
     doc.section(Full, "environment", |doc| {
+        identity(doc, report);
         let rows = report.environment.iter().map(|(name, value)| [name, value]);
         doc.table(Table::new(["name", "value"], rows).layout(Layout::Words));
     });
@@ -101,15 +123,7 @@ pub(crate) fn run(doc: &mut Document, report: &RunReport, plugins: Plugins<'_>) 
     });
 }
 
-fn header(doc: &mut Document, report: &RunReport) {
-    let tone = match report.verdict.as_str() {
-        "PASS" => Tone::Good,
-        "FAIL" | "UNSAFE" | "BUG" => Tone::Bad,
-        _ => Tone::Doubtful,
-    };
-    let held: Vec<Option<bool>> = report.expectations.iter().map(|line| line.held).collect();
-    let counted = counted(&report.verdict, &held, !report.trials.is_empty());
-    doc.verdict(tone, &report.verdict, counted, report.exit_code);
+fn identity(doc: &mut Document, report: &RunReport) {
     let mut facts = vec![
         ("run", report.run_id.clone()),
         ("seed", report.seed.to_string()),
@@ -117,61 +131,14 @@ fn header(doc: &mut Document, report: &RunReport) {
         ("plan", report.plan.clone()),
     ];
     if doc.shows(Full) {
-        doc.title(if report.title.is_empty() {
-            &report.name
-        } else {
-            &report.title
-        });
         facts.push(("trials", report.trials.len().to_string()));
         facts.push(("exit code", report.exit_code.to_string()));
-    }
-    doc.lead(&report.sentence);
-    if let Some(breakdown) = report
-        .trials
-        .first()
-        .and_then(|trial| trial.summary.breakdown.as_ref())
-    {
-        let mut load = vec![("url", breakdown.url.clone())];
-        // Older summaries list the nodes that got no load only with the cluster.
-        let cluster = report
-            .trials
-            .first()
-            .and_then(|trial| trial.summary.cluster.as_ref());
-        let nodes = match (breakdown.node_count, cluster) {
-            (0, Some(cluster)) if !breakdown.nodes.is_empty() => cluster.nodes.len(),
-            (count, _) => count,
-        };
-        load.extend((nodes > 1).then(|| ("nodes", nodes.to_string())));
-        if let [only] = &breakdown.endpoints[..] {
-            load.push(("request", only.request.clone()));
-        }
-        doc.facts(load);
     }
     doc.facts(facts);
 }
 
-/// `all 5 expectations held`, `1 of 4 expectations failed`.
-fn counted(verdict: &str, held: &[Option<bool>], has_trials: bool) -> String {
-    let count = |result| held.iter().filter(|held| **held == result).count();
-    let (all, failed, unknown) = (held.len(), count(Some(false)), count(None));
-    let s = if all == 1 { "" } else { "s" };
-    // A run without evidence must not look like a success in its first line.
-    let but = if verdict == "PASS" { "" } else { ", but see below" };
-    match (failed, unknown) {
-        _ if verdict == "UNSAFE" => "a correctness guarantee was violated".into(),
-        _ if verdict == "SETUP FAILED" && !has_trials => "nothing was measured".into(),
-        _ if all == 0 => format!("no expectations{but}"),
-        (0, 0) if all == 1 => format!("the expectation held{but}"),
-        (0, 0) => format!("all {all} expectations held{but}"),
-        (0, _) if all == 1 => "the expectation could not be evaluated".into(),
-        (0, _) => format!("{unknown} of {all} expectation{s} could not be evaluated"),
-        (_, 0) => format!("{failed} of {all} expectation{s} failed"),
-        _ => format!("{failed} of {all} expectation{s} failed, {unknown} could not be evaluated"),
-    }
-}
-
-fn expectations(doc: &mut Document, report: &RunReport) {
-    let rows = report.expectations.iter().map(|line| {
+pub(super) fn expectations(doc: &mut Document, lines: &[&ExpectationLine]) {
+    let rows = lines.iter().map(|line| {
         let (tone, word) = phrase::held(line.held);
         row![
             Text::badge(tone, word),
@@ -182,17 +149,17 @@ fn expectations(doc: &mut Document, report: &RunReport) {
     });
     let mut table = Table::new(["result", "expectation", "measured", "window"], rows).layout(Layout::Words);
     if doc.shows(Full) {
-        for (row, line) in table.rows.iter_mut().zip(&report.expectations) {
+        for (row, line) in table.rows.iter_mut().zip(lines) {
             row[3] = phrase::window(&line.when).into();
         }
     }
     doc.table(table);
-    if report.expectations.is_empty() {
+    if lines.is_empty() {
         doc.note("The experiment expects nothing.");
     }
 }
 
-fn warnings(doc: &mut Document, report: &RunReport) {
+pub(super) fn warnings(doc: &mut Document, report: &RunReport, most: usize) {
     // If nothing ran, the sentence at the top already says why.
     if report.trials.is_empty()
         && matches!(&report.warnings[..], [only] if only.code == "not-played")
@@ -209,7 +176,8 @@ fn warnings(doc: &mut Document, report: &RunReport) {
     };
     let heading = format!("warnings ({})", report.warnings.len());
     doc.section(Brief, heading, |doc| {
-        doc.warnings(report.warnings.iter().map(item));
+        doc.warnings(report.warnings.iter().take(most).map(item));
+        doc.more(report.warnings.len().saturating_sub(most), "warning");
     });
 }
 
@@ -228,7 +196,7 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
         windows.map(|window| of(&window.counts)).sum::<u64>()
     };
     let (offered, succeeded) = (sum(|counts| counts.offered), sum(|counts| counts.answered));
-    let counted = format!("{} of {} offered", unit::count(succeeded), unit::count(offered));
+    let counted = format!("{} of {} requests", unit::count(succeeded), unit::count(offered));
     let mut tiles = vec![
         (
             "p50 latency",
@@ -261,12 +229,9 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
         .filter_map(|trial| trial.correctness.as_ref());
     let read_back = checked.filter(|found| subject.needs_read_back && found.reads > 0);
     if read_back.clone().next().is_some() {
-        let acknowledged = unit::count(read_back.clone().map(|found| found.accepted).sum());
-        let lost = Text::from(unit::count(read_back.map(Correctness::lost_or_corrupted).sum()));
-        tiles.push((
-            faults::LOST_WRITES,
-            lost.note(format!("of {acknowledged} acknowledged")),
-        ));
+        let count: u64 = read_back.map(Correctness::lost_or_corrupted).sum();
+        let place = if count > 0 { 0 } else { tiles.len() };
+        tiles.insert(place, (faults::LOST_WRITES, unit::count(count).into()));
     }
     if report.trials.iter().any(|trial| !trial.faults.is_empty()) {
         for metric in subject.fault_metrics.iter().chain(&FAULT_METRICS) {
@@ -305,38 +270,4 @@ fn over_trials(
         (all, known) if known == all => format!("median of {all} trials, {range}"),
         (all, known) => format!("median of {known} of {all} trials, {range}"),
     })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// The count of expectations reads as a sentence in every case, and an unknown one is never called held.
-    #[test]
-    fn expectations_are_counted_in_words() {
-        for (held, expected) in [
-            (&[][..], "no expectations"),
-            (&[Some(true)], "the expectation held"),
-            (&[Some(true), Some(true)], "all 2 expectations held"),
-            (&[Some(true), Some(false)], "1 of 2 expectations failed"),
-            (&[Some(true), None], "1 of 2 expectations could not be evaluated"),
-            (
-                &[None, Some(false)],
-                "1 of 2 expectations failed, 1 could not be evaluated",
-            ),
-        ] {
-            assert_eq!(counted("PASS", held, false), expected);
-        }
-        for (verdict, held, expected) in [
-            (
-                "INCONCLUSIVE",
-                &[Some(true)][..],
-                "the expectation held, but see below",
-            ),
-            ("UNSAFE", &[], "a correctness guarantee was violated"),
-            ("SETUP FAILED", &[None], "nothing was measured"),
-        ] {
-            assert_eq!(counted(verdict, held, false), expected);
-        }
-    }
 }

@@ -1,23 +1,20 @@
 //! The sections on one trial.
 
-use tally_history::{Second, Step, WindowSummary};
+use tally_history::{Second, WindowSummary};
 
-use super::{breakdown, cluster, faults, workload};
+use super::{breakdown, cluster, evidence, faults, workload};
 use crate::chart::{self, Timeline};
 use crate::document::Detail::{Brief, Full, Summary};
 use crate::document::Document;
 use crate::plugin::{Sections, Slot, Subject};
-use crate::run_report::{AgentFacts, Correctness, GeneratorFacts, TrialReport};
-use crate::table::{Layout, Table, Text, Tone, named_row};
+use crate::run_report::{AgentFacts, GeneratorFacts, TrialReport};
+use crate::table::{Table, Text, Tone, named_row};
 use crate::{phrase, row, unit};
 
-const COLUMNS: [&str; 11] = [
-    "offered",
+const COLUMNS: [&str; 8] = [
+    "requests",
     "succeeded",
-    "refused",
-    "failed",
-    "timeout",
-    "reset",
+    "errors",
     "p50",
     "p95",
     "p99",
@@ -29,7 +26,13 @@ const COLUMNS: [&str; 11] = [
 pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sections, is_only: bool) {
     let (summary, subject, time) = (&trial.summary, system.subject(), Timeline::of(trial));
     if let Some(nodes) = &summary.cluster {
-        doc.section(Brief, "cluster", |doc| cluster::cluster(doc, nodes, trial, &time));
+        doc.section(Brief, "cluster", |doc| {
+            // The evidence at the top of the page has these lanes already.
+            if !is_only || trial.correctness.iter().all(|found| found.violations.is_empty()) {
+                doc.chart(|| chart::lanes(&time, trial));
+            }
+            cluster::cluster(doc, nodes);
+        });
     }
     doc.section(Brief, "latency", |doc| {
         if summary.torn {
@@ -87,7 +90,7 @@ pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sectio
     doc.section(Summary, "correctness", |doc| match &trial.correctness {
         Some(found) => {
             system.trial(doc, Slot::Correctness, trial);
-            evidence(doc, found, &trial.faults);
+            evidence::all(doc, found, &trial.faults);
         }
         None => doc.paragraph(Text::badge(Tone::Doubtful, "not checked")),
     });
@@ -117,19 +120,24 @@ pub(super) fn overview(doc: &mut Document, trials: &[TrialReport], subject: &Sub
     for trial in trials.iter().take(doc.limit(20, 200)) {
         invalid(doc, trial, subject, &format!("trial {}: ", trial.number));
     }
-    let rows = trials.iter().filter_map(|trial| {
-        let mark = if trial.validity().counts() {
-            ""
-        } else {
-            " (invalid)"
-        };
-        Some((format!("trial {}{mark}", trial.number), trial.summary.window("")?))
-    });
+    let rows = trials
+        .iter()
+        .filter_map(|trial| Some((label(trial), trial.summary.window("")?)));
     doc.table(table("", rows.collect()));
 }
 
+/// The name of a trial in a table.
+pub(super) fn label(trial: &TrialReport) -> String {
+    let mark = if trial.validity().counts() {
+        ""
+    } else {
+        " (invalid)"
+    };
+    format!("trial {}{mark}", trial.number)
+}
+
 /// Warns above the timings of an invalid trial.
-fn invalid(doc: &mut Document, trial: &TrialReport, subject: &Subject, which: &str) {
+pub(super) fn invalid(doc: &mut Document, trial: &TrialReport, subject: &Subject, which: &str) {
     if let Some(reason) = trial.validity().reason() {
         let text = format!(
             "{which}{reason}, so its timings say nothing about the {}",
@@ -165,34 +173,15 @@ fn windows(doc: &mut Document, trial: &TrialReport) {
     doc.table(table("window", rows.collect()));
 }
 
-/// A table of [`COLUMNS`], without timeouts or resets if there are none.
 fn table(first: &'static str, rows: Vec<(String, &WindowSummary)>) -> Table {
-    let shown = [0, 1].map(|kind| rows.iter().any(|(_, window)| unanswered(window)[kind] > 0));
-    let columns = COLUMNS.into_iter().filter(|name| match *name {
-        "timeout" => shown[0],
-        "reset" => shown[1],
-        _ => true,
-    });
-    let rows = rows
-        .into_iter()
-        .map(|(name, window)| numbers(name, window, shown));
-    Table::new([first].into_iter().chain(columns), rows)
-}
-
-/// The requests that timed out, and those that lost their connection.
-const fn unanswered(window: &WindowSummary) -> [u64; 2] {
-    [
-        window.counts.timeout.saturating_sub(window.counts.reset),
-        window.counts.reset,
-    ]
+    let rows = rows.into_iter().map(|(name, window)| numbers(name, window));
+    Table::new([first].into_iter().chain(COLUMNS), rows)
 }
 
 /// The row of [`COLUMNS`].
-fn numbers(name: String, window: &WindowSummary, shown: [bool; 2]) -> Vec<Text> {
+fn numbers(name: String, window: &WindowSummary) -> Vec<Text> {
     let (counts, latency) = (&window.counts, &window.latency);
-    let shares = [counts.answered, counts.refused, counts.failed].into_iter();
-    let unanswered = unanswered(window).into_iter().zip(shown);
-    let shares = shares.chain(unanswered.filter_map(|(count, is_shown)| is_shown.then_some(count)));
+    let shares = [counts.answered, counts.refused + counts.failed + counts.timeout];
     let shares = shares.map(|count| unit::share(count, counts.offered));
     let times = [
         (0.5, latency.p50),
@@ -211,17 +200,14 @@ fn numbers(name: String, window: &WindowSummary, shown: [bool; 2]) -> Vec<Text> 
     )
 }
 
-fn requests(doc: &mut Document, window: &WindowSummary) {
+pub(super) fn requests(doc: &mut Document, window: &WindowSummary) {
     let counts = &window.counts;
-    let always = [
-        (counts.offered, "offered"),
-        (counts.accepted, "accepted"),
-        (counts.answered, "succeeded"),
-        (counts.refused, "refused"),
-    ];
+    let always = [(counts.offered, "in all"), (counts.answered, "succeeded")];
     let rare = [
-        (counts.failed, "failed"),
-        (counts.timeout, "without a response"),
+        (
+            counts.refused + counts.failed + counts.timeout,
+            "ended in an error",
+        ),
         (counts.undecided, "not evaluated"),
         (counts.late, "sent late (by over 5 ms)"),
         (counts.dropped, "never sent"),
@@ -240,47 +226,6 @@ fn requests(doc: &mut Document, window: &WindowSummary) {
         doc.paragraph(format!("requests: {}", parts.join(", ")));
     }
     super::errors::causes(doc, window);
-}
-
-/// Gaps in the history, and the first violations with the operations that prove them.
-fn evidence(doc: &mut Document, found: &Correctness, faults: &[tally_history::FaultRecord]) {
-    for gap in found.gaps.iter().take(doc.limit(5, 64)) {
-        doc.paragraph(Text::badge(Tone::Doubtful, "gap in the history").then(gap));
-    }
-    let row = |step: &Step| {
-        let (request, response) = (&step.transcript.request, &step.transcript.response);
-        row![
-            step.name(),
-            step.interval(),
-            Text::code(request),
-            Text::code(response)
-        ]
-    };
-    for (index, violation) in found.violations.iter().take(doc.limit(3, 64)).enumerate() {
-        let steps = violation.evidence.iter();
-        if violation.evidence.is_empty() {
-            doc.lines([violation.to_string()]);
-        }
-        doc.fold(violation.to_string(), index < 3, |doc| {
-            if index < doc.charted(8) {
-                doc.chart(|| chart::violation(violation, faults, chart::Clock::Time));
-            }
-            if doc.shows(Full) {
-                let head = ["operation", "time", "request", "response"];
-                doc.table(Table::new(head, steps.map(row)).layout(Layout::Words));
-            } else {
-                doc.lines(steps.map(Step::to_string));
-            }
-        });
-    }
-    // The first examples repeat the violations.
-    doc.lines(
-        found
-            .examples
-            .iter()
-            .skip(found.violations.len())
-            .take(doc.limit(5, 64)),
-    );
 }
 
 fn generator(doc: &mut Document, facts: &GeneratorFacts) {

@@ -114,7 +114,7 @@ fn notes(summary: &WorkloadSummary) -> Vec<String> {
 }
 
 /// What was tested and what it cost, in one sentence.
-fn sentence(summary: &WorkloadSummary) -> String {
+pub(super) fn sentence(summary: &WorkloadSummary) -> String {
     let sizes = || summary.sizes.iter().map(|(_, [_, there, _])| *there);
     let (first, most) = (sizes().next().unwrap_or(0), sizes().max().unwrap_or(0));
     let turns = match summary.flaps {

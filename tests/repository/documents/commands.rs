@@ -66,7 +66,8 @@ fn refusal(line: &Line) -> Option<String> {
             return None; // `--help` and `--version`
         }
         let error = error.to_string();
-        let is_short = ["were not provided", "none was supplied"].map(|words| error.contains(words));
+        let is_short =
+            ["were not provided", "none was supplied", "'COMMAND'"].map(|words| error.contains(words));
         return (!line.is_mention || !is_short.contains(&true)).then_some(error);
     }
     let plays = ["run", "sim", "up"].contains(&line.words[1].as_str());

@@ -8,7 +8,8 @@ use tally_config::Meaning;
 use super::assert_generated;
 
 /// Each page in `docs/reference/keys/`, and the places in a file that it covers. The first match counts.
-const PAGES: [(&str, &str); 8] = [
+const PAGES: [(&str, &str); 9] = [
+    ("alternatives", super::spellings::ALTERNATIVES),
     (
         "platform",
         "platform load.expr fault.member fault.operation fault.part fault.duplicate fault.reorder fault.cache fault.how fault.offset",
@@ -89,6 +90,10 @@ fn type_of(key: &Value, documented: &[(&str, &str)]) -> String {
     if let Some(forms) = key["oneOf"].as_array().or(key["anyOf"].as_array()) {
         let mut forms: Vec<String> = forms.iter().map(|form| type_of(form, documented)).collect();
         forms.dedup();
+        // Any string covers the names that the schema suggests.
+        if forms.iter().any(|form| form == "a string") {
+            forms.retain(|form| !form.starts_with('`') || form.starts_with("`true`"));
+        }
         return forms.join(" or ");
     }
     match key["type"].as_str() {
@@ -127,6 +132,7 @@ fn page_of(name: &Meaning, model_keys: &[&str]) -> String {
         None => return "docs/reference/experiment-file.md".to_owned(),
         Some(_) if model_keys.iter().any(|key| is_within(name, key)) => "model",
         Some(_) if name.place == "fault.role" && !name.is_key() => "platform",
+        Some(_) if name.place == "load.pattern" && name.name == "ramp" => "alternatives",
         Some((page, _)) => page,
     };
     format!("docs/reference/keys/{page}.md")

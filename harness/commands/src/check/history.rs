@@ -48,11 +48,11 @@ pub(crate) struct HistoryFlags {
     #[arg(long)]
     failed_cas_is_mismatch: bool,
     /// Also write a page with a picture of each violation.
-    #[arg(long, value_name = "FILE.html", requires = "model", value_parser = page)]
+    #[arg(long = "out", alias = "html", value_name = "FILE.html", requires = "model", value_parser = page)]
     html: Option<PathBuf>,
 }
 
-/// Keeps `--html *.edn` from overwriting a history.
+/// Keeps `--out *.edn` from overwriting a history.
 fn page(text: &str) -> Result<PathBuf, &'static str> {
     let path = PathBuf::from(text);
     path.extension()

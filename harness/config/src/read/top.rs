@@ -28,7 +28,7 @@ keys! {
         trials: u32 = Kind::integer(1, 1_000), default 1;
         /// The service under test.
         target: Option<Table<TargetKeys>>;
-        /// Programs and clusters that Tally starts, in this order and before the `command` of the target.
+        /// Programs and clusters that Tally starts, in this order.
         program: Vec<Reader> = Kind::Tables(ProgramKeys::SECTION);
         /// The requests to send; at least one table.
         load: Vec<Table<LoadKeys>>, required;
@@ -99,7 +99,7 @@ pub(super) fn read(
             diagnostics
                 .at(&file.place, "F0202", "`[target]` is missing in the file")
                 .label("this build of Tally has no built-in system to test")
-                .help("add `[target]` with the `url` of your service, or with a `command` that starts it");
+                .help("add `[target]` with the `url` of your service, or a `[[program]]` that starts it");
             return None;
         }
     };

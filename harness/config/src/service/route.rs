@@ -188,7 +188,7 @@ impl Service {
         if self.programs.is_empty() {
             table.refuse(
                 &["dependencies", "links"],
-                "it applies to programs that Tally starts: add `command`",
+                "it applies to programs that Tally starts: add a `[[program]]`",
                 diagnostics,
             );
         }

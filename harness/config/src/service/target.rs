@@ -99,7 +99,7 @@ pub(crate) fn read_target(
         && programs.is_empty()
         && !["url", "command", "workload"].iter().any(|key| target.has(key))
     {
-        let help = "add `url = \"http://127.0.0.1:8080\"`, or a `command` that starts it";
+        let help = "add `url = \"http://127.0.0.1:8080\"`, or a `[[program]]` that starts it";
         target.lacks("[target] does not say where the service is", help, diagnostics);
     }
     if keys.cert.is_some() != keys.key.is_some() {

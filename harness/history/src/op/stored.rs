@@ -11,25 +11,38 @@ use crate::status::{Code, Meaning, Status};
 
 #[derive(Serialize, Deserialize)]
 struct Stored<'a> {
+    /// The number of the request in the trial, from 0.
     n: u64,
+    /// The index of its `[[load]]`.
     load: u16,
+    /// The index of its step, among those of the load in `contract.json`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     step: Option<u16>,
+    /// The index of the node that got its last attempt, among the `nodes` in `contract.json`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     node: Option<u16>,
+    /// The request as in the experiment, with placeholders.
     request: Cow<'a, str>,
+    /// When it was due.
     intended: u64,
+    /// When its first attempt began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     sent: Option<u64>,
+    /// When the first byte of the response arrived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     first_byte: Option<u64>,
+    /// When the response was complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     done: Option<u64>,
+    /// When Tally stopped waiting for a response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     gave_up: Option<u64>,
+    /// Its outcome.
     fate: Outcome,
+    /// Why it did not succeed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     cause: Option<Cause>,
+    /// The status of the response: a number in HTTP, otherwise a name; 0 without a response.
     status: StoredStatus,
     /// The number of a gRPC status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -37,45 +50,62 @@ struct Stored<'a> {
     /// An error of commands that rules out any effect of this attempt.
     #[serde(default, skip_serializing_if = "Not::not")]
     definite: bool,
+    /// The name of an error that is no HTTP status, such as `UNAVAILABLE` or `40001`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     code: Option<Cow<'a, str>>,
+    /// How often it was sent.
     attempts: u32,
+    /// The bytes sent, without TLS.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     tx: u32,
+    /// The bytes received, without TLS.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     rx: u32,
+    /// How many attempts repeated one that raced with the close of an idle connection.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     resent: u32,
+    /// How many redirects were followed.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     redirects: u8,
+    /// An earlier attempt may have taken effect too.
     #[serde(default, skip_serializing_if = "Not::not")]
     may_repeat: bool,
+    /// It succeeded, but its status acknowledges no write: a redirect, or an error that a check expects.
     #[serde(default, skip_serializing_if = "Not::not")]
     unconfirmed: bool,
+    /// It is an acknowledged write that must be read back.
     #[serde(default, skip_serializing_if = "Not::not")]
     owed: bool,
+    /// The name of the check that the response failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     unmet: Option<Cow<'a, str>>,
+    /// That check failed only on the duration.
     #[serde(default, skip_serializing_if = "Not::not")]
     too_slow: bool,
+    /// The user logged in again after this response, and repeated the request.
     #[serde(default, skip_serializing_if = "Not::not")]
     session_expired: bool,
+    /// With `reads` or `writes`: the `key`, the `value`, and whether it is a `write`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     access: Option<Access<'a>>,
+    /// With a model: the operation.
     #[serde(
         default,
         deserialize_with = "present",
         skip_serializing_if = "Option::is_none"
     )]
     input: Option<Cow<'a, Value>>,
+    /// With a model: its result.
     #[serde(
         default,
         deserialize_with = "present",
         skip_serializing_if = "Option::is_none"
     )]
     output: Option<Cow<'a, Value>>,
+    /// The cause in words.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     reason: Option<Cow<'a, str>>,
+    /// Excerpts of the `request` as it was sent, and of the `response`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     transcript: Option<Cow<'a, Transcript>>,
 }

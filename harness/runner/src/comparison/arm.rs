@@ -146,7 +146,7 @@ fn place(program: &str, own: &Experiment) -> usize {
         let is_script = !word.starts_with('-') && end.starts_with(|c: char| c.is_ascii_alphabetic());
         is_script.then_some(end)
     };
-    let service = own.service().and_then(|service| service.programs.last());
+    let service = own.service().and_then(|service| service.targets().pop());
     let mut words = service.into_iter().flat_map(|service| &service.command);
     let script =
         kind(program).and_then(|end| words.position(|word| kind(word.text()).as_ref() == Some(&end)));

@@ -14,7 +14,11 @@ pub fn check_line(report: &CheckReport) -> String {
         .chain(late)
         .map(|(name, count)| format!("{name} {count}"))
         .collect();
-    let totals = format!("{} of {} accepted answered", report.answered, report.accepted);
+    let totals = if report.is_asynchronous {
+        format!("{} of {} accepted answered", report.answered, report.accepted)
+    } else {
+        format!("{} requests succeeded", report.accepted)
+    };
     [&[totals, counts.join(", ")], &report.notes[..]]
         .concat()
         .join("; ")
@@ -63,8 +67,8 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
     if !check.is_asynchronous {
         // None of these is a violation, but the user should see one reason for each.
         let kinds = [
-            ("refused", &check.declined),
-            ("failed", &check.failed),
+            ("error", &check.declined),
+            ("error", &check.failed),
             ("late", &check.late),
         ];
         examples.extend(kinds.into_iter().filter_map(|(name, finding)| {
@@ -86,6 +90,7 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
         reads: check.reads,
         by_fault: check.by_fault.clone(),
         maybe_by_fault: check.maybe_by_fault.clone(),
+        losses: check.losses.clone(),
         extra: tally_history::Extra::default(),
         gaps: check.gaps.describe(),
         examples,

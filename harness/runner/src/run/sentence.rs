@@ -19,7 +19,7 @@ pub(super) fn sentence(
 ) -> String {
     let parts = [
         cause(exit, expectations, trials, warnings),
-        failed_endpoints(trials),
+        failed_endpoints(trials).filter(|_| sum(trials, |check| check.accepted) > 0),
         requests(exit, trials),
         redirects(trials),
         faults(trials),
@@ -83,7 +83,7 @@ fn violations(trials: &[Judgement]) -> String {
             ("lost", &check.lost),
             ("wrong", &check.wrong),
             ("duplicated", &check.duplicated),
-            ("in conflict", &check.conflicting),
+            ("conflicting", &check.conflicting),
             ("overdue", &check.overdue),
             ("unexpected", &check.unexpected),
             (
@@ -156,9 +156,9 @@ fn requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
     let accepted = sum(trials, |check| check.accepted);
     if accepted == 0 {
         let none = if is_asynchronous {
-            "accepted"
+            "was accepted"
         } else {
-            "acknowledged"
+            "succeeded"
         };
         let found = trials
             .iter()
@@ -167,7 +167,7 @@ fn requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
         let example = example.map_or(String::new(), |example| format!(" ({example})"));
         let causes = causes(trials);
         let why = if causes.is_empty() { example } else { causes };
-        return Some(format!("No request was {none}{why}."));
+        return Some(format!("No request {none}{why}."));
     }
     let mut results = trials.iter().flat_map(|trial| &trial.check.checkers);
     // An acknowledgement alone shows nothing about losses; only reading back does.
@@ -176,7 +176,7 @@ fn requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
     let mut found = String::new();
     if is_tested && exit != Exit::Unsafe {
         found = format!(
-            "; {} lost, {} wrong, {} in conflict",
+            "; {} lost, {} wrong, {} conflicting",
             sum(trials, |check| check.lost.count),
             sum(trials, |check| check.wrong.count),
             sum(trials, |check| check.conflicting.count)
@@ -194,7 +194,7 @@ fn requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
     if let late @ 1.. = sum(trials, |check| check.late.count) {
         found += &format!("; {late} appeared late");
     }
-    // The checkers count the whole trial, and the tables the measure phase.
+    // Like the tables, this counts the measure phase.
     let measured = |of: fn(&Counts) -> u64| {
         windows(trials, "always")
             .map(|window| of(&window.counts))
@@ -204,20 +204,12 @@ fn requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
         measured(|counts| counts.offered),
         measured(|counts| counts.answered),
     );
-    let part = if answered < accepted {
-        format!(", {answered} of them in the measure phase")
-    } else {
-        String::new()
-    };
-    let others = match offered.saturating_sub(answered) {
+    let errors = match offered.saturating_sub(answered) {
         0 => String::new(),
-        count => format!(
-            " {count} of {offered} measured requests did not succeed{}.",
-            causes(trials)
-        ),
+        count => format!(", {count} did not{}", causes(trials)),
     };
     Some(format!(
-        "{accepted} requests were acknowledged{part}{found}.{others}"
+        "{answered} of {offered} requests succeeded{errors}{found}."
     ))
 }
 
@@ -504,7 +496,7 @@ mod tests {
             vec!["refused: request 0: GET /x: status 404".into()];
         let text = sentence(Exit::Inconclusive, &[], &[trial], &[warning("trial 1: late")]);
         assert!(
-            text.contains("acknowledged (refused: request 0: GET /x: status 404)."),
+            text.contains("succeeded (refused: request 0: GET /x: status 404)."),
             "{text}"
         );
     }
@@ -515,7 +507,7 @@ mod tests {
         assert!(text.starts_with("A program exited unexpectedly."), "{text}");
     }
 
-    /// A pass does not hide how many requests ended in an error, and each total names the phase that it counts.
+    /// A pass does not hide how many requests ended in an error, and counts what the tables count.
     #[test]
     fn failed_requests_of_a_service_are_reported() {
         let mut trial = trial(38, true);
@@ -524,7 +516,7 @@ mod tests {
         (counts.offered, counts.answered) = (120, 8);
         let text = sentence(Exit::Pass, &[], &[trial], &[]);
         assert!(
-            text.starts_with("38 requests were acknowledged, 8 of them in the measure phase. 112 of 120 measured requests did not succeed."),
+            text.starts_with("8 of 120 requests succeeded, 112 did not."),
             "{text}"
         );
     }
@@ -548,7 +540,7 @@ mod tests {
             at: 1,
             evidence: String::new(),
         });
-        let whole = "100 of 100 accepted requests were answered; 0 lost, 0 wrong, 0 in conflict. One fault was injected";
+        let whole = "100 of 100 accepted requests were answered; 0 lost, 0 wrong, 0 conflicting. One fault was injected";
         assert!(
             text(&faulty).starts_with(&format!("{whole}. ")),
             "{}",
@@ -572,7 +564,7 @@ mod tests {
         let text = |answered, valid| sentence(Exit::Pass, &[], &[trial(answered, valid)], &[]);
         assert!(text(100, true).ends_with("Latency p99: 2.0 ms."));
         assert!(text(8, true).ends_with("Maximum latency: 8.0 ms."));
-        assert!(text(8, false).ends_with("0 in conflict."));
+        assert!(text(8, false).ends_with("0 conflicting."));
         assert_eq!(text(0, true), "No request was accepted.");
     }
 }

@@ -106,7 +106,7 @@ pub(crate) fn print_ed25519() {
             public.verify(black_box(&statement), signature.as_ref()).unwrap();
         }),
     );
-    println!("| Ed25519 | sign | verify | 9 signatures and 14 verifications |\n|---|---|---|---|");
+    println!("\n| Ed25519 | sign | verify | 9 signatures and 14 verifications |\n|---|---|---|---|");
     for (name, (sign, verify)) in [("ed25519-dalek 3, strict", ours), ("ring 0.17", theirs)] {
         println!(
             "| {name} | {sign:.1?} | {verify:.1?} | {:.0?} |",

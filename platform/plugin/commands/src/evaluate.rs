@@ -41,7 +41,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
     if let Err(error) = std::fs::create_dir_all(into) {
         output.error(
             &format!("{}: {error}", into.display()),
-            Some("choose another place with --into"),
+            Some("choose another place with --out"),
         );
         return Exit::Environment;
     }
@@ -143,7 +143,7 @@ fn command(args: &Evaluate) -> String {
         .filter(|into| into.is_relative())
         .and_then(|into| into.to_str());
     if let Some(into) = into.filter(|into| into.chars().all(is_shell_safe)) {
-        command.push_str(&format!(" --into {into}"));
+        command.push_str(&format!(" --out {into}"));
     }
     command
 }

@@ -1,0 +1,137 @@
+//! What proves a verdict other than a pass: the lost writes, and the operations of each violation.
+
+use tally_history::{FaultRecord, Loss, Step};
+
+use super::breakdown::shortened;
+use crate::chart::{self, Timeline};
+use crate::document::Detail::Full;
+use crate::document::Document;
+use crate::run_report::{Correctness, TrialReport, Violation};
+use crate::table::{Layout, Table, Text, Tone};
+use crate::{row, unit};
+
+/// The most operations of a violation on one screen.
+const MAX_STEPS: usize = 4;
+
+/// What a page opens with if `trial` has a violation: the first one, and where and when the others happened.
+pub(super) fn opening(doc: &mut Document, trial: &TrialReport) {
+    let Some(found) = trial.correctness.as_ref().filter(|found| found.is_violated()) else {
+        return;
+    };
+    let Some(first) = found.violations.first() else {
+        return doc.lines(found.examples.iter().take(5));
+    };
+    doc.paragraph(described(first));
+    doc.fold("The operations that prove it", true, |doc| {
+        doc.table(operations(first))
+    });
+    doc.table(losses(&found.losses));
+    if trial.summary.cluster.is_some() || !trial.faults.is_empty() {
+        doc.chart(|| chart::lanes(&Timeline::of(trial), trial));
+    }
+    if first.evidence.iter().any(|step| step.model.is_some()) {
+        doc.chart(|| chart::violation(first, &trial.faults, chart::Clock::Time));
+    }
+}
+
+/// The same in a few lines.
+pub(super) fn first_violation(doc: &mut Document, trial: &TrialReport, width: usize) {
+    let Some(found) = trial.correctness.as_ref().filter(|found| found.is_violated()) else {
+        return;
+    };
+    let Some(first) = found.violations.first() else {
+        return doc.lines(found.examples.first());
+    };
+    doc.paragraph(described(first));
+    doc.lines(
+        first
+            .evidence
+            .iter()
+            .take(MAX_STEPS)
+            .map(|step| line(step, width)),
+    );
+    doc.more(first.evidence.len().saturating_sub(MAX_STEPS), "operation");
+}
+
+/// An operation, shortened for a terminal of `width` columns.
+fn line(step: &Step, width: usize) -> String {
+    let name = step.name();
+    let room = width.saturating_sub(name.len() + 10).max(30);
+    if let Some(model) = step.model.as_ref().filter(|_| step.action == "txn") {
+        return format!("  {name}: {}", shortened(&model.summary, room));
+    }
+    let (request, response) = (&step.transcript.request, &step.transcript.response);
+    let response = shortened(
+        response,
+        room.saturating_sub(request.chars().count()).max(room / 2),
+    );
+    format!(
+        "  {name}: {} -> {response}",
+        shortened(request, room - response.chars().count())
+    )
+}
+
+fn described(violation: &Violation) -> Text {
+    let request = violation.request.map(|request| format!("request {request}: "));
+    Text::badge(Tone::Bad, &violation.kind).then(request.unwrap_or_default() + &violation.detail)
+}
+
+fn losses(losses: &[Loss]) -> Table {
+    let rows = losses.iter().map(|loss| {
+        [
+            unit::count(loss.count),
+            loss.node.clone().unwrap_or_else(|| "the service".to_owned()),
+            format!("{} to {}", unit::moment(loss.from), unit::moment(loss.to)),
+            if loss.faults.is_empty() {
+                "none".to_owned()
+            } else {
+                loss.faults.join(" or ")
+            },
+        ]
+    });
+    let rows = rows.map(|[count, rest @ ..]| [format!("{count} lost or corrupted")].into_iter().chain(rest));
+    Table::new(["writes", "acknowledged by", "between", "fault"], rows).layout(Layout::Words)
+}
+
+fn operations(violation: &Violation) -> Table {
+    let rows = violation.evidence.iter().map(|step| {
+        let (request, response) = (&step.transcript.request, &step.transcript.response);
+        row![
+            step.name(),
+            step.interval(),
+            Text::code(request),
+            Text::code(response)
+        ]
+    });
+    Table::new(["operation", "time", "request", "response"], rows).layout(Layout::Words)
+}
+
+/// Gaps in the history, and the first violations with the operations that prove them.
+pub(super) fn all(doc: &mut Document, found: &Correctness, faults: &[FaultRecord]) {
+    for gap in found.gaps.iter().take(doc.limit(5, 64)) {
+        doc.paragraph(Text::badge(Tone::Doubtful, "gap in the history").then(gap));
+    }
+    for (index, violation) in found.violations.iter().take(doc.limit(3, 64)).enumerate() {
+        if violation.evidence.is_empty() {
+            doc.lines([violation.to_string()]);
+        }
+        doc.fold(violation.to_string(), index < 3, |doc| {
+            if index < doc.charted(8) {
+                doc.chart(|| chart::violation(violation, faults, chart::Clock::Time));
+            }
+            if doc.shows(Full) {
+                doc.table(operations(violation));
+            } else {
+                doc.lines(violation.evidence.iter().map(Step::to_string));
+            }
+        });
+    }
+    // The first examples repeat the violations.
+    doc.lines(
+        found
+            .examples
+            .iter()
+            .skip(found.violations.len())
+            .take(doc.limit(5, 64)),
+    );
+}

@@ -1,0 +1,80 @@
+//! The first lines of a report on a run: the verdict with its reason, and what was tested.
+
+use crate::document::{Detail, Document};
+use crate::run_report::RunReport;
+use crate::table::Tone;
+
+pub(super) fn headline(doc: &mut Document, report: &RunReport) {
+    let tone = match report.verdict.as_str() {
+        "PASS" => Tone::Good,
+        "FAIL" | "UNSAFE" | "BUG" => Tone::Bad,
+        _ => Tone::Doubtful,
+    };
+    let (reason, rest) = reason(report);
+    doc.verdict(tone, &report.verdict, reason, report.exit_code);
+    if doc.shows(Detail::Full) {
+        doc.title(if report.title.is_empty() {
+            &report.name
+        } else {
+            &report.title
+        });
+    }
+    doc.lead(rest);
+    service(doc, report);
+}
+
+/// The reason for the verdict, and what the report's sentences say besides. They begin with the cause of any verdict but a pass.
+fn reason(report: &RunReport) -> (String, &str) {
+    let count = |result| {
+        report
+            .expectations
+            .iter()
+            .filter(|line| line.held == result)
+            .count()
+    };
+    let (all, failed) = (report.expectations.len(), count(Some(false)));
+    let reason = match (report.verdict.as_str(), all) {
+        _ if report.trials.is_empty() => "nothing was measured".to_owned(),
+        ("PASS", 0) => "no expectations, and no violation found".to_owned(),
+        ("PASS", 1) => "the expectation held".to_owned(),
+        ("PASS", 2) => "both expectations held".to_owned(),
+        ("PASS", _) => format!("all {all} expectations held"),
+        ("FAIL", 1) if failed > 0 => "the expectation failed".to_owned(),
+        ("FAIL", _) if failed > 0 => match count(None) {
+            0 => format!("{failed} of {all} expectations failed"),
+            unknown => format!("{failed} of {all} expectations failed, {unknown} could not be evaluated"),
+        },
+        _ => {
+            let (cause, rest) = report.sentence.split_once(". ").unwrap_or((&report.sentence, ""));
+            // The first warning repeats a doubt in full, with its remedy.
+            let doubt = cause
+                .strip_prefix("Cannot tell: ")
+                .and_then(|doubt| doubt.split(": ").next());
+            return (doubt.unwrap_or(cause).trim_end_matches('.').to_owned(), rest);
+        }
+    };
+    (reason, &report.sentence)
+}
+
+/// Where the load went, if that was a user's service.
+fn service(doc: &mut Document, report: &RunReport) {
+    let summary = report.trials.first().map(|trial| &trial.summary);
+    let Some((summary, breakdown)) = summary.and_then(|summary| Some((summary, summary.breakdown.as_ref()?)))
+    else {
+        return;
+    };
+    // Older summaries list the nodes that got no load only with the cluster.
+    let nodes = match (breakdown.node_count, &summary.cluster) {
+        (0, Some(cluster)) if !breakdown.nodes.is_empty() => cluster.nodes.len(),
+        (count, _) => count,
+    };
+    let mut facts = vec![("url", breakdown.url.clone())];
+    facts.extend((nodes > 1).then(|| ("nodes", nodes.to_string())));
+    if let [only] = &breakdown.endpoints[..] {
+        facts.push((
+            "request",
+            super::breakdown::shortened(&only.request, doc.limit(80, 600)),
+        ));
+    }
+    doc.facts(facts);
+}

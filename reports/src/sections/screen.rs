@@ -1,0 +1,150 @@
+//! A run on one screen: the verdict, what it rests on, and one table. Every list is cut, and keeps what went wrong.
+
+use tally_history::{Counts, Group, Quantiles};
+
+use super::{breakdown, evidence, faults, headline, run, trial, workload};
+use crate::document::Detail::Brief;
+use crate::document::Document;
+use crate::plugin::{Plugins, Slot};
+use crate::run_report::{RunReport, TrialReport};
+use crate::service::sections_of;
+use crate::table::{Table, Text, Tone, named_row};
+use crate::{phrase, unit};
+
+const MAX_EXPECTATIONS: usize = 8;
+const MAX_FAULTS: usize = 3;
+const MAX_ROWS: usize = 6;
+const MAX_WARNINGS: usize = 3;
+/// The columns of the terminal that the numbers of the table take.
+const NUMBERS_WIDTH: usize = 60;
+
+pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_>, width: usize) {
+    headline::headline(doc, report);
+    if let Some(worst) = report.worst_trial() {
+        let system = sections_of(plugins, report.trials.iter());
+        doc.section(Brief, "", |doc| {
+            let (lines, more) = worst_of(&report.expectations, MAX_EXPECTATIONS, |line| {
+                line.held.map_or(1, |held| 2 * u8::from(held))
+            });
+            run::expectations(doc, &lines);
+            doc.more(more, "expectation");
+            if report.trials.len() > 1 {
+                doc.paragraph(format!("trial {} of {}:", worst.number, report.trials.len()));
+            }
+            system.trial(doc, Slot::Correctness, worst);
+            let (shown, more) = worst_of(&worst.faults, MAX_FAULTS, |fault| {
+                let mut suspects = worst.correctness.iter().flat_map(crate::Correctness::suspects);
+                (
+                    faults::problem(fault).is_none(),
+                    suspects.all(|name| *name != fault.name),
+                    fault.recovered.is_some(),
+                )
+            });
+            for fault in shown {
+                doc.paragraph(faults::line(fault));
+            }
+            doc.more(more, "fault");
+            evidence::first_violation(doc, worst, width);
+        });
+        doc.section(Brief, "", |doc| match &report.trials[..] {
+            [only] => {
+                trial::invalid(doc, only, system.subject(), "");
+                results(doc, only, width.saturating_sub(NUMBERS_WIDTH).clamp(18, 44));
+            }
+            several => {
+                trials(doc, several);
+                if let Some(whole) = worst
+                    .summary
+                    .window("")
+                    .filter(|whole| !whole.failures.is_empty())
+                {
+                    doc.paragraph(format!("in trial {}:", worst.number));
+                    trial::requests(doc, whole);
+                }
+            }
+        });
+    }
+    run::warnings(doc, report, MAX_WARNINGS);
+}
+
+/// The `most` items of the lowest rank, in their own order, and the number of the others.
+fn worst_of<T, Rank: Ord>(items: &[T], most: usize, rank: impl Fn(&T) -> Rank) -> (Vec<&T>, usize) {
+    let mut indices: Vec<usize> = (0..items.len()).collect();
+    indices.sort_by_key(|index| rank(&items[*index]));
+    indices.truncate(most);
+    indices.sort_unstable();
+    (
+        indices.into_iter().map(|index| &items[index]).collect(),
+        items.len().saturating_sub(most),
+    )
+}
+
+fn table(rows: Vec<Vec<Text>>) -> Table {
+    Table::new(["", "requests", "succeeded", "p50", "p95", "p99", "max"], rows)
+}
+
+fn row(name: &str, counts: &Counts, latency: &Quantiles) -> Vec<Text> {
+    let times = [
+        (0.5, latency.p50),
+        (0.95, latency.p95),
+        (0.99, latency.p99),
+        (0.0, latency.max),
+    ];
+    let times = times.map(|(share, nanos)| phrase::percentile(latency.count, share, nanos));
+    let counts = [
+        unit::count(counts.offered),
+        unit::share(counts.answered, counts.offered),
+    ];
+    named_row(name, counts.into_iter().chain(times))
+}
+
+fn trials(doc: &mut Document, trials: &[TrialReport]) {
+    let (shown, more) = worst_of(trials, MAX_ROWS, TrialReport::soundness);
+    let rows = shown.into_iter().filter_map(|one| {
+        let window = one.summary.window("")?;
+        Some(row(&trial::label(one), &window.counts, &window.latency))
+    });
+    doc.table(table(rows.collect()));
+    doc.more(more, "trial");
+}
+
+/// The requests of a trial in all, by fault window, and by endpoint under names of at most `width` characters.
+fn results(doc: &mut Document, trial: &TrialReport, width: usize) {
+    let summary = &trial.summary;
+    let Some(whole) = summary.window("") else {
+        return;
+    };
+    let mut rows = vec![row("total", &whole.counts, &whole.latency)];
+    let windows = ["steady", "during"]
+        .into_iter()
+        .filter_map(|name| summary.window(name));
+    let windows = windows.filter(|window| !trial.faults.is_empty() && window.counts.offered > 0);
+    rows.extend(windows.map(|window| row(&phrase::window(&window.name), &window.counts, &window.latency)));
+    let endpoints = summary.breakdown.as_ref().map(|all| &all.endpoints[..]);
+    let endpoints = endpoints.filter(|all| all.len() > 1).unwrap_or_default();
+    let (shown, more) = worst_of(endpoints, MAX_ROWS, |Group { counts, latency, .. }| {
+        std::cmp::Reverse((counts.offered.saturating_sub(counts.answered), latency.p95))
+    });
+    rows.extend(shown.into_iter().map(|group| {
+        let is_unique = endpoints.iter().filter(|other| other.name == group.name).count() == 1;
+        let name = if is_unique { &group.name } else { &group.request };
+        row(&breakdown::shortened(name, width), &group.counts, &group.latency)
+    }));
+    doc.table(table(rows));
+    doc.more(more, "endpoint");
+    if let Some(throughput) = breakdown::throughput(whole) {
+        let sent = if trial.generator.valid {
+            "; sent on time"
+        } else {
+            ""
+        };
+        doc.paragraph(format!("{throughput}{sent}"));
+    }
+    trial::requests(doc, whole);
+    if summary.torn {
+        doc.paragraph(Text::badge(Tone::Doubtful, "truncated").then("the history ends early"));
+    }
+    if let Some(summary) = &trial.workload {
+        doc.paragraph(workload::sentence(summary));
+    }
+}
