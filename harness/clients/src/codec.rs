@@ -104,6 +104,7 @@ pub struct CodecFactory {
     pub(crate) via: Option<SocketAddr>,
     /// Whether its codecs may have a [`Codec::cancellation`].
     pub(crate) cancels: bool,
+    pub(crate) hosts: Option<Arc<crate::named::Hosts>>,
     /// Sent first on every connection.
     preamble: Arc<[u8]>,
     fatal: Arc<OnceLock<String>>,
@@ -122,6 +123,7 @@ impl CodecFactory {
             start_tls: None,
             via: None,
             cancels: false,
+            hosts: None,
             preamble: Arc::default(),
             fatal: Arc::default(),
             create,

@@ -44,15 +44,18 @@ pub fn fetch(endpoint: &Endpoint, request: &[u8], timeout: Duration) -> Result<R
     let mut stream =
         open(endpoint, address, timeout).map_err(|reason| FetchError::Refused { address, reason })?;
     let mut session = Session::new(endpoint);
-    session.exchange(&mut stream, request).map_err(|error| {
-        if let Some(cancellation) = session.codec.cancellation().filter(|_| !may_be_stale(&error)) {
-            send_cancellation(endpoint, address, &cancellation, timeout.min(CANCEL_TIMEOUT));
-        }
-        FetchError::Lost {
-            address,
-            reason: cause(&error),
-        }
-    })
+    let addressed = endpoint.addressed(request, address);
+    session
+        .exchange(&mut stream, addressed.as_deref().unwrap_or(request))
+        .map_err(|error| {
+            if let Some(cancellation) = session.codec.cancellation().filter(|_| !may_be_stale(&error)) {
+                send_cancellation(endpoint, address, &cancellation, timeout.min(CANCEL_TIMEOUT));
+            }
+            FetchError::Lost {
+                address,
+                reason: cause(&error),
+            }
+        })
 }
 
 /// Sends `request`, and waits until the server confirms it by closing the connection. A failure changes no outcome: that of the
@@ -88,7 +91,9 @@ pub(crate) fn open(
     if !is_agreed {
         return Ok(Box::new(stream));
     }
-    let mut connection = security.connection().map_err(|error| explain(&error))?;
+    let mut connection = security
+        .connection(Some(server))
+        .map_err(|error| explain(&error))?;
     while connection.is_handshaking() {
         connection
             .complete_io(&mut stream)

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use crate::endpoint::Endpoint;
 use crate::limits::Limits;
-use crate::routing::Routing;
+use crate::routing::{Membership, Routing};
 use crate::sent::{Exchange, Sent};
 
 /// How the last microseconds before a due time are spent. The thread spins only if that takes at most a tenth of the gap between two
@@ -84,6 +84,8 @@ pub struct Options {
     pub endpoint: Endpoint,
     /// None if any address of the endpoint may get any request.
     pub routing: Option<Routing>,
+    /// With `routing`: what is known of the nodes.
+    pub membership: Option<std::sync::Arc<Membership>>,
     /// Sending threads; each has its own connections. One is enough for 50,000 requests a second. A closed loop uses one.
     pub threads: usize,
     /// Connections each thread opens before the run; it then also keeps a few in reserve. A server that serves one connection at
@@ -151,6 +153,7 @@ impl Options {
         Self {
             endpoint: endpoint.into(),
             routing: None,
+            membership: None,
             threads: 1,
             connections_min: 0,
             connections_max: 1024,

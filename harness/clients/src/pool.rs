@@ -320,6 +320,11 @@ impl Pool {
         self.addresses[connection.address].socket
     }
 
+    /// The address of the server of a connection.
+    pub(crate) fn server(&self, slot: u32) -> SocketAddr {
+        self.addresses[self.slots[slot as usize].address].socket
+    }
+
     /// The slot an event is for, unless its connection is gone.
     pub(crate) fn slot_of(&self, token: u64) -> Option<u32> {
         let slot = token as u32;

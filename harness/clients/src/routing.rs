@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The addresses of the endpoint are nodes, and a request never goes to another than the one that this picks.
 #[derive(Clone)]
@@ -18,5 +19,37 @@ impl fmt::Debug for Routing {
             Self::Spread => "Spread",
             Self::To(_) => "To(..)",
         })
+    }
+}
+
+/// What clients learn about the nodes while they run. There are at most 64.
+#[derive(Debug, Default)]
+pub struct Membership {
+    /// One bit for each node.
+    retired: AtomicU64,
+}
+
+impl Membership {
+    /// Notes that a node is gone for good. With [`Routing::Spread`], its clients move to the next one.
+    pub fn retire(&self, node: usize) {
+        self.retired.fetch_or(1 << (node % 64), Ordering::Relaxed);
+    }
+
+    /// Whether a node is gone for good.
+    pub fn is_retired(&self, node: usize) -> bool {
+        self.retired.load(Ordering::Relaxed) >> (node % 64) & 1 == 1
+    }
+
+    /// Whether a client may have left the node that it began with.
+    pub fn moves_clients(&self) -> bool {
+        self.retired.load(Ordering::Relaxed) != 0
+    }
+
+    /// `node`, or the next of the `count` nodes that is not retired.
+    pub(crate) fn next_live(&self, node: usize, count: usize) -> usize {
+        (node..count)
+            .chain(0..node)
+            .find(|node| !self.is_retired(*node))
+            .unwrap_or(node)
     }
 }

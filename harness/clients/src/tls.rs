@@ -3,9 +3,11 @@
 pub(crate) mod handshake;
 mod verifier;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read as _};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -43,6 +45,8 @@ pub struct TlsFiles {
 #[derive(Clone)]
 pub struct Tls {
     name: ServerName<'static>,
+    /// The servers that have another name.
+    names: BTreeMap<SocketAddr, ServerName<'static>>,
     config: Arc<ClientConfig>,
     /// What to send before the handshake, and the byte with which the server agrees to it.
     start: Option<(&'static [u8], u8)>,
@@ -179,6 +183,7 @@ impl Tls {
         };
         Ok(Self {
             name: server,
+            names: BTreeMap::new(),
             start: None,
             is_optional: false,
             config: Arc::new(config),
@@ -191,6 +196,7 @@ impl Tls {
         config.alpn_protocols = protocol.map(Vec::from).into_iter().collect();
         Self {
             name: self.name.clone(),
+            names: self.names.clone(),
             start,
             is_optional: self.is_optional,
             config: Arc::new(config),
@@ -227,8 +233,20 @@ impl Tls {
     }
 
     /// A new TLS client session, before its handshake.
-    pub(crate) fn connection(&self) -> Result<rustls::ClientConnection, Error> {
-        rustls::ClientConnection::new(Arc::clone(&self.config), self.name.clone())
+    pub(crate) fn connection(&self, server: Option<SocketAddr>) -> Result<rustls::ClientConnection, Error> {
+        let name = server
+            .and_then(|server| self.names.get(&server))
+            .unwrap_or(&self.name);
+        rustls::ClientConnection::new(Arc::clone(&self.config), name.clone())
+    }
+
+    /// Expects these names of the servers at these addresses.
+    pub(crate) fn with_names(self, names: impl Iterator<Item = (SocketAddr, String)>) -> Self {
+        let names = names.filter_map(|(address, name)| Some((address, ServerName::try_from(name).ok()?)));
+        Self {
+            names: names.collect(),
+            ..self
+        }
     }
 }
 

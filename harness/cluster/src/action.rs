@@ -51,10 +51,11 @@ pub(crate) enum Reply {
 }
 
 impl Action {
-    /// A request goes to `address`. `place` names the action in errors.
+    /// A request goes to `address`, and names the node's own `url` if it has one. `place` names the action in errors.
     pub(crate) fn bind(
         spec: &NodeAction,
         service: &Service,
+        url: Option<&Url>,
         address: Option<SocketAddr>,
         scope: &Scope,
         place: &str,
@@ -67,9 +68,11 @@ impl Action {
                 )
             };
             let address = address.ok_or_else(no_port)?;
+            let base = service.url.clone().unwrap_or_else(|| scope::loopback_url(0));
             let url = Url {
+                host: url.unwrap_or(&base).host.clone(),
                 port: address.port(),
-                ..service.url.clone().unwrap_or_else(|| scope::loopback_url(0))
+                ..base
             };
             let request = PreparedRequest::new(request, service, scope, &url.authority())
                 .map_err(|error| flawed(place, error))?;

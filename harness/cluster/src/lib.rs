@@ -8,6 +8,7 @@ mod nodes;
 mod parallel;
 mod roles;
 mod startup;
+mod step;
 
 pub use member::{Member, PROBE_TIMEOUT};
 pub use nodes::{CommandOutput, Nodes};

@@ -3,11 +3,12 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use tally_config::{NodeAction, Program, Service};
+use tally_config::{Experiment, NodeAction, Program, Service};
 use tally_request::Scope;
 use tally_trial::TrialError;
 
 use crate::action::Action;
+use crate::step::BoundStep;
 
 /// How long a role probe may take. A node that needs longer counts as unreachable.
 pub const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -21,6 +22,7 @@ pub struct Member {
     pub(crate) ready: Option<Action>,
     pub(crate) setup: Vec<Action>,
     pub(crate) roles: Vec<(String, Action)>,
+    pub(crate) steps: Vec<BoundStep>,
 }
 
 impl Member {
@@ -30,20 +32,41 @@ impl Member {
     /// If a probe or a step names a value that `scope` lacks, or has no port.
     pub fn bind(
         spec: &Program,
+        experiment: &Experiment,
         service: &Service,
         scope: &Scope,
         address: &dyn Fn(Option<&str>) -> Option<SocketAddr>,
     ) -> Result<Self, TrialError> {
         let bind = |action: &NodeAction, key: &str| {
             let place = format!("`{key}` of `{}`", spec.group());
-            Action::bind(action, service, address(action.port.as_deref()), scope, &place)
+            Action::bind(
+                action,
+                service,
+                spec.url.as_ref(),
+                address(action.port.as_deref()),
+                scope,
+                &place,
+            )
         };
         let setup = spec.setup.iter().map(|step| bind(step, "setup"));
         let roles = spec
             .roles
             .iter()
             .map(|(role, probe)| Ok((role.clone(), bind(probe, "roles")?)));
+        let mut steps = Vec::new();
+        for fault in &experiment.faults {
+            let step = fault.kind.downcast::<tally_faults::Step>();
+            if let Some((action, proof)) = step.and_then(|step| step.0.get(&spec.name)) {
+                steps.push(BoundStep {
+                    fault: fault.name.clone(),
+                    action: bind(action, &fault.name)?,
+                    proof: proof.as_ref().map(|proof| bind(proof, &fault.name)).transpose()?,
+                    timeout: service.ready_timeout.max(service.connection.timeout),
+                });
+            }
+        }
         Ok(Self {
+            steps,
             name: spec.name.clone(),
             group: spec.group().to_owned(),
             ready: spec

@@ -8,6 +8,9 @@ pub trait Nodes: Debug + Send + Sync {
     /// False while a fault has killed or paused the node.
     fn is_running(&self, node: usize) -> bool;
 
+    /// Notes that a fault has killed the node for good, so that the target does not wait for it.
+    fn retire(&self, _node: usize) {}
+
     /// Runs a command beside the node: as its user, and on its network.
     ///
     /// # Errors

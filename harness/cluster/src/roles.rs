@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use tally_core::{RoleSource, Selector};
+use tally_core::{Context, FaultError, RoleSource, Selector};
 use tally_history::{RoleObservation, Victim};
 use tally_load::RoutingTable;
 use tally_trial::SharedWriter;
@@ -239,6 +239,30 @@ impl Roles {
 }
 
 impl RoleSource for Roles {
+    fn retire(&self, node: &str) {
+        self.clients.retire(node);
+        if let Some(index) = self.members.iter().position(|member| member.name == node) {
+            self.nodes.retire(index);
+        }
+    }
+
+    fn step(&self, fault: &str, node: &str, cx: &dyn Context) -> Result<String, FaultError> {
+        let index = self
+            .members
+            .iter()
+            .position(|member| member.name == node)
+            .ok_or("there is no such node")?;
+        let step = self.members[index]
+            .steps
+            .iter()
+            .find(|step| step.fault == fault)
+            .ok_or("there is no such step")?;
+        match step.run(&*self.nodes, index, cx) {
+            Ok(evidence) => Ok(format!("on `{node}`, {evidence}")),
+            Err(why) => Err(FaultError(format!("on `{node}`, {why}"))),
+        }
+    }
+
     fn roles(&self, selector: &Selector) -> Vec<Victim> {
         if selector.node_role.is_some() {
             self.publish(self.read_all(|index| selector.among.contains(&self.members[index].name)));

@@ -153,6 +153,12 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
 /// An error that ends with the last lines of a node's log.
 pub fn with_log(message: &str, node: &str, client: &ServiceClient<'_>) -> TrialError {
     let log = client.logs.join(format!("{node}.log"));
+    if !log.exists() {
+        return TrialError::Setup(format!(
+            "{message}{}",
+            tally_load::driver::last_output(&client.logs)
+        ));
+    }
     let lines = last_lines(&log).unwrap_or_default().join("\n    ");
     TrialError::Setup(format!(
         "{message}; its log is {}:\n    {lines}{}",

@@ -9,7 +9,7 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::global::Global;
-use tally_config::Format;
+use tally_config::{Environment, Format, TargetKind};
 use tally_core::{Capability, KindInfo};
 use tally_output::{Exit, Output};
 
@@ -71,18 +71,48 @@ const KUBERNETES: &str = "Kubernetes";
 const FUSE: &str = "FUSE";
 const PROCESS_TABLE: &str = "process table";
 const LOOPBACK: &str = "loopback";
+const DOCKER: &str = "Docker";
 
-/// Every kind of fault, with the check that it needs and that did not succeed, if any.
-fn faults(format: &Format, works: &dyn Fn(&str) -> bool) -> Vec<(&'static str, Option<&'static str>)> {
+/// The check that a target needs for a capability, and that did not succeed.
+fn lacks(target: &TargetKind, needs: Capability, works: &dyn Fn(&str) -> bool) -> Option<&'static str> {
+    let checks: &[&str] = match (target.environment, needs) {
+        (_, Capability::Disk) => &[FUSE, PROCESS_TABLE, LOOPBACK],
+        (Environment::Kubernetes, _) => &[KUBERNETES],
+        (Environment::Docker, _) => &[DOCKER, PROCESS_TABLE, LOOPBACK],
+        (Environment::Host | Environment::Unknown, _) => &[PROCESS_TABLE, LOOPBACK],
+    };
+    checks.iter().copied().find(|check| !works(check))
+}
+
+/// Every kind of fault, with the targets on which it works here; if there is none, with a check that did not succeed.
+fn faults(
+    format: &Format,
+    works: &dyn Fn(&str) -> bool,
+) -> Vec<(&'static str, Result<String, &'static str>)> {
     let fault = |kind: KindInfo| {
-        let checks: &[&str] = match kind.needs {
-            Capability::Pods | Capability::Workload => &[KUBERNETES],
-            Capability::Disk => &[FUSE, PROCESS_TABLE, LOOPBACK],
-            _ => &[PROCESS_TABLE, LOOPBACK],
-        };
-        (kind.name, checks.iter().copied().find(|check| !works(check)))
+        let offers = |target: &TargetKind| target.capabilities.contains(&kind.needs);
+        let usable =
+            TargetKind::keys_where(|target| offers(target) && lacks(target, kind.needs, works).is_none());
+        // The kinds of a plug-in need what programs do.
+        let first = TargetKind::ALL
+            .iter()
+            .find(|target| offers(target))
+            .unwrap_or(&TargetKind::PROGRAMS);
+        let lacking = lacks(first, kind.needs, works).filter(|_| usable.is_empty());
+        (kind.name, lacking.map_or(Ok(usable), Err))
     };
     format.fault_kinds().map(fault).collect()
+}
+
+fn docker() -> Finding {
+    let works = is_on_path("docker") && docker_is_running();
+    Finding {
+        check: DOCKER,
+        state: if works { State::Ok } else { State::Limited },
+        found: if works { "running" } else { "not running" }.to_owned(),
+        needed_for: "services in containers",
+        fix: "install Docker and start its daemon; see docs.docker.com",
+    }
 }
 
 /// Checks this machine, or the permissions on a cluster, and reports what is missing. `extra` makes a plug-in's checks.
@@ -105,6 +135,7 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
         disk(&global.runs_dir),
         fuse(),
         namespaces(),
+        docker(),
         cluster_tools(),
     ];
     findings.extend(extra());
@@ -129,8 +160,9 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
     };
     for (kind, lacking) in faults(&tally_runner::registry().format, &works) {
         let (mark, needs) = match lacking {
-            None => ("ok      ", String::new()),
-            Some(check) => ("limited ", format!("needs {check}, see above")),
+            Ok(targets) if targets.is_empty() => ("ok      ", targets),
+            Ok(targets) => ("ok      ", format!("with {targets}")),
+            Err(check) => ("limited ", format!("needs {check}, see above")),
         };
         output.line(format!("{mark}fault {kind:<16}{needs}").trim_end());
     }
@@ -362,7 +394,8 @@ mod tests {
     fn a_fault_works_only_if_what_it_needs_does() {
         let without = |missing: &str| -> Vec<&str> {
             let all = faults(tally_faults::format(), &|check| check != missing).into_iter();
-            all.filter_map(|(kind, lacking)| lacking.map(|_| kind)).collect()
+            all.filter_map(|(kind, lacking)| lacking.err().map(|_| kind))
+                .collect()
         };
         let cluster = without(KUBERNETES);
         assert!(cluster.contains(&"pod-delete") && cluster.contains(&"evict"));

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde_json::json;
 use tally_config::parse_duration;
+use tally_config::{Feature, TargetKind};
 use tally_output::{Exit, Output};
 
 use self::case::Case;
@@ -60,10 +61,19 @@ pub(crate) fn run(args: &Hunt, global: &Global, output: &Output) -> Exit {
 fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
     let seed = args.seed.map(|seed| ("seed".to_owned(), seed.to_string()));
     let (text, experiment) = load(&args.file, seed.as_slice(), output)?;
-    let Some(service) = experiment.service().filter(|service| service.workload.is_none()) else {
+    let Some(service) = experiment
+        .service()
+        .filter(|service| service.kind().has(Feature::Hunt))
+    else {
+        let noun = experiment
+            .service()
+            .map_or("Tally's own platform", |service| service.kind().noun);
+        let keys = TargetKind::keys_where(|kind| kind.has(Feature::Hunt));
         output.error(
-            "`tally hunt` does not support Kubernetes workloads or Tally's own platform",
-            Some("add a [[program]], or give [target] a `container` or `url`; `tally sim` searches the platform"),
+            &format!("`tally hunt` does not support {noun}"),
+            Some(&format!(
+                "it needs {keys} in [target]; `tally sim` searches the platform"
+            )),
         );
         return Err(Exit::BadInput);
     };

@@ -222,7 +222,10 @@ fn refuse_agents(agents: Agents, experiments: &[(String, Experiment)]) -> Option
             "a single agent sends tens of thousands of requests a second".to_owned(),
         ));
     }
-    let is_local = |one: &&Experiment| one.service().is_some_and(|service| service.workload.is_none());
+    let is_local = |one: &&Experiment| {
+        one.service()
+            .is_some_and(|service| !service.kind().has(tally_config::Feature::InCluster))
+    };
     let local = experiments.iter().map(|(_, one)| one).find(is_local);
     local
         .filter(|_| agents.in_cluster)

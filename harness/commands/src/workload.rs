@@ -13,7 +13,10 @@ use crate::validate::load;
 /// Reads an experiment, which must test a workload, as it stands and with the changes of each arm.
 fn read(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
     let (_, own) = load(file, &[], output)?;
-    if own.service().is_none_or(|service| service.workload.is_none()) {
+    if own
+        .service()
+        .is_none_or(|service| service.kind().environment != tally_config::Environment::Kubernetes)
+    {
         let help = "leave it out: only a workload needs permissions, and may be left changed";
         output.error(
             &format!("{} tests no workload on Kubernetes", file.display()),

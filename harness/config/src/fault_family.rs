@@ -1,5 +1,6 @@
 //! How a kind of fault declares its names and keys. This crate knows no kind itself: a [`Format`](crate::Format) lists them.
 
+use std::collections::BTreeMap;
 use std::ops::Deref;
 
 use serde::Serialize;
@@ -9,7 +10,8 @@ use tally_core::{Capability, FaultAction, FaultKind, KindInfo, Selector};
 
 use crate::diagnose::Diagnostics;
 use crate::keys::{Addition, Key, Kind, Reader, Word, required};
-use crate::service::Service;
+use crate::service::program::expand::for_node;
+use crate::service::{Program, Service};
 
 /// A kind of fault, or several that share their keys and their action.
 pub trait FaultFamily: FaultAction + Serialize + DeserializeOwned {
@@ -52,6 +54,25 @@ impl FaultTable<'_> {
     /// The programs that can be hit.
     pub fn candidates(&self) -> &[String] {
         self.selector.map_or(&[], |selector| &selector.among)
+    }
+
+    /// Calls `read` for each candidate that is a node, with `{{ node }}` and its other values filled into `keys`. It stops at the
+    /// first mistake, which the other nodes would repeat.
+    pub fn for_each_node<T>(
+        &self,
+        keys: &[&str],
+        diagnostics: &mut Diagnostics,
+        read: impl Fn(&Reader, &Program, &mut Diagnostics) -> Option<T>,
+    ) -> Option<BTreeMap<String, T>> {
+        let (service, before) = (self.service?, diagnostics.count());
+        let nodes = service
+            .nodes()
+            .filter(|node| self.candidates().contains(&node.name));
+        let one = |node: &Program| {
+            let value = read(&for_node(self.table, keys, node, service), node, diagnostics)?;
+            (diagnostics.count() == before).then(|| (node.name.clone(), value))
+        };
+        nodes.map(one).collect()
     }
 
     /// Its kind as the file spells it, which may be an alias.

@@ -5,7 +5,7 @@ use tally_core::{Capability, KindInfo, Pick, Selector};
 use crate::diagnose::Diagnostics;
 use crate::keys::{Field, FromValue, Kind, Reader};
 use crate::service::{Service, Workload, unknown_name};
-use crate::{Fault, Node, keys};
+use crate::{Fault, Feature, Node, TargetKind, keys};
 
 /// A kind of target, as far as the `[[fault]]` tables of a file are concerned.
 pub trait FaultTarget {
@@ -65,7 +65,7 @@ keys! {
     pub struct SelectorKeys in "[[fault]]" {
         /// The program or node that is hit. Of a cluster or a list, `pick` says how many. Default: the one that receives the load.
         program: Vec<String> = Kind::Names;
-        /// Hits a node that has this role when the fault fires: one of the `roles` of its `[[program]]`.
+        /// Hits a node that has this role when the fault fires: one of the `roles` of its `[[program]]` or of `[target]`.
         role: Option<Node> = Kind::Name;
         /// The labels of the pods of a workload on Kubernetes that can be hit: `app=checkout`. Default: any of its pods.
         selector: Option<String>;
@@ -111,22 +111,11 @@ impl FromValue for Pick {
 
 impl FaultTarget for Service {
     fn noun(&self) -> &'static str {
-        "a service of your own"
+        self.kind().noun
     }
 
     fn capabilities(&self) -> &'static [Capability] {
-        use Capability::{Commands, Connections, Disk, Host, Memory, Partition, Processes, Traffic};
-        &[
-            Processes,
-            Capability::Shutdown,
-            Memory,
-            Traffic,
-            Partition,
-            Connections,
-            Disk,
-            Host,
-            Commands,
-        ]
+        self.kind().capabilities
     }
 
     fn may_overlap(&self, one: &Fault, other: &Fault) -> bool {
@@ -146,7 +135,10 @@ impl FaultTarget for Service {
         // A process is stopped in one way at a time, and a disk fails in one.
         let compete = stops_it(one) && stops_it(other) && !has_choice(one) && !has_choice(other)
             || is_of_disk(one) && is_of_disk(other);
-        roles.is_some_and(|(one, other)| one != other) || one.kind.name() != other.kind.name() && !compete
+        let is_step = |fault: &Fault| fault.kind.info().needs == Capability::Steps;
+        is_step(one)
+            || roles.is_some_and(|(one, other)| one != other)
+            || one.kind.name() != other.kind.name() && !compete
     }
 
     fn selector_keys(&self) -> (&'static [&'static str], &'static str) {
@@ -176,7 +168,7 @@ impl FaultTarget for Service {
             .as_deref()
             .filter(|name| known.contains(name));
         let mut default = loaded
-            .or(self.programs.last().map(|node| node.group()))
+            .or(self.nodes().next_back().map(|node| node.group()))
             .unwrap_or(self.asked());
         if kind.is_some_and(|kind| network.contains(&kind.needs)) {
             if !known.contains(&self.asked()) {
@@ -234,7 +226,9 @@ impl FaultTarget for Service {
         let mut roles: Vec<&str> = roles.map(|(name, _)| name.as_str()).collect();
         roles.sort_unstable();
         roles.dedup();
-        if let Some(role) = node_role.as_deref().filter(|role| !roles.contains(role)) {
+        if !self.kind().has(Feature::Nodes) {
+            self.refuse_node_keys(table, &["role"], diagnostics);
+        } else if let Some(role) = node_role.as_deref().filter(|role| !roles.contains(role)) {
             unknown_name(table, "role", ("role", role), &roles, diagnostics);
         }
         let mut selector = Selector {
@@ -250,11 +244,11 @@ impl FaultTarget for Service {
 
 impl FaultTarget for Workload {
     fn noun(&self) -> &'static str {
-        "a workload on Kubernetes"
+        TargetKind::WORKLOAD.noun
     }
 
     fn capabilities(&self) -> &'static [Capability] {
-        &[Capability::Pods, Capability::Workload, Capability::Partition]
+        TargetKind::WORKLOAD.capabilities
     }
 
     fn selector_keys(&self) -> (&'static [&'static str], &'static str) {

@@ -57,11 +57,7 @@ impl Format {
     /// The target of faults: `service`, or the plug-in's system if there is none.
     pub(crate) fn fault_target<'a>(&self, service: Option<&'a Service>) -> Option<&'a dyn FaultTarget> {
         match service {
-            Some(Service {
-                workload: Some(workload),
-                ..
-            }) => Some(workload),
-            Some(service) => Some(service),
+            Some(service) => Some(service.fault_target()),
             None => Some(self.plugin?.fault_target()),
         }
     }

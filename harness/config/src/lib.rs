@@ -28,6 +28,7 @@ mod schema;
 mod scheme;
 mod service;
 mod share;
+mod targets;
 mod think;
 mod units;
 mod validate;
@@ -71,6 +72,7 @@ pub use service::{
 };
 pub use share::Share;
 pub use tally_history::{Function, Metric};
+pub use targets::{Environment, Feature, TargetKind};
 pub use think::Think;
 pub use units::{duration as parse_duration, format_duration, rate as parse_rate};
 pub use vocabulary::{Meaning, meanings, vocabulary};

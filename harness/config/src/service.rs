@@ -5,9 +5,10 @@ pub(crate) mod client;
 mod content;
 pub(crate) mod database_url;
 pub(crate) mod model;
-mod program;
+pub(crate) mod program;
 mod request;
 mod route;
+pub(crate) mod running;
 mod runtime;
 mod scenario;
 mod target;
@@ -51,7 +52,7 @@ pub const COPIES: &str = "files";
 /// The service under test.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Service {
-    /// The base URL; none if it is the port of the last program.
+    /// The base URL, or that of the first node; none if it is the port of the last program.
     pub url: Option<Url>,
     /// The workload on Kubernetes, if the service is one; then `url` is given only if requests do not go through its
     /// Service.
@@ -63,7 +64,10 @@ pub struct Service {
     /// The programs that Tally starts in this order, and stops after the trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub programs: Vec<Program>,
-    /// Which of them receive the load, and how they reach each other.
+    /// The nodes that something else runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub running: Vec<Program>,
+    /// Which nodes receive the load, and how they reach each other.
     #[serde(default, skip_serializing_if = "Topology::is_default")]
     pub topology: Topology,
     /// The readiness probe, repeated until it gets a status below 400.
@@ -192,6 +196,11 @@ impl Service {
             .unwrap_or(beside)
     }
 
+    /// The file with Kubernetes objects that is applied for each trial.
+    pub fn manifest(&self) -> Option<&Path> {
+        self.workload.as_ref()?.manifest.as_deref()
+    }
+
     /// Every file that the loads and the workload name.
     pub fn files(&self) -> impl Iterator<Item = &Path> {
         let data = self
@@ -199,14 +208,13 @@ impl Service {
             .iter()
             .filter_map(|spec| spec.data.as_ref())
             .map(|data| data.file.as_path());
-        let manifest = self
-            .workload
-            .as_ref()
-            .and_then(|workload| workload.manifest.as_deref());
         let targets = self.loads.iter().filter_map(|spec| spec.targets.as_deref());
         let proto = self.proto.as_ref().map(|proto| proto.file.as_path());
         let bodies = self.loads.iter().flat_map(RequestSpec::body_files);
-        data.chain(targets).chain(bodies).chain(manifest).chain(proto)
+        data.chain(targets)
+            .chain(bodies)
+            .chain(self.manifest())
+            .chain(proto)
     }
 
     /// The names in `{{ port.NAME }}` that belong to no program; each gets a free port of its own.

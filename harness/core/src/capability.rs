@@ -14,6 +14,10 @@ use crate::selector::Selector;
 pub enum Capability {
     /// Killing and pausing processes.
     Processes,
+    /// Leaving a node dead for the rest of the trial.
+    Removal,
+    /// Sending a request to one node, or running a command beside it.
+    Steps,
     /// Asking processes to shut down.
     Shutdown,
     /// Limiting the memory of processes.

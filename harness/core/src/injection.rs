@@ -56,6 +56,18 @@ impl<'a> Injection<'a> {
         }
     }
 
+    /// As many of the candidates as `pick` says, starting at one that is drawn from the seed.
+    pub fn victims(&self) -> Vec<&'a str> {
+        let among = &self.selector.among;
+        let first = (self.seed % among.len().max(1) as u64) as usize;
+        let victims = among
+            .iter()
+            .cycle()
+            .skip(first)
+            .take(self.selector.pick.of(among.len()));
+        victims.map(String::as_str).collect()
+    }
+
     /// The error of a target that cannot inject this fault.
     pub fn unsupported(&self) -> FaultError {
         FaultError(format!("this target does not support `{}`", self.kind))

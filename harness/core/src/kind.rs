@@ -65,6 +65,11 @@ pub trait FaultAction: Any + Send + Sync {
         String::new()
     }
 
+    /// Whether it changes the system for the rest of the trial.
+    fn is_one_way(&self) -> bool {
+        false
+    }
+
     /// Whether it only slows work down, without interrupting any.
     fn only_delays(&self) -> bool {
         false

@@ -2,6 +2,7 @@
 
 pub(crate) mod links;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -193,4 +194,7 @@ pub struct CommandFault {
     /// Confirms the fault's effect; may be empty.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub proof: Vec<Template>,
+    /// The commands for each node whose values make them differ from these.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub by_node: BTreeMap<String, Self>,
 }

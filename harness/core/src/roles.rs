@@ -2,6 +2,7 @@
 
 use tally_history::{FaultRecord, Victim};
 
+use crate::context::Context;
 use crate::fault::FaultError;
 use crate::selector::{Pick, Selector};
 
@@ -9,6 +10,15 @@ use crate::selector::{Pick, Selector};
 pub trait RoleSource: Send + Sync {
     /// Every node with its roles. They are probed now if `selector` has a role; otherwise they are the last known ones.
     fn roles(&self, selector: &Selector) -> Vec<Victim>;
+
+    /// Notes that a node is gone for good: clients leave it, and nothing waits for it.
+    fn retire(&self, node: &str);
+
+    /// Runs the `step` of the fault with this name on a node, and returns the evidence of its effect.
+    ///
+    /// # Errors
+    /// If it fails, or its proof does not show a change.
+    fn step(&self, fault: &str, node: &str, cx: &dyn Context) -> Result<String, FaultError>;
 }
 
 fn holders<'a>(selector: &'a Selector, role: &String, nodes: &[Victim]) -> (Vec<&'a str>, Vec<&'a str>) {

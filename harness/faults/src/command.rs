@@ -1,9 +1,11 @@
 //! `command`: a fault made of the user's own commands.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
-use tally_config::{CommandLine, Diagnostics, FaultFamily, FaultTable, Key, Kind, keys};
+use tally_config::{CommandLine, Diagnostics, FaultFamily, FaultTable, Key, Kind, Reader, keys};
 use tally_core::{Capability, CommandFault, FaultAction, KindInfo, Primitive};
-use tally_request::Template;
+use tally_request::{Name, Template};
 
 const COMMAND: KindInfo = KindInfo::new(
     "command",
@@ -34,25 +36,39 @@ impl FaultFamily for Command {
         let example =
             "add what begins the fault: `do = [\"fallocate\", \"-l\", \"1G\", \"{{ folder }}/full\"]`";
         fault.require("do", example, diagnostics);
-        let keys = Keys::read(fault, diagnostics)?;
-        let words = |line: Option<CommandLine>| line.map(|line| line.0);
-        let begin = words(keys.begin)?;
-        if fault.candidates().len() > 1 {
+        let read = |table: &Reader, diagnostics: &mut Diagnostics| {
+            let keys = Keys::read(table, diagnostics)?;
+            let words = |line: Option<CommandLine>| line.map(|line| line.0);
+            Some(CommandFault {
+                begin: words(keys.begin)?,
+                undo: words(keys.undo).unwrap_or_default(),
+                proof: words(keys.proof).unwrap_or_default(),
+                by_node: BTreeMap::new(),
+            })
+        };
+        let keys = ["do", "undo", "proof"];
+        let mut by_node = fault.for_each_node(&keys, diagnostics, |table, _, diagnostics| {
+            read(table, diagnostics)
+        })?;
+        let first = by_node
+            .values()
+            .next()
+            .cloned()
+            .or_else(|| read(fault, diagnostics))?;
+        by_node.retain(|_, commands| *commands != first);
+        let names_its_node = !by_node.is_empty()
+            || first
+                .begin
+                .iter()
+                .flat_map(Template::names)
+                .any(|name| matches!(name, Name::Port(None) | Name::Folder));
+        if fault.candidates().len() > 1 && !names_its_node {
             fault
-                .invalid(
-                    "program",
-                    "F0210",
-                    "the commands of a fault are run once, for one program",
-                    diagnostics,
-                )
-                .label("several")
-                .help("name one; the commands get its `{{ port }}` and `{{ folder }}`");
+                .invalid("do", "F0210", "the commands are the same whichever node is chosen", diagnostics)
+                .label("it would not hit its victim")
+                .help("use `{{ node }}`, `{{ index }}`, `{{ host }}` or `{{ port }}`, or name one node in `program`");
         }
-        Some(Self(CommandFault {
-            begin,
-            undo: words(keys.undo).unwrap_or_default(),
-            proof: words(keys.proof).unwrap_or_default(),
-        }))
+        Some(Self(CommandFault { by_node, ..first }))
     }
 }
 

@@ -45,8 +45,7 @@ impl FaultFamily for CpuStress {
 fn is_on_this_host(service: &Service) -> bool {
     // The loopback addresses: 127.0.0.0/8 and ::1 (RFC 6890).
     let is_loopback = |host: &str| host == "localhost" || host == "::1" || host.starts_with("127.");
-    let url = service.url.as_ref();
-    !service.programs.is_empty() || url.map_or(service.managed.is_some(), |url| is_loopback(&url.host))
+    service.shares_host() || service.url.as_ref().is_some_and(|url| is_loopback(&url.host))
 }
 
 impl FaultAction for CpuStress {

@@ -11,11 +11,14 @@ mod memory;
 mod network;
 mod pod;
 mod process;
+mod step;
 mod stop;
 
 use std::sync::LazyLock;
 
 use tally_config::{FaultEntry, Format};
+
+pub use step::Step;
 
 /// Every kind of fault that the harness has, in the order of the manual.
 pub const KINDS: &[FaultEntry] = &[
@@ -26,6 +29,7 @@ pub const KINDS: &[FaultEntry] = &[
     FaultEntry::of::<disk::Disk>(),
     FaultEntry::of::<cpu_stress::CpuStress>(),
     FaultEntry::of::<memory::Memory>(),
+    FaultEntry::of::<Step>(),
     FaultEntry::of::<command::Command>(),
 ];
 

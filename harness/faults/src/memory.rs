@@ -35,9 +35,6 @@ impl FaultFamily for Memory {
             diagnostics,
         );
         let limit = Keys::read(fault, diagnostics)?.limit?;
-        if fault.service.is_some_and(|service| service.programs.is_empty()) {
-            fault.needs_local_service(diagnostics);
-        }
         Some(Self { limit })
     }
 }

@@ -53,9 +53,6 @@ impl FaultFamily for GracefulStop {
             grace,
             rolling,
         } = Keys::read(fault, diagnostics)?;
-        if fault.service.is_some_and(|service| service.programs.is_empty()) {
-            fault.needs_local_service(diagnostics);
-        }
         if fault
             .selector
             .is_some_and(|selector| selector.pick.of(selector.among.len()) == 1)

@@ -11,6 +11,9 @@ pub struct Aftermath {
     /// How each victim of a `stop` shut down.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shutdowns: Vec<Shutdown>,
+    /// Whether the `proof` of a fault of commands still held although its `undo` succeeded.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub outlasted_undo: bool,
 }
 
 /// What a power loss did to one file.

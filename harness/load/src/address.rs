@@ -111,6 +111,17 @@ pub fn endpoint(
     })
 }
 
+/// Has each node of `endpoint` addressed by the name in its own URL, if it has one.
+pub(crate) fn name_nodes(endpoint: Endpoint, service: &Service) -> Endpoint {
+    let urls = service.targets().into_iter().filter_map(|node| node.url.as_ref());
+    let names: Vec<_> = urls.map(|url| (url.host.clone(), url.authority())).collect();
+    if names.len() > 1 {
+        endpoint.with_names(&names)
+    } else {
+        endpoint
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

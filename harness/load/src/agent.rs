@@ -61,6 +61,13 @@ pub fn refuse_agents(experiment: &Experiment, count: u32) -> Option<(String, Str
         "run a scenario that has `setup` or a read-back"
     } else if service.client.protocol.as_deref() == Some(tally_config::Scheme::DRIVER) {
         "share a `driver`"
+    } else if experiment
+        .faults
+        .iter()
+        .any(|fault| fault.kind.is_one_way() && fault.kind.primitive().is_some())
+        && !service.routed_nodes().is_empty()
+    {
+        "leave a node that is not restarted"
     } else if service.client.follow.is_some() {
         "`follow` a role"
     } else {
@@ -142,6 +149,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         others: assignment.others,
         ..endpoint(service, &details, assignment.address)?
     };
+    let endpoint = address::name_nodes(endpoint, service);
     let scope = Scope {
         environment: details.environment,
         ports: details.ports,

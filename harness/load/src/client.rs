@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tally_clients::{Options, Routing};
+use tally_clients::{Endpoint, Options, Routing};
 use tally_config::{Service, Url};
 use tally_core::Context as _;
 use tally_request::Scope;
@@ -135,13 +135,36 @@ impl<'a> ServiceClient<'a> {
             } else {
                 "; is the service running there?"
             };
-            let (url, word) = (&self.url, if tries == 1 { "try" } else { "tries" });
+            let word = if tries == 1 { "try" } else { "tries" };
+            let who = if self.nodes.targets().is_empty() {
+                self.url.to_string()
+            } else {
+                "the cluster".to_owned()
+            };
             return Err(TrialError::Setup(format!(
-                "{url} is not ready after {tries} {word}: {why}{hint}{}",
+                "{who} is not ready after {tries} {word}: {why}{hint}{}",
                 driver::last_output(&self.logs)
             )));
         }
         self.on_ready()
+    }
+
+    /// Probes the service, or each of its nodes.
+    fn ask(&self) -> Result<(), String> {
+        if self.nodes.targets().is_empty() {
+            return self.probe.ask();
+        }
+        let endpoint = self.options().endpoint;
+        self.nodes.live().try_for_each(|index| {
+            let node = &self.nodes.targets()[index];
+            let endpoint = Endpoint {
+                address: node.address,
+                ..endpoint.clone()
+            };
+            self.probe
+                .ask_node(&endpoint)
+                .map_err(|why| format!("{}: {why}", node.name))
+        })
     }
 
     /// Probes until the service is ready.
@@ -150,7 +173,7 @@ impl<'a> ServiceClient<'a> {
     /// The number of tries, and the last reason.
     pub fn poll(&self, timeout: Duration) -> Result<(), (u32, String)> {
         let (until, mut tries) = (Instant::now() + timeout, 0);
-        while let Err(why) = self.probe.ask() {
+        while let Err(why) = self.ask() {
             tries += 1;
             if Instant::now() >= until || self.trial.is_cancelled() || self.probe.is_futile() {
                 return Err((tries, why));
@@ -180,6 +203,8 @@ impl<'a> ServiceClient<'a> {
         if let Some((first, others)) = self.nodes.targets().split_first() {
             options.endpoint.address = first.address;
             options.endpoint.others = others.iter().map(|node| node.address).collect();
+            options.endpoint = address::name_nodes(options.endpoint, &self.service);
+            options.membership = Some(Arc::clone(&self.nodes.membership));
         }
         if let Some(role) = self.service.client.follow.clone() {
             let nodes = Arc::clone(&self.nodes);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tally_config::{Experiment, ModelFunction, Plan, Program, Service, has_placeholder};
+use tally_config::{Experiment, Feature, ModelFunction, Plan, Program, Service, has_placeholder};
 use tally_core::{DiskFault, Moment, Primitive};
 use tally_history::{Contract, FaultRecord, InitialState};
 use tally_request::{Name, Template};
@@ -22,7 +22,10 @@ pub fn contract(experiment: &Experiment, service: &Service, plan: &Plan) -> Cont
             .and_then(|model| model.position(ModelFunction::Acquire));
         acquire.is_some_and(|at| !has_placeholder(&load.requests[at], "key"))
     });
-    let is_direct = service.client.driver.is_none() && service.workload.is_none() && !has_fixed_lock;
+    // After a one-way change, such as the loss of a quorum, a correct service may stay down.
+    let is_restored = !plan.faults.iter().any(|fault| fault.kind.is_one_way());
+    let is_direct =
+        is_restored && service.client.driver.is_none() && !service.is_balanced() && !has_fixed_lock;
     Contract {
         loads: contracts(experiment, service),
         nodes: service.routed_nodes(),
@@ -60,7 +63,7 @@ pub(crate) fn initial_state(service: &Service) -> InitialState {
         .iter()
         .flat_map(Program::words)
         .flat_map(Template::names);
-    if service.programs.is_empty() {
+    if !service.kind().has(Feature::FreshStart) {
         InitialState::Unknown
     } else if names.any(|name| *name == Name::Folder) {
         InitialState::Empty

@@ -225,7 +225,8 @@ impl Load for ServiceLoad<'_> {
             faults,
             &targets.map(|node| node.name.as_str()).collect::<Vec<_>>(),
         );
-        let is_pinned = self.client.service.client.follow.is_none();
+        let is_pinned =
+            self.client.service.client.follow.is_none() && !self.client.nodes.membership.moves_clients();
         recovery::explain(faults, &mut requests, &loads, is_pinned);
     }
 

@@ -106,10 +106,14 @@ impl Probe {
     /// # Errors
     /// Why it is not ready.
     pub fn ask_at(&self, address: SocketAddr) -> Result<(), String> {
-        self.judge(&self.fetch(&Endpoint {
+        self.ask_node(&Endpoint {
             address,
             ..self.endpoints[0].clone()
-        })?)
+        })
+    }
+
+    pub(crate) fn ask_node(&self, node: &Endpoint) -> Result<(), String> {
+        self.judge(&self.fetch(node)?)
     }
 
     /// Probes the service at every address until one responds.

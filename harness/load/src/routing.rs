@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use tally_clients::Membership;
 
 /// A node that receives load.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,6 +24,7 @@ pub struct RoutingTable {
     claimants: Mutex<BTreeMap<String, Vec<usize>>>,
     /// When each target last acknowledged a write that will be read back; 0 if it never has.
     acknowledged: Vec<AtomicU64>,
+    pub(crate) membership: Arc<Membership>,
 }
 
 impl RoutingTable {
@@ -37,6 +40,18 @@ impl RoutingTable {
     /// Empty unless the target is a cluster.
     pub fn targets(&self) -> &[TargetNode] {
         &self.targets
+    }
+
+    /// Notes that the node with this name is gone for good.
+    pub fn retire(&self, node: &str) {
+        if let Some(index) = self.targets.iter().position(|target| target.name == node) {
+            self.membership.retire(index);
+        }
+    }
+
+    /// The indices of the targets that have not been retired.
+    pub(crate) fn live(&self) -> impl Iterator<Item = usize> {
+        (0..self.targets.len()).filter(|node| !self.membership.is_retired(*node))
     }
 
     fn with_claimants<T>(&self, role: &str, with: impl FnOnce(&[usize]) -> Option<T>) -> Option<T> {

@@ -46,7 +46,7 @@ pub(crate) fn options(
         connections_max: most,
         // The default is Tally's own limit, and reaching it is not the service's fault.
         queues: connection.max_connections != Connection::default().max_connections,
-        shares_machine: service.managed.is_some() || endpoint.address.ip().to_canonical().is_loopback(),
+        shares_machine: service.shares_host() || endpoint.address.ip().to_canonical().is_loopback(),
         routing: (!service.routed_nodes().is_empty()).then_some(Routing::Spread),
         keep: false,
         redirects: connection.redirects,
@@ -111,7 +111,7 @@ impl Sender<'_> {
             mode,
             seed: self.plan.seed,
             connections_min: self.share.len(connection.preconnect.into()) as usize,
-            life: self.service.workload.is_some().then_some(LIFE),
+            life: self.service.is_balanced().then_some(LIFE),
             deadline: connection.deadline() + grace,
             retry: RetryPolicy {
                 attempts: connection.attempts,

@@ -72,6 +72,8 @@ impl End {
 pub(crate) struct Flows {
     layout: Layout,
     ends: FxHashMap<(usize, Flow), End>,
+    /// The node that was first found to listen on each undeclared loopback port, by protocol and port.
+    listeners: FxHashMap<(u8, u16), usize>,
 }
 
 impl Flows {
@@ -79,6 +81,7 @@ impl Flows {
         Self {
             layout,
             ends: FxHashMap::default(),
+            listeners: FxHashMap::default(),
         }
     }
 
@@ -165,12 +168,26 @@ impl Flows {
     }
 
     /// The node that a loopback address stands for: the one that declares the port, or else one that has a socket on it.
-    fn on_loopback(&self, from: usize, flow: &Flow, receives: impl Fn(usize) -> bool) -> Option<usize> {
+    fn on_loopback(&mut self, from: usize, flow: &Flow, receives: impl Fn(usize) -> bool) -> Option<usize> {
         let (layout, port) = (&self.layout, flow.destination.port());
         let mut owners = layout.owners(port);
         match (owners.next(), owners.next()) {
             (Some(owner), None) => Some(owner),
             (Some(_), Some(_)) => Some(from),
+            // On one host, only the first node could have bound the port. Erlang nodes find each other through one `epmd` like that.
+            _ if !layout.are_separate_hosts
+                && (1..FIRST_EPHEMERAL).contains(&port)
+                && !layout.relayed.contains(&port) =>
+            {
+                let first = self.listeners.get(&(flow.protocol, port)).copied();
+                let node = first
+                    .into_iter()
+                    .chain([from])
+                    .chain(0..layout.hosts.len())
+                    .find(|node| receives(*node))?;
+                self.listeners.insert((flow.protocol, port), node);
+                Some(node)
+            }
             _ if port == 0 || receives(from) => Some(from),
             _ if layout.are_separate_hosts && !layout.is_declared(flow.source.port()) => None,
             _ if layout.relayed.contains(&port) => None,

@@ -136,7 +136,7 @@ impl RateSearch<'_> {
         if window.counts.timeout > 0
             && experiment
                 .service()
-                .is_some_and(|service| service.programs.is_empty())
+                .is_some_and(|service| !service.kind().has(tally_config::Feature::FreshStart))
         {
             progress.tick("waiting for the service to work off its backlog");
             tally_core::sleep_until(Instant::now() + experiment.phases.measure, &|| interrupt.is_set());

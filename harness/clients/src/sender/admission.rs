@@ -153,7 +153,11 @@ impl Sender<'_> {
             (Some(Routing::Spread), Supply::Scripted(scripted)) => scripted.script.client(id),
             (Some(Routing::Spread), supply) => draw(self.options.seed, supply.slot(id).sent.n),
         };
-        let node = number as usize % (1 + self.options.endpoint.others.len());
+        let count = 1 + self.options.endpoint.others.len();
+        let mut node = number as usize % count;
+        if let (Some(Routing::Spread), Some(membership)) = (&self.options.routing, &self.options.membership) {
+            node = membership.next_live(node, count);
+        }
         self.supply.slot_mut(id).sent.node = Some(node as u16);
         self.pool.choose_at(node, now)
     }

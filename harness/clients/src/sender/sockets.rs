@@ -128,11 +128,16 @@ impl Sender<'_> {
 
     /// Encodes the newest request of a connection, and sends it unless more of the same burst may follow there.
     pub(super) fn encode(&mut self, slot: u32, now: u64) {
+        let server = self.pool.server(slot);
         let connection = &mut self.pool.slots[slot as usize];
         if let Some(id) = connection.in_flight.back().map(|request| request.id) {
             let encoded = match Self::bytes(self.options, &self.supply, &self.redirects, id) {
                 [] => Err("the request cannot be built from its values"),
-                bytes => connection.encode(bytes).map(|()| bytes.len() as u32),
+                bytes => {
+                    let addressed = self.options.endpoint.addressed(bytes, server);
+                    let bytes = addressed.as_deref().unwrap_or(bytes);
+                    connection.encode(bytes).map(|()| bytes.len() as u32)
+                }
             };
             match encoded {
                 Ok(_) if id == UNSCHEDULED => {}

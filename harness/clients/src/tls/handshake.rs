@@ -174,7 +174,10 @@ impl HandshakeWorker {
                 Err(TryRecvError::Empty) => return true,
                 Err(TryRecvError::Disconnected) => return false,
             };
-            let connection = self.security.connection().map_err(|error| explain(&error));
+            let connection = self
+                .security
+                .connection(stream.peer_addr().ok())
+                .map_err(|error| explain(&error));
             let watched = self
                 .security
                 .request_start(&mut &stream)

@@ -36,7 +36,15 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
     for program in &service.programs {
         write_program(program, out)?;
     }
-    match (&service.url, &service.workload) {
+    for node in &service.running {
+        if let Some(url) = &node.url {
+            writeln!(out, "  {} is at {url}", node.name)?;
+        }
+    }
+    match (
+        service.url.as_ref().filter(|_| service.running.len() < 2),
+        &service.workload,
+    ) {
         (Some(url), _) => writeln!(out, "  requests go to {url}")?,
         (None, Some(workload)) if workload.port_forward => {
             writeln!(out, "  requests go through a port-forward to its pods")?;
@@ -45,7 +53,7 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
         (None, None) if service.managed.is_some() => {
             writeln!(out, "  its address is looked up when a trial begins")?;
         }
-        (None, None) if service.programs.len() > 1 => {
+        (None, None) if service.nodes().count() > 1 => {
             let nodes: Vec<&str> = service.targets().iter().map(|node| node.name.as_str()).collect();
             let role = service
                 .client

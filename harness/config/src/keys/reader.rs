@@ -193,20 +193,13 @@ impl Reader {
     }
 
     fn report_missing(&self, key: &Key, diagnostics: &mut Diagnostics) {
-        let (code, help) = match (self.title, key.name, key.kind) {
-            ("[[fault]]", "for", _) => (
-                "F0208",
-                "write how long it lasts, `for = \"5s\"`: every fault ends by itself".to_owned(),
-            ),
-            (_, name, Kind::Tables(_)) => ("F0202", format!("add a `[[{name}]]` table: {}", key.help)),
-            (_, name, kind) => (
-                "F0202",
-                format!("add `{name} = {}`: {}", kind.example(), key.help),
-            ),
+        let help = match key.kind {
+            Kind::Tables(_) => format!("add a `[[{}]]` table: {}", key.name, key.help),
+            kind => format!("add `{} = {}`: {}", key.name, kind.example(), key.help),
         };
         let message = format!("`{}` is missing in {}", key.name, self.title);
         diagnostics
-            .at(&self.place, code, message)
+            .at(&self.place, "F0202", message)
             .label("in this table")
             .help(help);
     }

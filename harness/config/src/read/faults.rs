@@ -6,10 +6,12 @@ use tally_core::{Capability, KindInfo, Pick, Selector};
 
 use crate::diagnose::{Diagnostics, quoted};
 use crate::keys::{DAY, Flat, Kind, Reader};
-use crate::{Fault, FaultEntry, FaultTable, FaultTarget, Format, SelectorKeys, Service, keys};
+use crate::{Fault, FaultEntry, FaultTable, FaultTarget, Format, SelectorKeys, Service, TargetKind, keys};
 
 /// What the fault log calls the victim of a fault that hits the whole host.
 const HOST: &str = "this machine";
+/// The default `for` of a one-way change.
+const SETTLING: Duration = Duration::from_secs(1);
 
 keys! {
     pub(crate) struct FaultKeys in "[[fault]]" {
@@ -19,8 +21,9 @@ keys! {
         victims: Flat<SelectorKeys>;
         /// When it begins, counted from the start of the measure phase.
         at: Option<Duration> = Kind::duration(0, DAY), required;
-        /// How long it lasts. Always needed, so that every fault ends.
-        length as "for": Option<Duration> = Kind::duration(1, DAY), required;
+        /// How long it lasts. Required, so that every fault ends. A [one-way change](../guides/one-way-steps.md) has no end: it is
+        /// held responsible for errors that begin within this time, by default 1s.
+        length as "for": Option<Duration> = Kind::duration(1, DAY);
         /// Repeats the fault until the measure phase ends; this is the time from start to start. Default: once.
         every: Option<Duration> = Kind::duration(1, DAY);
         /// Faults with the same schedule, `at` and `every` take turns: each time, one of them is drawn from the seed.
@@ -44,7 +47,7 @@ pub(super) fn read(
 ) -> Option<Fault> {
     let target = format.fault_target(service)?;
     let keys = FaultKeys::read(table, diagnostics)?;
-    let found = supported_kind(table, target, format, diagnostics);
+    let found = supported_kind(table, target, service.is_some(), format, diagnostics);
     let info = found.map(|(_, kind)| kind);
     let selector = select(table, keys.victims.0, info, target, format, diagnostics);
     let (family, kind) = found?;
@@ -53,7 +56,7 @@ pub(super) fn read(
         kind,
         selector: selector.as_ref(),
         capabilities: target.capabilities(),
-        service: service.filter(|service| service.workload.is_none()),
+        service: service.filter(|service| service.has_named_victims()),
     };
     let mut foreign: Vec<&str> = format
         .faults
@@ -65,12 +68,19 @@ pub(super) fn read(
     foreign.sort_unstable();
     foreign.dedup();
     fault.refuse_for_kind(&foreign, diagnostics);
+    let kind = (family.parse)(&fault, diagnostics)?;
+    if !kind.is_one_way() && !table.has("for") {
+        diagnostics
+            .at(&table.place, "F0208", "`for` is missing in [[fault]]")
+            .label("in this table")
+            .help("write how long it lasts, `for = \"5s\"`: every fault ends by itself");
+    }
     Some(Fault {
-        kind: (family.parse)(&fault, diagnostics)?,
+        length: keys.length.or(kind.is_one_way().then_some(SETTLING))?,
+        kind,
         name: keys.name?,
         selector: selector?,
         at: keys.at?,
-        length: keys.length?,
         every: keys.every,
         schedule: keys.schedule,
     })
@@ -80,6 +90,7 @@ pub(super) fn read(
 fn supported_kind<'a>(
     table: &Reader,
     target: &dyn FaultTarget,
+    is_service: bool,
     format: &'a Format,
     diagnostics: &mut Diagnostics,
 ) -> Option<(&'a FaultEntry, KindInfo)> {
@@ -95,15 +106,28 @@ fn supported_kind<'a>(
     if found.is_none() {
         let supported = format.fault_kinds().filter(is_supported).map(|kind| kind.name);
         let written = table.node("kind")?.text()?;
+        let needs = format.fault_kinds().find(|kind| kind.name == name)?.needs;
+        let offers = |kind: &TargetKind| is_service && kind.capabilities.contains(&needs);
+        let elsewhere = match TargetKind::keys_where(offers) {
+            keys if keys.is_empty() => keys,
+            keys => format!("it needs {keys} in [target]; as it is, "),
+        };
         table
             .invalid(
                 "kind",
-                "F0210",
+                if offers(&TargetKind::PROGRAMS) {
+                    "F0701"
+                } else {
+                    "F0210"
+                },
                 format!("`{written}` is not supported for {}", target.noun()),
                 diagnostics,
             )
             .label("not for this target")
-            .help(format!("it can be hit by {}", quoted(supported, ", ")));
+            .help(format!(
+                "{elsewhere}the target can be hit by {}",
+                quoted(supported, ", ")
+            ));
     }
     found
 }

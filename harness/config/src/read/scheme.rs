@@ -5,6 +5,7 @@ use crate::document::{Node, Value};
 use crate::keys::Reader;
 use crate::scheme::Scheme;
 use crate::service::database_url::{self, Problem};
+use crate::service::running::first_url;
 
 /// The scheme that `[target]` chooses. It is looked up first, because it decides how other keys are read.
 ///
@@ -25,7 +26,10 @@ pub(super) fn scheme_of(file: &Reader, schemes: &[Scheme]) -> Result<Option<Sche
     }
     let find = |name: &str| find(name).filter(|_| name != Scheme::DRIVER);
     let named = node("protocol").and_then(Node::text).and_then(find);
-    let Some((url, written)) = node("url").and_then(|url| Some((url, url.text()?))) else {
+    let Some((url, written)) = node("url")
+        .map(first_url)
+        .and_then(|url| Some((url, url.text()?)))
+    else {
         return Ok(named);
     };
     if !written.contains("{{") {

@@ -54,7 +54,7 @@ impl Service {
         let nodes = self
             .targets()
             .into_iter()
-            .filter(|node| node.cluster.is_some() && self.url.is_none());
+            .filter(|node| node.cluster.is_some() && self.is_addressed(node));
         nodes.map(|node| node.name.clone()).collect()
     }
 
@@ -76,7 +76,7 @@ impl Service {
             table.no_effect(
                 &[key],
                 "without a cluster",
-                "let `program` in [target] name a program with `count`, or remove it",
+                "let `program` in [target] name a program with `count`, list several URLs, or remove it",
                 diagnostics,
             );
         }
@@ -110,7 +110,9 @@ impl Client {
             Some("verify-ca") => Some(TlsMode::VerifyCa),
             _ => None,
         };
-        let written = target.node("url").and_then(|url| url.text());
+        let written = target
+            .node("url")
+            .and_then(|url| super::running::first_url(url).text());
         self.written_url = written
             .filter(|text| text.contains("{{") || url.get("password").is_some())
             .map(str::to_owned);

@@ -99,7 +99,9 @@ impl DatabaseUrl {
     /// Reads `url` of `target`; none if it is not a database's, or is for a driver.
     pub(crate) fn of(target: &Reader) -> Option<Result<Self, Problem>> {
         let scheme = target.scheme.filter(|_| !target.has("driver"))?;
-        let text = expand(target.node("url")?.text()?, &|name| target.environment?(name));
+        let text = expand(super::running::first_url(target.node("url")?).text()?, &|name| {
+            target.environment?(name)
+        });
         Some(text.and_then(|text| Self::parse(&text, scheme.is_libpq)))
     }
 
@@ -165,6 +167,12 @@ impl DatabaseUrl {
         self.parts.get(name).map(String::as_str)
     }
 
+    /// The parts that all nodes of a cluster share.
+    pub(crate) fn without_server(mut self) -> BTreeMap<String, String> {
+        self.parts.retain(|name, _| name != "host" && name != "port");
+        self.parts
+    }
+
     /// `host:port`, or only the host.
     fn server(&self) -> Result<String, Problem> {
         let port = self
@@ -178,7 +186,7 @@ impl DatabaseUrl {
             ),
             Some(host) if host.contains(',') || port.contains(',') => problem(
                 "the URL has several hosts",
-                "name one; to load several nodes, declare a cluster with `[[program]]`",
+                "write a list, with one URL for each node",
             ),
             Some(host) if host.contains(':') && !host.starts_with('[') => Ok(format!("[{host}]{port}")),
             Some(host) => Ok(format!("{host}{port}")),

@@ -1,7 +1,7 @@
 //! `[[program]]`: the programs that Tally starts. One with `count` is a cluster, and becomes one [`Program`] per node.
 
-mod action;
-mod expand;
+pub(super) mod action;
+pub(crate) mod expand;
 mod port;
 
 use std::path::{Component, Path, PathBuf};
@@ -9,7 +9,7 @@ use std::path::{Component, Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use tally_request::{Name, Template};
 
-use super::{CommandLine, Service};
+use super::{CommandLine, Service, Url};
 use crate::diagnose::{Diagnostics, one_of};
 use crate::document::Node;
 use crate::keys;
@@ -23,7 +23,7 @@ pub(crate) use port::FIXED_PORTS;
 pub use port::{Port, Ports};
 
 /// The most nodes of all programs together. The links between them grow with the square of this.
-const MAX_NODES: usize = 64;
+pub(super) const MAX_NODES: usize = 64;
 /// The most named ports of all nodes together.
 const MAX_PORTS: usize = 128;
 
@@ -36,7 +36,10 @@ pub struct Program {
     /// The name of its cluster, if it is one of several nodes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
-    /// The program and its arguments.
+    /// Where it listens, if the file says so.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub url: Option<Url>,
+    /// The program and its arguments; empty if something else runs it.
     pub command: Vec<Template>,
     /// Environment variables, in addition to Tally's own.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -123,27 +126,28 @@ impl Program {
 }
 
 impl Service {
-    /// The nodes that receive the load; none if Tally starts no program.
+    /// All nodes, whoever runs them.
+    pub fn nodes(&self) -> impl DoubleEndedIterator<Item = &Program> + Clone {
+        self.programs.iter().chain(&self.running)
+    }
+
+    /// The nodes that receive the load; none if the target has no nodes.
     pub fn targets(&self) -> Vec<&Program> {
-        let last = self.programs.last().map(Program::group);
+        let last = self.nodes().next_back().map(Program::group);
         self.nodes_of(self.topology.program.as_deref().or(last).unwrap_or_default())
     }
 
     /// The nodes of the program with this name, or the node with this name.
     pub fn nodes_of(&self, name: &str) -> Vec<&Program> {
         let is_meant = |node: &&Program| node.name == name || node.group() == name;
-        self.programs.iter().filter(is_meant).collect()
+        self.nodes().filter(is_meant).collect()
     }
 
     /// The names of all clusters, nodes and single programs.
     pub fn program_names(&self) -> Vec<&str> {
-        let mut names: Vec<&str> = self
-            .programs
-            .iter()
-            .filter_map(|node| node.cluster.as_deref())
-            .collect();
+        let mut names: Vec<&str> = self.nodes().filter_map(|node| node.cluster.as_deref()).collect();
         names.dedup();
-        names.extend(self.programs.iter().map(|node| node.name.as_str()));
+        names.extend(self.nodes().map(|node| node.name.as_str()));
         names
     }
 
@@ -156,7 +160,7 @@ impl Service {
 
     /// Whether any program has several nodes.
     pub fn has_cluster(&self) -> bool {
-        self.programs.iter().any(|node| node.cluster.is_some())
+        self.nodes().any(|node| node.cluster.is_some())
     }
 }
 
@@ -350,7 +354,9 @@ pub fn unknown_name(
         _ if !known.is_empty() => one_of(name, known.iter().copied()),
         "port" => format!("declare it in [[program]]: `ports = [\"{name}\"]`"),
         "role" => {
-            format!("declare it in [[program]]: `roles.{name} = {{ request = \"...\", that = \"...\" }}`")
+            format!(
+                "declare it in [[program]], or beside `url`: `roles.{name} = {{ request = \"...\", that = \"...\" }}`"
+            )
         }
         _ => "declare it with [[program]]".to_owned(),
     };

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use tally_core::NetworkFault;
 
 use super::program::{FIXED_PORTS, Ports, unknown_name};
-use super::{Port, Service};
+use super::{Port, Program, Service};
 use crate::diagnose::Diagnostics;
 use crate::keys::{Kind, Reader};
 use crate::{choices, keys};
@@ -71,10 +71,15 @@ impl Link {
 }
 
 impl Service {
+    /// Whether the load goes to `node` itself, and not to a `url` in front of it.
+    pub(super) const fn is_addressed(&self, node: &Program) -> bool {
+        self.url.is_none() || node.url.is_some()
+    }
+
     /// The name of the first node that receives the load.
     pub fn asked(&self) -> &str {
         match self.targets().first() {
-            Some(first) if self.url.is_none() => &first.name,
+            Some(first) if self.is_addressed(first) => &first.name,
             _ => SERVICE,
         }
     }
@@ -127,7 +132,10 @@ impl Service {
             port: port.clone(),
             can_redirect,
         };
-        let mut links = Vec::new();
+        let listed = self.nodes().filter(|node| node.url.is_some());
+        let mut links: Vec<Link> = listed
+            .map(|node| link(LOAD, &node.name, &Port::default(), true))
+            .collect();
         for (to, port) in ports.iter().filter(|(to, _)| !self.nodes_of(to).is_empty()) {
             let is_loaded = targets
                 .iter()

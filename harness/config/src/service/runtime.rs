@@ -9,7 +9,7 @@ use crate::keys;
 use crate::keys::Reader;
 
 macro_rules! runtimes {
-    ($($runtime:ident = $noun:literal, [$($fault:literal),*], { $($(#[doc = $help:literal])+ $key:ident,)+ })+) => {
+    ($($runtime:ident = $noun:literal, { $($(#[doc = $help:literal])+ $key:ident,)+ })+) => {
         /// What runs a service.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(rename_all = "kebab-case")]
@@ -29,18 +29,13 @@ macro_rules! runtimes {
             pub(crate) const fn noun(self) -> &'static str {
                 match self { $(Self::$runtime => $noun,)+ }
             }
-
-            /// The kinds of faults that it injects itself.
-            pub const fn faults(self) -> &'static [&'static str] {
-                match self { $(Self::$runtime => &[$($fault),*],)+ }
-            }
         }
     };
 }
 
-// Every runtime: what it calls a service, the faults that it injects, and its keys of `[target]`. The first key names the service.
+// Every runtime: what it calls a service, and its keys of `[target]`. The first key names the service.
 runtimes! {
-    Docker = "Docker container", ["kill", "pause"], {
+    Docker = "Docker container", {
         /// The name or id of a running [Docker container](../guides/containers.md) on this machine.
         container,
         /// container: the port inside the container, if it publishes several: `"8080"`.
@@ -89,14 +84,4 @@ pub(crate) fn read(top: &Reader, table: &Reader, diagnostics: &mut Diagnostics) 
         name: options.remove(keys[0])?,
         options,
     })
-}
-
-impl Runtime {
-    /// The keys of `[target]` with which a fault of this kind can be injected.
-    pub fn keys_for(kind: &str) -> Vec<&'static str> {
-        let able = ALL.iter().filter(|(runtime, _)| runtime.faults().contains(&kind));
-        std::iter::once("command")
-            .chain(able.map(|(_, keys)| keys[0]))
-            .collect()
-    }
 }

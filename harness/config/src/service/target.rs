@@ -9,9 +9,10 @@ use super::client::{ClientKeys, DRIVER_PORT_VARIABLE};
 use super::model::FunctionKeys;
 use super::program::{ProcessKeys, read_programs};
 use super::route::Topology;
+use super::running::{RunningKeys, Urls};
 use super::runtime::{self, RuntimeKeys};
 use super::workload::{self, WorkloadKeys};
-use super::{CommandLine, Connection, Proto, Service, Url};
+use super::{CommandLine, Connection, Proto, Service};
 use crate::diagnose::Diagnostics;
 use crate::document::{Node, Value};
 use crate::keys::{Flat, HOUR, Kind, Reader, Table};
@@ -30,7 +31,10 @@ keys! {
     pub(crate) struct TargetKeys in "[target]" {
         /// The base URL of the service: `http://127.0.0.1:8080`, `redis://127.0.0.1:6379`, `postgres://127.0.0.1:5432/shop`.
         /// That of a database may have a login, and may come from the environment: `{{ env.DATABASE_URL }}`.
-        url: Option<Url>;
+        /// A list names the nodes of a [cluster that already runs](../guides/running-clusters.md).
+        url: Option<Urls>;
+        /// The roles and the setup of its nodes.
+        _running: Flat<RunningKeys>;
         /// The protocol and its login.
         client: Flat<ClientKeys>;
         /// A workload on Kubernetes.
@@ -45,7 +49,7 @@ keys! {
         /// in other protocols a successful `ping` or `SELECT 1`.
         ready: Option<Request>;
         /// How long to wait for the service to become ready; the last probe still gets its full `timeout`. Default: 30s for a
-        /// service that Tally starts and with `workload` or `driver`, otherwise 2s.
+        /// service that Tally starts and with `workload`, `driver`, `roles` or `setup`, otherwise 2s.
         ready_timeout: Option<Duration> = Kind::duration(1, HOUR), alias "patience";
         /// Headers for every request: `{ authorization = "Bearer {{ env.TOKEN }}" }`.
         headers: Vec<(String, Template)> = Kind::Headers;
@@ -120,14 +124,22 @@ pub(crate) fn read_target(
     let is_grpc = is_grpc(file, target, diagnostics);
     // A service that Tally neither starts nor scales is up already or will not come up, so the wait is short.
     let wait = Duration::from_secs(
-        if programs.is_empty() && workload.is_none() && !target.has("driver") {
+        if programs.is_empty()
+            && workload.is_none()
+            && !["driver", "roles", "setup"].iter().any(|key| target.has(key))
+        {
             2
         } else {
             30
         },
     );
-    let service = Service {
-        url: keys.url.clone(),
+    let urls = keys.url.as_ref().map_or(&[][..], |urls| &urls.0);
+    if urls.len() > 1 {
+        target.no_effect(&["connect_to"], "with several URLs", "remove it", diagnostics);
+    }
+    let mut service = Service {
+        url: urls.first().cloned(),
+        running: Vec::new(),
         workload,
         managed,
         programs,
@@ -142,7 +154,7 @@ pub(crate) fn read_target(
         client: keys
             .client
             .0
-            .to_client(&keys.process.0, file, target, keys.url.as_ref(), diagnostics),
+            .to_client(&keys.process.0, file, target, urls.first(), diagnostics),
         connection: Connection {
             http2: is_grpc || keys.http == Some(Http::Two),
             identity: keys.cert.clone().zip(keys.key.clone()),
@@ -158,6 +170,8 @@ pub(crate) fn read_target(
         folder: PathBuf::new(),
         hosts: Vec::new(),
     };
+    service.read_urls(urls, target, diagnostics);
+    service.read_roles(target, diagnostics);
     service.check_topology(target, diagnostics);
     service.check_follow(target, diagnostics);
     (service, is_grpc)

@@ -5,15 +5,16 @@ use tally_history::Subject;
 
 use super::Places;
 use crate::diagnose::Diagnostics;
-use crate::{Experiment, Metric, MetricRef, Service, When};
+use crate::{Experiment, Feature, Metric, MetricRef, Service, TargetKind, When};
 
 /// Refuses metrics of which a trial of this kind never has data.
 pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
-    let subject = match experiment.service() {
-        None => Subject::Plugin,
-        Some(service) if service.workload.is_some() => Subject::Workload,
-        Some(_) => Subject::Service,
-    };
+    let subject = experiment
+        .service()
+        .map_or(Subject::Plugin, |service| service.kind().subject());
+    let lacks_roles = experiment
+        .service()
+        .is_some_and(|service| service.nodes().all(|node| node.roles.is_empty()));
     for (expectation, place) in experiment.expectations.iter().zip(&places.expectations) {
         let mut metrics = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
         let early = expectation.abort || expectation.when == When::Before;
@@ -40,6 +41,26 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 )
                 .label("no data")
                 .help("add a fault with `kind = \"stop\"`");
+        }
+        let is_of_failover =
+            |metric: &Metric| [Metric::TimeToNewLeader, Metric::TimeToFirstWrite].contains(metric);
+        if let Some(metric) = metrics
+            .clone()
+            .find(is_of_failover)
+            .filter(|_| lacks_roles || subject == Subject::Plugin)
+        {
+            let keys = TargetKind::keys_where(|kind| kind.has(Feature::Nodes));
+            diagnostics
+                .at(
+                    place,
+                    "F0210",
+                    format!("`{}` is only measured for nodes with `roles`", metric.name()),
+                )
+                .label("no data")
+                .help(format!(
+                    "use `time_to_recover`, or declare `roles.leader` for a target with {keys}"
+                ));
+            continue;
         }
         let unchecked = |metric| Some((metric, missing_check(experiment.service()?, metric)?));
         if let Some((metric, help)) = metrics.clone().find_map(unchecked) {

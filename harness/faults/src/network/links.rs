@@ -2,7 +2,8 @@
 
 use serde_json::json;
 use tally_config::{
-    CustomKind, Diagnostics, FaultTable, Field, FromValue, Kind, LOAD, LinkMode, Service, Value, unknown_name,
+    CustomKind, Diagnostics, FaultTable, Feature, Field, FromValue, Kind, LOAD, LinkMode, Service, Value,
+    unknown_name,
 };
 use tally_core::{NetworkFailure, NetworkFault};
 use tally_history::CLIENTS;
@@ -58,12 +59,22 @@ pub(super) fn read(
     let Some(first) = candidates.first() else { return };
     let mut nodes = candidates.iter().flat_map(|name| service.nodes_of(name));
     let is_cluster = nodes.any(|node| node.cluster.is_some());
+    if is_cluster && !service.kind().has(Feature::PeerLinks) && keys.from != [CLIENTS] {
+        let message = format!("Tally cannot get between the nodes of {}", service.kind().noun);
+        fault
+            .invalid("kind", "F0701", message, diagnostics)
+            .label("it would hit only the clients")
+            .help(
+                "say so with `from = \"clients\"`, or cut the nodes off with your own `kind = \"command\"`",
+            );
+        return;
+    }
     network.links.outgoing = is_cluster && network.failure != NetworkFailure::Refuse;
     match &nodes_named(&keys.from, "from", service, fault, diagnostics)[..] {
         [one] if one != LOAD && !is_cluster => network.from = Some(one.clone()),
         several => network.links.peers = several.to_vec(),
     }
-    let ports = service.programs.iter().flat_map(|node| &node.ports);
+    let ports = service.nodes().flat_map(|node| &node.ports);
     let mut ports: Vec<&str> = ports.map(|port| port.name.as_str()).collect();
     ports.sort_unstable();
     ports.dedup();
@@ -125,8 +136,8 @@ fn nodes_named(
     for name in names {
         match (&service.nodes_of(name)[..], name.as_str()) {
             ([], CLIENTS) => found.extend([LOAD.to_owned()]),
-            ([], PEERS) if !service.programs.is_empty() => {
-                found.extend(service.programs.iter().map(|node| node.name.clone()));
+            ([], PEERS) if service.kind().has(Feature::PeerLinks) => {
+                found.extend(service.nodes().map(|node| node.name.clone()));
             }
             ([], _) => {
                 let known = [service.program_names(), vec![CLIENTS, PEERS]].concat();

@@ -129,13 +129,10 @@ fn create(
         let script = repro::script(&run.id(), &plan.fingerprint, experiment, settings);
         run.write_text(Document::Repro, &script)?;
         if let Some(service) = experiment.service() {
-            let manifest = service
-                .workload
-                .as_ref()
-                .and_then(|workload| workload.manifest.as_deref());
             // The triggers of a ScaledObject may hold passwords.
-            let secret =
-                manifest.filter(|file| tally_kubernetes_target::has_scaled_object(&service.file(file)));
+            let secret = service
+                .manifest()
+                .filter(|file| tally_kubernetes_target::has_scaled_object(&service.file(file)));
             let files = service.files().filter(|file| Some(*file) != secret);
             run.keep(COPIES, files.map(|file| service.file(file)))?;
         }

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use tally_config::Experiment;
+use tally_config::{Environment, Experiment, TargetKind};
 use tally_host::{DockerTarget, ProgramsTarget, UrlTarget};
 use tally_kubernetes_target::KubernetesTarget;
 use tally_trial::System;
@@ -56,7 +56,7 @@ pub struct Services;
 impl Launcher for Services {
     fn location(&self, experiment: &Experiment) -> &'static str {
         match experiment.service() {
-            Some(service) if service.workload.is_some() => "kube",
+            Some(service) if service.kind().environment == Environment::Kubernetes => "kube",
             _ => "local",
         }
     }
@@ -67,8 +67,8 @@ impl Launcher for Services {
         };
         match &service.managed {
             Some(container) => Box::new(DockerTarget(service, container)),
-            None if service.workload.is_some() => Box::new(KubernetesTarget(service)),
-            None if service.programs.is_empty() => Box::new(UrlTarget(service)),
+            None if *service.kind() == TargetKind::WORKLOAD => Box::new(KubernetesTarget(service)),
+            None if *service.kind() == TargetKind::URL => Box::new(UrlTarget(service)),
             None => Box::new(ProgramsTarget(service)),
         }
     }

@@ -15,8 +15,8 @@ use tally_trial::{Trial, TrialError};
 
 use crate::routes::ProxiedRoutes;
 
-pub(crate) use node::Node;
 use node::Processes;
+pub(crate) use node::{Node, run};
 
 /// The nodes of all programs of a trial.
 #[derive(Debug)]

@@ -9,6 +9,7 @@ use tally_programs::Commands;
 use tally_trial::{Deployment, Target, Trial, TrialError};
 
 use crate::external::External;
+use crate::fault::Prepared;
 
 /// A service in a Docker container that is already running.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +23,11 @@ impl Target for DockerTarget<'_> {
         for fault in &trial.plan.faults {
             if let Some(Primitive::Process(process)) = fault.kind.primitive() {
                 let commands = container.fault(process)?;
-                external.service.commands.push((fault.name.clone(), commands));
+                external.service.commands.push(Prepared {
+                    fault: fault.name.clone(),
+                    victim: self.0.asked().to_owned(),
+                    commands,
+                });
             }
         }
         Ok(Box::new(external))

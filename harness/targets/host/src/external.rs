@@ -1,16 +1,19 @@
-//! A service at a URL, which Tally neither starts nor stops.
+//! A service at one URL or several, which Tally neither starts nor stops.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use tally_cluster::{Observer, Roles, Startup};
 use tally_config::{Service, Url};
 use tally_core::Capabilities;
 use tally_history::FaultRecord;
 use tally_load::{address, scope};
 use tally_trial::{Crash, Deployment, Load, Target, Trial, TrialError};
 
+use crate::listed;
 use crate::local::LocalService;
 
 /// The shortest wait for its recovery: its ready timeout is meant for a service that is up already.
@@ -29,6 +32,8 @@ impl Target for UrlTarget<'_> {
 }
 
 pub(crate) struct External<'a> {
+    observer: OnceLock<Observer>,
+    roles: Arc<Roles>,
     pub(crate) service: LocalService<'a>,
     /// The command that prints the end of its log; empty if there is none.
     pub(crate) log_command: Vec<String>,
@@ -37,8 +42,11 @@ pub(crate) struct External<'a> {
 impl<'a> External<'a> {
     pub(crate) fn at(trial: &'a Trial<'a>, service: &Service, url: Url) -> Result<Self, TrialError> {
         let (scope, addresses) = (scope::of_trial(service)?, address::addresses(service, &url)?);
+        let service = LocalService::new(trial, service, url, addresses, scope)?;
         Ok(Self {
-            service: LocalService::new(trial, service, url, addresses, scope)?,
+            observer: OnceLock::new(),
+            roles: Arc::new(listed::roles(&service.client, &service.listed)?),
+            service,
             log_command: Vec::new(),
         })
     }
@@ -56,7 +64,25 @@ impl<'a> External<'a> {
 
 impl Deployment for External<'_> {
     fn wait_until_ready(&mut self) -> Result<(), TrialError> {
-        self.service.client.wait_until_ready()
+        self.service.client.wait_until_ready()?;
+        let client = &self.service.client;
+        let startup = Startup {
+            roles: &self.roles,
+            client,
+            must_be_alive: || Ok(()),
+        };
+        if let Some(first) = client.service.running.first() {
+            startup.set_up(first.group())?;
+        }
+        startup.await_roles()
+    }
+
+    fn on_start(&self) -> Result<(), TrialError> {
+        let trial = self.service.client.trial;
+        let writer = trial.writer()?.clone();
+        self.observer
+            .get_or_init(|| self.roles.observe(writer, trial.start().start));
+        Ok(())
     }
 
     fn endpoints(&self) -> Vec<SocketAddr> {
@@ -68,11 +94,24 @@ impl Deployment for External<'_> {
     }
 
     fn capabilities(&self) -> Capabilities<'_> {
-        self.service.capabilities(None)
+        Capabilities {
+            nodes: Some(self.roles.clone()),
+            ..self.service.capabilities(None)
+        }
     }
 
     fn check_recovery(&self, faults: &[FaultRecord]) -> Option<Crash> {
         let client = &self.service.client;
+        // A step may have removed a node on purpose.
+        if client
+            .trial
+            .plan
+            .faults
+            .iter()
+            .any(|fault| fault.kind.is_one_way())
+        {
+            return None;
+        }
         let timeout = client.service.ready_timeout.max(MIN_RECOVERY_TIMEOUT);
         self.service.check_recovery(faults, timeout, || {
             let (_, reason) = client.poll(timeout).err()?;

@@ -20,13 +20,20 @@ use tally_trial::TrialError;
 use crate::cluster::Cluster;
 use crate::routes::ProxiedRoutes;
 
+/// The commands of a fault for one of its candidates.
+pub(crate) struct Prepared {
+    pub(crate) fault: String,
+    pub(crate) victim: String,
+    pub(crate) commands: Commands,
+}
+
 /// The parts of a running service that faults use.
 #[derive(Clone, Copy)]
 pub(crate) struct ServiceFaults<'a> {
     pub(crate) cluster: Option<&'a Cluster>,
     pub(crate) routes: &'a ProxiedRoutes,
     /// See [`commands`].
-    pub(crate) commands: &'a [(String, Commands)],
+    pub(crate) commands: &'a [Prepared],
     pub(crate) client: &'a ServiceClient<'a>,
     /// How long a program may take to be ready after a fault.
     pub(crate) restart_limit: Duration,
@@ -58,8 +65,14 @@ impl<'a> ServiceFaults<'a> {
 
     /// The fault made of the commands that were prepared for it.
     fn prepared<'f>(&'f self, injection: Injection<'f>) -> Built<'f> {
-        let found = self.commands.iter().find(|(name, _)| name == injection.name);
-        let (_, commands) = found.ok_or_else(|| injection.unsupported())?;
+        let victims = injection.victims();
+        let is_meant =
+            |prepared: &&Prepared| prepared.fault == injection.name && victims == [&prepared.victim];
+        let Prepared { commands, .. } = self
+            .commands
+            .iter()
+            .find(is_meant)
+            .ok_or_else(|| injection.unsupported())?;
         Ok(Box::new(CommandFault::new(
             commands,
             injection,
@@ -105,49 +118,53 @@ where
     }
 }
 
-/// The commands of the faults that the user wrote as commands, by fault name. Runs nothing, and reports commands that cannot be built.
+/// The commands of the faults that the user wrote as commands. Runs nothing, and reports commands that cannot be built.
 pub(crate) fn commands(
     service: &Service,
     plan: &Plan,
     scope: &Scope,
     scratch: &Path,
-) -> Result<Vec<(String, Commands)>, TrialError> {
+) -> Result<Vec<Prepared>, TrialError> {
     let mut all = Vec::new();
     for fault in &plan.faults {
         let Some(Primitive::Command(commands)) = fault.kind.primitive() else {
             continue;
         };
-        let program = fault.selector.among.iter().find(|name| {
-            let mut programs = service.programs.iter();
-            programs.any(|program| program.name == **name)
-        });
-        let scope = match program {
-            Some(program) => scope_of(program, scope, scratch)?,
-            None => scope.clone(),
-        };
-        let words = |key: &str, templates: &[Template]| {
-            let place = format!("`{key}` of the fault `{}`", fault.name);
-            words(templates, &scope, &place)
-        };
-        let commands = Commands {
-            begin: words("do", &commands.begin)?,
-            undo: words("undo", &commands.undo)?,
-            proof: words("proof", &commands.proof)?,
-            proves: None,
-            environment: Vec::new(),
-            folder: (!service.folder.as_os_str().is_empty()).then(|| service.folder.clone()),
-        };
-        all.push((fault.name.clone(), commands));
+        for victim in &fault.selector.among {
+            let commands = commands.by_node.get(victim).unwrap_or(&commands);
+            let scope = if service.programs.iter().any(|program| program.name == *victim) {
+                scope_of(victim, scope, scratch)?
+            } else {
+                scope.clone()
+            };
+            let words = |key: &str, templates: &[Template]| {
+                let place = format!("`{key}` of the fault `{}`", fault.name);
+                words(templates, &scope, &place)
+            };
+            let commands = Commands {
+                begin: words("do", &commands.begin)?,
+                undo: words("undo", &commands.undo)?,
+                proof: words("proof", &commands.proof)?,
+                proves: None,
+                environment: Vec::new(),
+                folder: (!service.folder.as_os_str().is_empty()).then(|| service.folder.clone()),
+            };
+            all.push(Prepared {
+                fault: fault.name.clone(),
+                victim: victim.clone(),
+                commands,
+            });
+        }
     }
     Ok(all)
 }
 
 /// Refuses commands whose programs are not there.
-pub(crate) fn must_be_there(all: &[(String, Commands)]) -> Result<(), TrialError> {
-    for (name, commands) in all {
+pub(crate) fn must_be_there(all: &[Prepared]) -> Result<(), TrialError> {
+    for Prepared { fault, commands, .. } in all {
         commands.check().map_err(|error| {
             let help = "a fault's commands are looked for like those of programs";
-            TrialError::input(format!("fault `{name}`: {error}"), help)
+            TrialError::input(format!("fault `{fault}`: {error}"), help)
         })?;
     }
     Ok(())

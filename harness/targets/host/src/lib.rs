@@ -5,6 +5,7 @@ mod disks;
 mod docker;
 mod external;
 mod fault;
+mod listed;
 mod local;
 mod programs;
 mod routes;

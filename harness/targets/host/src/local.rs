@@ -8,12 +8,13 @@ use tally_config::{Service, Url};
 use tally_core::{Capabilities, Context as _};
 use tally_history::FaultRecord;
 use tally_load::{RoutingTable, ServiceClient, TargetNode};
-use tally_programs::{Commands, last_lines};
+use tally_programs::last_lines;
 use tally_request::Scope;
 use tally_trial::{Crash, Trial, TrialError};
 
 use crate::cluster::Cluster;
-use crate::fault::{self, ServiceFaults};
+use crate::fault::{self, Prepared, ServiceFaults};
+use crate::listed;
 use crate::routes::ProxiedRoutes;
 
 /// A service whose faults are injected from this host.
@@ -21,8 +22,10 @@ pub(crate) struct LocalService<'a> {
     pub(crate) client: ServiceClient<'a>,
     /// The proxied connections that faults will hit; all others are direct.
     pub(crate) routes: ProxiedRoutes,
-    /// The commands of command-based faults, by fault name.
-    pub(crate) commands: Vec<(String, Commands)>,
+    /// The addresses of the nodes that have a URL.
+    pub(crate) listed: listed::Addresses,
+    /// The commands of command-based faults.
+    pub(crate) commands: Vec<Prepared>,
 }
 
 impl<'a> LocalService<'a> {
@@ -39,20 +42,22 @@ impl<'a> LocalService<'a> {
                 mount.display()
             ));
         }
-        let routes = ProxiedRoutes::open(service, trial.plan, &addresses, &scope)?;
+        let listed = listed::addresses(service)?;
+        let routes = ProxiedRoutes::open(service, trial.plan, &addresses, &listed, &scope)?;
         let addresses = routes
             .entry(service.asked())
             .map_or(addresses, |entry| vec![entry]);
         let mut client = ServiceClient::new(trial, service, url, &addresses, scope)?;
-        let targets = service
-            .targets()
-            .into_iter()
-            .filter(|node| node.cluster.is_some() && service.url.is_none());
+        let routed = service.routed_nodes();
+        let targets = service.nodes().filter(|node| routed.contains(&node.name));
         let targets = targets.filter_map(|node| {
             let direct = || routes.unaffected(node.port_key(service.topology.port.as_deref()), &client.scope);
             Some(TargetNode {
                 name: node.name.clone(),
-                address: routes.entry(&node.name).or_else(direct)?,
+                address: routes
+                    .entry(&node.name)
+                    .or_else(|| listed.get(&node.name).copied())
+                    .or_else(direct)?,
             })
         });
         client.nodes = RoutingTable::new(targets.collect()).into();
@@ -62,6 +67,7 @@ impl<'a> LocalService<'a> {
         Ok(Self {
             client,
             routes,
+            listed,
             commands,
         })
     }
@@ -103,12 +109,13 @@ impl<'a> LocalService<'a> {
 
     /// Whether `fault` is made of commands that may have failed to undo it. Then the service is not to blame for being down.
     fn may_still_be_active(&self, fault: &FaultRecord) -> bool {
-        let Some((_, commands)) = self.commands.iter().find(|(name, _)| *name == fault.name) else {
+        let Some(Prepared { commands, .. }) =
+            self.commands.iter().find(|prepared| prepared.fault == fault.name)
+        else {
             return false;
         };
         // Docker did start the container, and it exited again at once.
-        let problem = fault.problem.as_deref();
-        let exited_again = commands.proves.is_some() && problem.is_some_and(tally_programs::outlasted_undo);
+        let exited_again = commands.proves.is_some() && fault.aftermath.outlasted_undo;
         fault.requested.is_some() && fault.healed.is_none() && !exited_again
     }
 }

@@ -16,7 +16,7 @@ use tally_proxy::{Network, Proxy, Route};
 use tally_request::Scope;
 use tally_trial::TrialError;
 
-use crate::switched;
+use crate::{listed, switched};
 
 /// File descriptors to allow for each route: its listener, and both ends of a few connections.
 const FILES_PER_ROUTE: usize = 32;
@@ -48,6 +48,7 @@ impl ProxiedRoutes {
         service: &Service,
         plan: &Plan,
         addresses: &[SocketAddr],
+        listed: &listed::Addresses,
         scope: &Scope,
     ) -> Result<Self, TrialError> {
         let faults = plan
@@ -88,6 +89,7 @@ impl ProxiedRoutes {
         let (mut routes, mut control) = (Vec::new(), Vec::new());
         for link in &opened.all {
             let own = scope::port(scope, &link.port.key);
+            let addresses = listed.get(&link.to).map_or(addresses, std::slice::from_ref);
             let mut to = own.map_or_else(|| addresses.to_vec(), address::own);
             if to
                 .iter()

@@ -18,6 +18,9 @@ pub(crate) fn create(
     faults: &[(&FaultSpec, NetworkFault)],
     scope: &Scope,
 ) -> Result<Option<Network>, TrialError> {
+    if service.programs.is_empty() {
+        return Ok(None);
+    }
     let needed_by = match (service.separate_host(), service.topology.links) {
         (Some(node), _) => Some(format!(
             "for `{{{{ host }}}}` or its fixed ports, the program `{}`",

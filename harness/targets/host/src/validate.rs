@@ -5,7 +5,7 @@ use tally_trial::TrialError;
 
 use crate::cluster::Node;
 use crate::routes::ProxiedRoutes;
-use crate::{disks, fault};
+use crate::{disks, fault, listed};
 
 /// Checks the files and the commands of `service`.
 ///
@@ -17,6 +17,7 @@ pub fn check_files(experiment: &Experiment, service: &Service) -> Result<(), Tri
         let scratch = tempfile::tempdir()
             .map_err(|error| TrialError::Setup(format!("no temporary directory: {error}")))?;
         fault::commands(service, plan, scope, scratch.path())?;
+        listed::members(experiment, service, scope, &|_| Some(([127, 0, 0, 1], 1).into()))?;
         for program in &service.programs {
             Node::bind(
                 program,

@@ -8,7 +8,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use tally_core::{Fault, FaultError, Injection};
-use tally_history::Effect;
+use tally_history::{Aftermath, Effect};
 use tally_supervisor::child;
 
 use crate::message::{Assignment, Begin, FaultNotice, Job};
@@ -93,6 +93,7 @@ pub struct CommandFault<'a> {
     injection: Injection<'a>,
     log: PathBuf,
     supervisor: Option<Supervisor>,
+    aftermath: Aftermath,
 }
 
 /// The process that runs the fault; dropping this value makes it end the fault.
@@ -113,6 +114,7 @@ impl<'a> CommandFault<'a> {
             injection,
             log: logs.join(file),
             supervisor: None,
+            aftermath: Aftermath::default(),
         }
     }
 
@@ -122,6 +124,10 @@ impl<'a> CommandFault<'a> {
         loop {
             match supervisor.notices.recv_timeout(POLL_INTERVAL) {
                 Ok(FaultNotice::Failed(why)) => return Err(FaultError(why)),
+                Ok(FaultNotice::Outlasted(time)) => {
+                    self.aftermath.outlasted_undo = true;
+                    return Err(FaultError(format!("`proof` still held {time:?} after `undo`")));
+                }
                 Ok(notice) => return Ok(notice),
                 Err(RecvTimeoutError::Timeout) if self.injection.cx.is_cancelled() => {
                     drop(supervisor.line.take());
@@ -185,7 +191,7 @@ impl Fault for CommandFault<'_> {
             FaultNotice::Before(Some(true)) => Err(FaultError::from(
                 "`proof` holds before anything was done, so it proves nothing",
             )),
-            _ => Ok(self.injection.selector.name().to_owned()),
+            _ => Ok(self.injection.victims().join(", ")),
         }
     }
 
@@ -221,6 +227,10 @@ impl Fault for CommandFault<'_> {
         let proves = self.commands.proves.as_ref();
         let evidence = proves.map_or(evidence, |sign| format!("{sign} is gone"));
         Ok(self.injection.recovery(evidence))
+    }
+
+    fn aftermath(&mut self) -> Aftermath {
+        std::mem::take(&mut self.aftermath)
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {

@@ -26,4 +26,4 @@ pub use port::reserve_port;
 pub use program::{Program, StartError};
 pub use programs::{Left, NotReady, Phase, Phases, Programs, State};
 pub use sandbox::{Sandbox, User};
-pub use supervisor::{Exited, GRACE, last_lines, leftovers, outlasted_undo, run_once, serve};
+pub use supervisor::{Exited, GRACE, last_lines, leftovers, run_once, serve};

@@ -74,6 +74,8 @@ pub(crate) enum FaultNotice {
     Began(Option<String>),
     /// The fault is over, with the evidence.
     Over(String),
+    /// `undo` succeeded, and `proof` still held this much later.
+    Outlasted(std::time::Duration),
     /// An error message.
     Failed(String),
 }

@@ -56,6 +56,13 @@ struct Shared {
 pub struct Phases(Arc<Shared>);
 
 impl Phases {
+    /// Notes that the instance with this index stays down, so that [`Programs::until_ready`] does not wait for it.
+    pub fn retire(&self, index: usize) {
+        if let Some(view) = self.0.views().get_mut(index) {
+            view.is_retired = true;
+        }
+    }
+
     /// Whether the instance with this index has started, and is neither paused nor gone.
     pub fn is_running(&self, index: usize) -> bool {
         self.0
@@ -242,7 +249,9 @@ impl Programs {
         called_off: &dyn Fn() -> bool,
     ) -> Result<(), NotReady> {
         let until = Instant::now() + limit;
-        (0..self.instances.len()).try_for_each(|index| self.one_ready(index, until, called_off, ready))
+        (0..self.instances.len())
+            .filter(|index| !self.view(*index).is_retired)
+            .try_for_each(|index| self.one_ready(index, until, called_off, ready))
     }
 
     /// Sends an instruction to the supervisor of an instance.

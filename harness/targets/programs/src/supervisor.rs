@@ -24,7 +24,6 @@ use crate::crash::sanitize;
 use crate::message::Assignment;
 use crate::{access, sandbox};
 
-pub use command::outlasted_undo;
 pub use log::last_lines;
 pub use once::{Exited, run_once};
 pub use program::GRACE;

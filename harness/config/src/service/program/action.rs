@@ -91,12 +91,12 @@ const ACTION: CustomKind = CustomKind {
     tables: &[ActionKeys::SECTION],
     schema,
 };
-pub(super) const STEPS: Kind = Kind::Custom(&CustomKind {
+pub(crate) const STEPS: Kind = Kind::Custom(&CustomKind {
     example: "[\"PUT /tables/orders\"]",
     schema: |tables| json!({ "type": "array", "items": schema(tables) }),
     ..ACTION
 });
-pub(super) const ROLES: Kind = Kind::Custom(&CustomKind {
+pub(crate) const ROLES: Kind = Kind::Custom(&CustomKind {
     example: "{ leader = \"GET /leader\" }",
     schema: |tables| json!({ "type": "object", "additionalProperties": schema(tables) }),
     ..ACTION
@@ -183,7 +183,7 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
 }
 
 /// Reports the ports and roles that the actions of `node` name and that it does not declare.
-pub(super) fn check(node: &Program, table: &Reader, diagnostics: &mut Diagnostics) {
+pub(crate) fn check(node: &Program, table: &Reader, diagnostics: &mut Diagnostics) {
     let ports: Vec<&str> = node.ports.iter().map(|port| port.name.as_str()).collect();
     let roles: Vec<&str> = node.roles.iter().map(|(name, _)| name.as_str()).collect();
     let actions = (node.ready.iter().map(|action| ("ready", action)))
@@ -215,7 +215,7 @@ pub(super) fn check(node: &Program, table: &Reader, diagnostics: &mut Diagnostic
 }
 
 /// A list whose elements need not be strings.
-pub(crate) struct List<T>(pub(super) Vec<T>);
+pub(crate) struct List<T>(pub(crate) Vec<T>);
 
 impl<T: FromValue> FromValue for List<T> {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
@@ -247,7 +247,7 @@ impl<T: FromValue> FromValue for List<T> {
 }
 
 /// A table whose keys are names that the user chooses.
-pub(crate) struct Named<T>(pub(super) Vec<(String, T)>);
+pub(crate) struct Named<T>(pub(crate) Vec<(String, T)>);
 
 impl<T: FromValue> FromValue for Named<T> {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {

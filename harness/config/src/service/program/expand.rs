@@ -9,7 +9,7 @@ use serde_json::json;
 use tally_request::Check;
 
 use super::action::Named;
-use super::{Port, Ports, unknown_name};
+use super::{Port, Ports, Program, Service, unknown_name};
 use crate::diagnose::Diagnostics;
 use crate::document::{Node, Value};
 use crate::keys;
@@ -244,6 +244,47 @@ fn other_port(name: &str, all: &[Layout]) -> Option<String> {
             layout.port_key(index, port)
         });
     key.filter(|key| key != path).map(placeholder)
+}
+
+/// `table` with the values of `node` filled into `keys`. This is for tables other than the node's own, which know no `vars`.
+pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &Service) -> Reader {
+    let host = |node: &Program| match &node.url {
+        Some(url) => Some(url.host.clone()),
+        None if service.separate_host().is_none() => Some("127.0.0.1".to_owned()),
+        None => {
+            let index = service.nodes().position(|other| other.name == node.name)?;
+            Some(node_address(index).map(|octet| octet.to_string()).join("."))
+        }
+    };
+    let port = |node: &Program| Some(node.url.as_ref()?.port.to_string());
+    let named_port = |node: &Program, name: &str| {
+        let port = node.ports.iter().find(|port| port.name == name)?;
+        Some(placeholder(port.key.clone()))
+    };
+    let other = |name: &str| service.nodes_of(name).first().copied();
+    let value = |name: &str| match name.split('.').collect::<Vec<_>>()[..] {
+        ["node"] => Some(node.name.clone()),
+        ["index"] => {
+            let index = service
+                .nodes_of(node.group())
+                .iter()
+                .position(|peer| peer.name == node.name);
+            index.map(|index| index.to_string())
+        }
+        ["host"] => host(node),
+        ["host", owner] => host(other(owner)?),
+        ["port"] => port(node),
+        ["port", name] => other(name).map_or_else(|| named_port(node, name), port),
+        ["port", owner, name] => named_port(other(owner)?, name),
+        _ => None,
+    };
+    table.map_entries(|entry| {
+        if keys.contains(&entry.key.as_str()) {
+            rewrite(&mut entry.node, &value);
+            rewrite_conditions(&mut entry.node, &value);
+        }
+        true
+    })
 }
 
 /// `[target]`, with its references to the ports of programs resolved.

@@ -100,7 +100,7 @@ impl Node {
             init: init.collect::<Result<_, _>>()?,
             program,
         };
-        Ok((node, Member::bind(spec, service, &scope, &address)?))
+        Ok((node, Member::bind(spec, experiment, service, &scope, &address)?))
     }
 
     /// See [`Nodes::exec`].
@@ -114,13 +114,7 @@ impl Node {
             command: command.to_vec(),
             ..self.program.clone()
         };
-        let exited = run_once(&program, timeout, is_cancelled)?;
-        Ok(match &exited.failure {
-            Some(how) => {
-                CommandOutput::Failure(format!("the command ended with {how}{}", exited.last_lines()))
-            }
-            None => CommandOutput::Success(exited.stdout),
-        })
+        run(&program, timeout, is_cancelled)
     }
 
     /// Hands the data directory to its user, and writes its files. They may hold passwords, so only that user can read them.
@@ -156,6 +150,19 @@ impl Node {
     }
 }
 
+/// Runs a command to its end.
+pub(crate) fn run(
+    program: &Program,
+    timeout: Duration,
+    is_cancelled: &dyn Fn() -> bool,
+) -> Result<CommandOutput, String> {
+    let exited = run_once(program, timeout, is_cancelled)?;
+    Ok(match &exited.failure {
+        Some(how) => CommandOutput::Failure(format!("the command ended with {how}{}", exited.last_lines())),
+        None => CommandOutput::Success(exited.stdout),
+    })
+}
+
 /// Nodes that are processes of this host.
 #[derive(Debug)]
 pub(super) struct Processes {
@@ -166,6 +173,10 @@ pub(super) struct Processes {
 impl Nodes for Processes {
     fn is_running(&self, node: usize) -> bool {
         self.phases.is_running(node)
+    }
+
+    fn retire(&self, node: usize) {
+        self.phases.retire(node);
     }
 
     fn exec(

@@ -101,6 +101,8 @@ impl fmt::Display for Left {
 /// The known state of an instance. Events are counted, so that a late reader does not miss them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct View {
+    /// Whether it was killed for good.
+    pub(crate) is_retired: bool,
     pub(crate) phase: Phase,
     pub(crate) process: Option<u32>,
     pub(crate) ended: Option<String>,

@@ -27,13 +27,6 @@ const GRACE: Duration = Duration::from_secs(2);
 /// Interval for polling `proof`, and for polling whether processes have ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-const STILL_HELD: &str = "`proof` still held";
-
-/// Whether the `problem` of a fault is that its `proof` still held although `undo` succeeded.
-pub fn outlasted_undo(problem: &str) -> bool {
-    problem.starts_with(STILL_HELD)
-}
-
 struct Supervisor<'a> {
     job: &'a Job,
     reader: PipeReader,
@@ -70,7 +63,7 @@ pub(super) async fn supervise(
     }
     let over = supervisor.end().await;
     caught_up(&supervisor.reader, &supervisor.log).finish_output();
-    report(&over.map_or_else(FaultNotice::Failed, FaultNotice::Over));
+    report(&over);
     Ok(())
 }
 
@@ -174,7 +167,7 @@ impl Supervisor<'_> {
     }
 
     /// Ends what `do` left running, runs `undo`, and verifies that the fault is over.
-    async fn end(&self) -> Result<String, String> {
+    async fn end(&self) -> FaultNotice {
         let limit = Instant::now() + GRACE;
         self.tree.signal(Signal::TERM);
         while !self.tree.processes().is_empty() && Instant::now() < limit + PROOF_TIMEOUT {
@@ -196,13 +189,13 @@ impl Supervisor<'_> {
                 Err(why) => Some(why),
             };
             if let Some(why) = why {
-                return Err(format!("`undo`, twice: {why}{}", self.last_line()));
+                return FaultNotice::Failed(format!("`undo`, twice: {why}{}", self.last_line()));
             }
         }
         match self.until_holds(false).await {
-            None => Ok("`undo` succeeded".to_owned()),
-            Some(true) => Ok("`proof` does not hold any more".to_owned()),
-            Some(false) => Err(format!("{STILL_HELD} {PROOF_TIMEOUT:?} after `undo`")),
+            None => FaultNotice::Over("`undo` succeeded".to_owned()),
+            Some(true) => FaultNotice::Over("`proof` does not hold any more".to_owned()),
+            Some(false) => FaultNotice::Outlasted(PROOF_TIMEOUT),
         }
     }
 }

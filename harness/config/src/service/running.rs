@@ -1,0 +1,162 @@
+//! Nodes that something else runs: a list of URLs, and the `roles` and `setup` of `[target]`.
+
+use serde_json::json;
+
+use super::database_url::DatabaseUrl;
+use super::program::action::{self, List, Named, ROLES, STEPS};
+use super::program::expand::for_node;
+use super::program::{MAX_NODES, NodeAction};
+use super::{Program, Service, Url};
+use crate::diagnose::Diagnostics;
+use crate::document::{Node, Value};
+use crate::keys::{CustomKind, Field, FromValue, Kind, Reader};
+use crate::{Feature, TargetKind, keys};
+
+/// What the nodes of a list of URLs are called together.
+const CLUSTER: &str = "node";
+const KEYS: [&str; 2] = ["roles", "setup"];
+
+keys! {
+    pub(crate) struct RunningKeys in "[target]" {
+        /// The roles of nodes that Tally does not start, written like those of `[[program]]`.
+        _roles as "roles": Option<Node> = ROLES;
+        /// Steps that run on such nodes before each trial, written like those of `[[program]]`.
+        _setup as "setup": Option<Node> = STEPS;
+    }
+}
+
+/// One URL, or that of each node.
+pub(crate) struct Urls(pub(super) Vec<Url>);
+
+/// The URL that decides the protocol and the login: the value itself, or the first of a list.
+pub(crate) fn first_url(urls: &Node) -> &Node {
+    match &urls.value {
+        Value::Array(items) => items.first().unwrap_or(urls),
+        _ => urls,
+    }
+}
+
+impl FromValue for Urls {
+    const KIND: Kind = Kind::Custom(&CustomKind {
+        example: "\"http://127.0.0.1:8080\"",
+        words: &[],
+        tables: &[],
+        schema: |_| json!({ "oneOf": [{ "type": "string" }, { "type": "array", "items": { "type": "string" } }] }),
+    });
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let Value::Array(items) = &field.node.value else {
+            return Some(Self(vec![Url::from_value(field, diagnostics)?]));
+        };
+        if !(1..=MAX_NODES).contains(&items.len()) {
+            return field.out_of_bounds(&format!("1 to {MAX_NODES} URLs"), diagnostics);
+        }
+        let login = |table: &Reader| Some(DatabaseUrl::of(table)?.ok()?.without_server());
+        let mut urls: Vec<Url> = Vec::new();
+        for node in items {
+            let parent = &field.parent.map_entries(|entry| {
+                if entry.key == field.name {
+                    entry.node = node.clone();
+                }
+                true
+            });
+            let url = Url::from_value(
+                &Field {
+                    parent,
+                    node,
+                    ..*field
+                },
+                diagnostics,
+            )?;
+            let first = urls.first().unwrap_or(&url);
+            let (message, help) = if urls.contains(&url) {
+                ("this node is listed twice", "remove it")
+            } else if (&url.scheme, url.secure, &url.path) != (&first.scheme, first.secure, &first.path)
+                || login(parent) != login(field.parent)
+            {
+                (
+                    "the URLs of nodes may differ only in host and port",
+                    "give it the scheme, login and path of the first",
+                )
+            } else {
+                urls.push(url);
+                continue;
+            };
+            diagnostics
+                .at(&node.place, "F0210", message)
+                .label("here")
+                .help(help);
+            return None;
+        }
+        Some(Self(urls))
+    }
+}
+
+impl Service {
+    /// Lists the nodes at `urls`. A single URL is a node only if the file treats it as one.
+    pub(super) fn read_urls(&mut self, urls: &[Url], target: &Reader, diagnostics: &mut Diagnostics) {
+        let is_list = target
+            .node("url")
+            .is_some_and(|url| matches!(url.value, Value::Array(_)));
+        if *self.kind() != TargetKind::URL {
+            if is_list {
+                target
+                    .invalid(
+                        "url",
+                        "F0210",
+                        format!("{} has only one `url`", self.kind().noun),
+                        diagnostics,
+                    )
+                    .label("a list")
+                    .help("a list is for nodes that already run: write one URL, or leave it out");
+            }
+        } else if is_list || KEYS.iter().any(|key| target.has(key)) {
+            let cluster = (urls.len() > 1).then(|| CLUSTER.to_owned());
+            let node = |(index, url): (usize, &Url)| Program {
+                name: cluster
+                    .as_ref()
+                    .map_or_else(|| self.asked().to_owned(), |name| format!("{name}-{index}")),
+                cluster: cluster.clone(),
+                url: Some(url.clone()),
+                ..Program::default()
+            };
+            self.running = urls.iter().enumerate().map(node).collect();
+        }
+    }
+
+    /// Gives each of the running nodes the `roles` and the `setup` of `target`.
+    pub(super) fn read_roles(&mut self, target: &Reader, diagnostics: &mut Diagnostics) {
+        if !self.kind().has(Feature::Nodes) {
+            return self.refuse_node_keys(target, &KEYS, diagnostics);
+        }
+        if !self.programs.is_empty() {
+            target.refuse(
+                &KEYS,
+                "for nodes that Tally starts, write it in their [[program]]",
+                diagnostics,
+            );
+        }
+        let before = diagnostics.count();
+        for index in 0..self.running.len() {
+            let table = for_node(target, &KEYS, &self.running[index], self);
+            let node = &mut self.running[index];
+            node.roles = table
+                .get("roles", diagnostics)
+                .map_or_else(Vec::new, |Named::<NodeAction>(roles)| roles);
+            node.setup = table
+                .get("setup", diagnostics)
+                .map_or_else(Vec::new, |List::<NodeAction>(steps)| steps);
+            action::check(node, &table, diagnostics);
+            if diagnostics.count() > before {
+                break; // the other nodes would repeat the mistake
+            }
+        }
+    }
+
+    /// Reports `keys` of `table` as needing a kind of target that has nodes.
+    pub(crate) fn refuse_node_keys(&self, table: &Reader, keys: &[&str], diagnostics: &mut Diagnostics) {
+        let others = TargetKind::keys_where(|kind| kind.has(Feature::Nodes));
+        let help = format!("it needs a target with nodes, which has {others}");
+        table.no_effect(keys, &format!("for {}", self.kind().noun), &help, diagnostics);
+    }
+}

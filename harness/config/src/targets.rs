@@ -1,0 +1,186 @@
+//! The registry of targets: what each kind can do. Validation, `--dry-run`, `tally doctor` and docs/reference/targets.md follow from it.
+//!
+//! Other code asks whether a target has a capability or a [`Feature`], and never which target it is.
+
+use tally_core::Capability::{
+    self, Commands, Connections, Disk, Host, Memory, Partition, Pods, Processes, Removal, Shutdown, Steps,
+    Traffic,
+};
+use tally_history::Subject;
+
+use crate::diagnose::quoted;
+use crate::{FaultTarget, Service};
+
+/// What a target offers besides faults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Feature {
+    /// It has nodes, with roles and setup steps.
+    Nodes,
+    /// Network faults reach the links between its nodes, and not only those of the clients.
+    PeerLinks,
+    /// Every trial starts it afresh.
+    FreshStart,
+    /// `tally hunt` can run it over and over.
+    Hunt,
+    /// Agents can send its load from pods.
+    InCluster,
+    /// Tally observes how it scales.
+    Scaling,
+}
+
+impl Feature {
+    /// All features, each with its name in the manual.
+    pub const ALL: &[(Self, &str)] = &[
+        (Self::Nodes, "`roles`, `follow` and `setup`"),
+        (Self::PeerLinks, "network faults between nodes"),
+        (Self::FreshStart, "a fresh start for each trial"),
+        (Self::Hunt, "`tally hunt`"),
+        (Self::InCluster, "`--in-cluster`"),
+        (Self::Scaling, "metrics of autoscaling"),
+    ];
+}
+
+/// What runs a target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Environment {
+    /// Something that Tally knows nothing of.
+    Unknown,
+    /// Tally itself, on this host.
+    Host,
+    /// Docker, on this host.
+    Docker,
+    /// A Kubernetes cluster.
+    Kubernetes,
+}
+
+/// A kind of target.
+#[derive(Debug, PartialEq, Eq)]
+pub struct TargetKind {
+    /// The key of `[target]` that chooses it.
+    pub key: &'static str,
+    /// What messages call it.
+    pub noun: &'static str,
+    /// What runs it.
+    pub environment: Environment,
+    /// What faults can do to it.
+    pub capabilities: &'static [Capability],
+    /// What else it offers.
+    pub features: &'static [Feature],
+}
+
+impl TargetKind {
+    /// A service or the nodes of a cluster that already run.
+    pub const URL: Self = Self {
+        key: "url",
+        noun: "a service at a URL",
+        environment: Environment::Unknown,
+        capabilities: &[Traffic, Partition, Connections, Host, Commands, Steps],
+        features: &[Feature::Nodes, Feature::Hunt],
+    };
+    /// `command` and `[[program]]`.
+    pub const PROGRAMS: Self = Self {
+        key: "program",
+        noun: "a service that Tally starts",
+        environment: Environment::Host,
+        capabilities: &[
+            Processes,
+            Removal,
+            Shutdown,
+            Memory,
+            Traffic,
+            Partition,
+            Connections,
+            Disk,
+            Host,
+            Commands,
+            Steps,
+        ],
+        features: &[
+            Feature::Nodes,
+            Feature::PeerLinks,
+            Feature::FreshStart,
+            Feature::Hunt,
+        ],
+    };
+    /// One running container.
+    pub const CONTAINER: Self = Self {
+        key: "container",
+        noun: "a Docker container",
+        environment: Environment::Docker,
+        capabilities: &[Processes, Traffic, Partition, Connections, Host, Commands],
+        features: &[Feature::Hunt],
+    };
+    /// The pods of a workload.
+    pub const WORKLOAD: Self = Self {
+        key: "workload",
+        noun: "a workload on Kubernetes",
+        environment: Environment::Kubernetes,
+        capabilities: &[Pods, Capability::Workload, Partition],
+        features: &[Feature::PeerLinks, Feature::InCluster, Feature::Scaling],
+    };
+    /// All kinds, in the order of the manual.
+    pub const ALL: &[Self] = &[Self::URL, Self::PROGRAMS, Self::CONTAINER, Self::WORKLOAD];
+
+    /// Whether it offers `feature`.
+    pub fn has(&self, feature: Feature) -> bool {
+        self.features.contains(&feature)
+    }
+
+    /// The keys that choose one of the kinds for which `is_meant` holds, as a message lists them.
+    pub fn keys_where(is_meant: impl Fn(&Self) -> bool) -> String {
+        quoted(
+            Self::ALL
+                .iter()
+                .filter(|kind| is_meant(kind))
+                .map(|kind| kind.key),
+            " or ",
+        )
+    }
+
+    /// Which metrics it has.
+    pub(crate) fn subject(&self) -> Subject {
+        if self.has(Feature::Scaling) {
+            Subject::Workload
+        } else {
+            Subject::Service
+        }
+    }
+}
+
+impl Service {
+    /// The kind of target that its file describes.
+    pub const fn kind(&self) -> &'static TargetKind {
+        if self.managed.is_some() {
+            &TargetKind::CONTAINER
+        } else if self.workload.is_some() {
+            &TargetKind::WORKLOAD
+        } else if self.programs.is_empty() {
+            &TargetKind::URL
+        } else {
+            &TargetKind::PROGRAMS
+        }
+    }
+
+    /// Whether it is known to compete with Tally for CPUs, whatever its address.
+    pub const fn shares_host(&self) -> bool {
+        matches!(self.kind().environment, Environment::Host | Environment::Docker)
+    }
+
+    /// Whether the load reaches it through a balancer of connections, such as a Kubernetes Service or a port-forward.
+    pub const fn is_balanced(&self) -> bool {
+        self.workload.is_some()
+    }
+
+    /// Whether faults name their victims and links by node, as opposed to by label.
+    pub(crate) const fn has_named_victims(&self) -> bool {
+        self.workload.is_none()
+    }
+
+    /// How its faults select their victims.
+    pub(crate) fn fault_target(&self) -> &dyn FaultTarget {
+        match &self.workload {
+            Some(workload) => workload,
+            None => self,
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! `kill` with `restart = false`: a kill whose restart is due long after the trial.
+
+use std::time::Duration;
+
+use tally_core::{Built, Capabilities, Fault, FaultError, Injection, Primitive, ProcessFault, RoleSource};
+use tally_history::{Effect, FaultScope};
+
+/// Longer than any trial.
+const NEVER: Duration = Duration::from_hours(24 * 365);
+
+pub(super) fn build<'a>(on: &'a Capabilities<'_>, injection: Injection<'a>) -> Built<'a> {
+    let mut endless = injection;
+    endless.duration = NEVER;
+    Ok(Box::new(Removal {
+        nodes: on.nodes.as_deref().ok_or_else(|| injection.unsupported())?,
+        kill: on.primitive(&Primitive::Process(ProcessFault::Kill), endless)?,
+        injection,
+        victims: String::new(),
+        is_dead: false,
+    }))
+}
+
+struct Removal<'a> {
+    kill: Box<dyn Fault + 'a>,
+    nodes: &'a dyn RoleSource,
+    injection: Injection<'a>,
+    victims: String,
+    is_dead: bool,
+}
+
+impl Fault for Removal<'_> {
+    fn set_up(&mut self) -> Result<String, FaultError> {
+        self.victims = self.kill.set_up()?;
+        Ok(self.victims.clone())
+    }
+
+    fn scope(&self) -> FaultScope {
+        self.kill.scope()
+    }
+
+    fn inject(&mut self) -> Result<(), FaultError> {
+        self.injection.begin();
+        self.kill.inject()
+    }
+
+    fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
+        let effect = self.kill.confirm_effect()?;
+        self.is_dead = true;
+        for victim in self.victims.split(", ") {
+            self.nodes.retire(victim);
+        }
+        Ok(effect)
+    }
+
+    fn recover(&mut self) -> Result<(), FaultError> {
+        self.injection.wait();
+        Ok(())
+    }
+
+    fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
+        Ok(self.injection.recovery(format!(
+            "not restarted: the trial goes on without {}",
+            self.victims
+        )))
+    }
+
+    fn clean_up(&mut self) -> Result<(), FaultError> {
+        if self.is_dead {
+            Ok(())
+        } else {
+            self.kill.clean_up()
+        }
+    }
+}
