@@ -33,6 +33,7 @@ mod load;
 #[path = "../support/mock_server.rs"]
 mod mock_server;
 mod models;
+mod nodes;
 mod offline;
 mod one_screen;
 mod overwrite;

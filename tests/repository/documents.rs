@@ -8,6 +8,7 @@ mod fragments;
 mod history;
 mod keys;
 mod spellings;
+mod targets;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

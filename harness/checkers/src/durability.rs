@@ -263,6 +263,8 @@ impl Durability {
             let nodes = |check: usize| checks.get(check).and_then(|check| check.nodes).unwrap_or(1);
             let places =
                 (0..checks.len().max(1)).flat_map(|check| (0..nodes(check)).map(move |node| (check, node)));
+            let is_gone = |node| tally_history::is_retired(&trial.faults, &trial.contract.nodes, node);
+            let places = places.filter(|(check, node)| nodes(*check) == 1 || !is_gone(*node));
             let states = places.map(|(check, node)| {
                 let from = own.partition_point(|read| (usize::from(read.check), read.node) < (check, node));
                 let to = own.partition_point(|read| (usize::from(read.check), read.node) <= (check, node));

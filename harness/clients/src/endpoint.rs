@@ -2,9 +2,11 @@
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::codec::{Codec, CodecFactory, Link};
+use crate::named::Hosts;
 use crate::tls::Tls;
 
 /// A server.
@@ -21,6 +23,32 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
+    /// Gives each address its host name and its authority (`host:port`).
+    #[must_use]
+    pub fn with_names(mut self, names: &[(String, String)]) -> Self {
+        let nodes = std::iter::once(self.address)
+            .chain(self.others.clone())
+            .zip(names);
+        self.security = self
+            .security
+            .map(|tls| tls.with_names(nodes.clone().map(|(address, (host, _))| (address, host.clone()))));
+        // Only the versions of HTTP have a name in ALPN.
+        if let (Some(_), Some((_, first))) = (self.codec.alpn, names.first()) {
+            self.codec.hosts = Some(Arc::new(Hosts {
+                first: first.clone(),
+                by_address: nodes
+                    .map(|(address, (_, authority))| (address, authority.clone()))
+                    .collect(),
+            }));
+        }
+        self
+    }
+
+    /// `request` as it must be sent to `server`, if that differs.
+    pub(crate) fn addressed(&self, request: &[u8], server: SocketAddr) -> Option<Vec<u8>> {
+        self.codec.hosts.as_ref()?.rewrite(request, server)
+    }
+
     /// The TLS settings, offering the codec's protocol.
     pub(crate) fn tls(&self) -> Option<Tls> {
         Some(

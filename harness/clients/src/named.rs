@@ -2,17 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
 
 use memchr::memmem::find;
-
-use crate::endpoint::Endpoint;
 
 /// The `Host` header of each node.
 #[derive(Debug, Default)]
 pub(crate) struct Hosts {
-    first: String,
-    by_address: BTreeMap<SocketAddr, String>,
+    pub(crate) first: String,
+    pub(crate) by_address: BTreeMap<SocketAddr, String>,
 }
 
 impl Hosts {
@@ -30,33 +27,5 @@ impl Hosts {
             ]
             .concat(),
         )
-    }
-}
-
-impl Endpoint {
-    /// Gives each address its host name and its authority (`host:port`).
-    #[must_use]
-    pub fn with_names(mut self, names: &[(String, String)]) -> Self {
-        let nodes = std::iter::once(self.address)
-            .chain(self.others.clone())
-            .zip(names);
-        self.security = self
-            .security
-            .map(|tls| tls.with_names(nodes.clone().map(|(address, (host, _))| (address, host.clone()))));
-        // Only the versions of HTTP have a name in ALPN.
-        if let (Some(_), Some((_, first))) = (self.codec.alpn, names.first()) {
-            self.codec.hosts = Some(Arc::new(Hosts {
-                first: first.clone(),
-                by_address: nodes
-                    .map(|(address, (_, authority))| (address, authority.clone()))
-                    .collect(),
-            }));
-        }
-        self
-    }
-
-    /// `request` as it must be sent to `server`, if that differs.
-    pub(crate) fn addressed(&self, request: &[u8], server: SocketAddr) -> Option<Vec<u8>> {
-        self.codec.hosts.as_ref()?.rewrite(request, server)
     }
 }

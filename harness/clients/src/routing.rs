@@ -1,8 +1,10 @@
 //! Which node of a cluster gets a request.
 
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use crate::shards::Shards;
 
 /// The addresses of the endpoint are nodes, and a request never goes to another than the one that this picks.
 #[derive(Clone)]
@@ -27,6 +29,8 @@ impl fmt::Debug for Routing {
 pub struct Membership {
     /// One bit for each node.
     retired: AtomicU64,
+    /// Set if they are a Redis Cluster. A request with a key then goes to the node that serves it, whatever the routing.
+    pub shards: OnceLock<Arc<Shards>>,
 }
 
 impl Membership {
@@ -42,7 +46,7 @@ impl Membership {
 
     /// Whether a client may have left the node that it began with.
     pub fn moves_clients(&self) -> bool {
-        self.retired.load(Ordering::Relaxed) != 0
+        self.retired.load(Ordering::Relaxed) != 0 || self.shards.get().is_some()
     }
 
     /// `node`, or the next of the `count` nodes that is not retired.

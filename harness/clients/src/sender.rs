@@ -4,6 +4,7 @@
 
 mod admission;
 mod outcome;
+mod slots;
 mod sockets;
 
 use std::collections::BTreeMap;
@@ -81,6 +82,7 @@ pub(crate) struct Sender<'a> {
     retries: Retries,
     /// The requests that are sent in place of redirected ones, and how many redirects led to each.
     redirects: BTreeMap<u32, (Vec<u8>, u8)>,
+    moved: BTreeMap<u32, slots::Moved>,
     pub(crate) pool: Pool,
     /// Passes responses on for checking.
     delivery: Option<Delivery>,
@@ -128,6 +130,7 @@ impl<'a> Sender<'a> {
             in_flight: 0,
             retries: Retries::new(RETRIES, options.seed),
             redirects: BTreeMap::new(),
+            moved: BTreeMap::new(),
             supply,
             pool,
             delivery: channels.delivery,

@@ -39,6 +39,8 @@ struct State {
     published: BTreeMap<(String, String), RoleObservation>,
     /// When each node claimed each role. A claim survives failed probes, so a deposed leader that comes back is not the newest.
     claims: BTreeMap<(usize, String), Instant>,
+    /// The shard that each node had at time zero, as `PROGRAM/shard-N`. Each shard has its own holders of a role.
+    shards: BTreeMap<usize, String>,
     /// The record, and time zero.
     writer: Option<(SharedWriter, Instant)>,
 }
@@ -142,6 +144,7 @@ impl Roles {
         ) in self.members.iter().enumerate()
         {
             let reading = state.latest.get(&index).filter(|_| self.nodes.is_running(index));
+            let group = state.shards.get(&index).unwrap_or(group);
             for (role, _) in roles {
                 let (observation, claims) = seen.entry((group.clone(), role.clone())).or_default();
                 match reading.and_then(|reading| reading.roles.get(role)) {
@@ -191,6 +194,12 @@ impl Roles {
 
     /// Probes every node that has roles, each on its own thread, until the result is dropped.
     pub fn observe(self: &Arc<Self>, writer: SharedWriter, start: Instant) -> Observer {
+        for (index, Member { name, group, .. }) in self.members.iter().enumerate() {
+            let shard = self.clients.shard_of(name);
+            self.state()
+                .shards
+                .extend(shard.map(|shard| (index, format!("{group}/shard-{shard}"))));
+        }
         self.state().writer = Some((writer, start));
         self.publish(Vec::new());
         let probed = (0..self.members.len()).filter(|index| !self.members[*index].roles.is_empty());

@@ -109,6 +109,16 @@ impl FromValue for Pick {
     }
 }
 
+impl Service {
+    /// How its faults select their victims.
+    pub(crate) fn fault_target(&self) -> &dyn FaultTarget {
+        match &self.workload {
+            Some(workload) => workload,
+            None => self,
+        }
+    }
+}
+
 impl FaultTarget for Service {
     fn noun(&self) -> &'static str {
         self.kind().noun

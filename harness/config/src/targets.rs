@@ -9,7 +9,6 @@ use tally_core::Capability::{
 use tally_history::Subject;
 
 use crate::diagnose::quoted;
-use crate::{FaultTarget, Service};
 
 /// What a target offers besides faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,44 +142,6 @@ impl TargetKind {
             Subject::Workload
         } else {
             Subject::Service
-        }
-    }
-}
-
-impl Service {
-    /// The kind of target that its file describes.
-    pub const fn kind(&self) -> &'static TargetKind {
-        if self.managed.is_some() {
-            &TargetKind::CONTAINER
-        } else if self.workload.is_some() {
-            &TargetKind::WORKLOAD
-        } else if self.programs.is_empty() {
-            &TargetKind::URL
-        } else {
-            &TargetKind::PROGRAMS
-        }
-    }
-
-    /// Whether it is known to compete with Tally for CPUs, whatever its address.
-    pub const fn shares_host(&self) -> bool {
-        matches!(self.kind().environment, Environment::Host | Environment::Docker)
-    }
-
-    /// Whether the load reaches it through a balancer of connections, such as a Kubernetes Service or a port-forward.
-    pub const fn is_balanced(&self) -> bool {
-        self.workload.is_some()
-    }
-
-    /// Whether faults name their victims and links by node, as opposed to by label.
-    pub(crate) const fn has_named_victims(&self) -> bool {
-        self.workload.is_none()
-    }
-
-    /// How its faults select their victims.
-    pub(crate) fn fault_target(&self) -> &dyn FaultTarget {
-        match &self.workload {
-            Some(workload) => workload,
-            None => self,
         }
     }
 }

@@ -90,7 +90,7 @@ pub use op::{Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord
 pub use plugin::{Measurements, Plugin, PluginLine};
 pub use read_back::{Found, ReadBack};
 pub use reader::RunReader;
-pub use record::{Effect, FaultRecord, SCHEMA_VERSION, Sample};
+pub use record::{Effect, FaultRecord, SCHEMA_VERSION, Sample, is_retired};
 pub use row::{End, Row};
 pub use run::{Document, RunRecord, RunStart, RunStatus, RunWriter};
 pub use scaling::{Reaction, Scaling, reversals};

@@ -65,6 +65,15 @@ pub struct FaultRecord {
     pub problem: Option<String>,
 }
 
+/// Whether one of `faults` has killed the node with this index among `nodes` for good.
+pub fn is_retired(faults: &[FaultRecord], nodes: &[String], node: u16) -> bool {
+    let name = nodes.get(usize::from(node));
+    faults
+        .iter()
+        .flat_map(|fault| &fault.aftermath.retired)
+        .any(|retired| Some(retired) == name)
+}
+
 impl FaultRecord {
     /// The evidence in `recovered` if clients saw no outage.
     pub const NO_OUTAGE: &str = "no outage: the first success of a request that was due since";

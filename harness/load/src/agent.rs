@@ -171,6 +171,8 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     let loads = loads.map_err(|error| error.to_string())?;
     let numbers = Numbers::of(&plan, &loads);
     tally_clients::reserve_files(service.connection.max_connections as usize);
+    let membership = std::sync::Arc::new(tally_clients::Membership::default());
+    crate::routing::discover_shards(service, &endpoint, &membership);
     let Some(zero) = harness.start(&plan)? else {
         return Ok(());
     };
@@ -180,7 +182,10 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         plan: &plan,
         numbers: &numbers,
         loads: &loads,
-        options: sender::options(experiment, service, endpoint, Some(share)),
+        options: tally_clients::Options {
+            membership: Some(membership),
+            ..sender::options(experiment, service, endpoint, Some(share))
+        },
         share,
         start: zero.start,
         // If serialising failed, the harness would notice the empty body.

@@ -37,6 +37,7 @@ impl ServiceClient<'_> {
     /// If the trial cannot be recorded.
     pub fn load(&self) -> Result<Box<dyn Load + '_>, TrialError> {
         tally_clients::reserve_files(self.service.connection.max_connections as usize);
+        crate::routing::discover_shards(&self.service, &self.options().endpoint, &self.nodes.membership);
         Ok(Box::new(ServiceLoad {
             client: self,
             models: ModelLoad::all(
@@ -270,6 +271,7 @@ impl Load for ServiceLoad<'_> {
                 )
             })
             .chain(self.rivals.get().cloned())
+            .chain(self.client.nodes.warning())
             .chain(self.client.driver_warnings())
             .collect()
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use tally_clients::{Exchange, Failure};
 use tally_core::Context;
-use tally_history::{FaultRecord, Found, ReadBack, Transcript};
+use tally_history::{FaultRecord, Found, ReadBack, Transcript, is_retired};
 use tally_trial::TrialError;
 
 use crate::empty_reply::Empty;
@@ -59,6 +59,11 @@ pub type WriteRequest<'a> = dyn Fn(usize, &mut Vec<u8>) + Sync + 'a;
 pub trait Transport {
     /// Nanoseconds since the start of the trial.
     fn now(&self) -> u64;
+
+    /// Whether each key is served by one node only.
+    fn is_sharded(&self) -> bool {
+        false
+    }
 
     /// Waits, unless `stop` says so earlier.
     fn sleep(&self, duration: Duration, stop: &dyn Fn() -> bool);
@@ -226,7 +231,9 @@ impl Reader<'_> {
             return self.run(pass, writes);
         }
         let mut everywhere = writes.to_vec();
-        for node in 0..self.loads.nodes.len() as u16 {
+        for node in (0..self.loads.nodes.len() as u16)
+            .filter(|node| !is_retired(self.faults, &self.loads.nodes, *node))
+        {
             pass.pace.node = Some(node);
             let mut found = self.run(pass, writes)?;
             found.sort_unstable();

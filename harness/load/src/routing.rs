@@ -5,7 +5,8 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use tally_clients::Membership;
+use tally_clients::{Endpoint, Membership, Shards};
+use tally_config::Service;
 
 /// A node that receives load.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +48,26 @@ impl RoutingTable {
         if let Some(index) = self.targets.iter().position(|target| target.name == node) {
             self.membership.retire(index);
         }
+    }
+
+    /// The shard of the node with this name, if the targets are a Redis Cluster.
+    pub fn shard_of(&self, node: &str) -> Option<usize> {
+        let index = self.targets.iter().position(|target| target.name == node)?;
+        self.membership.shards.get()?.shard_of(index)
+    }
+
+    /// Warns of the nodes of a Redis Cluster that redirects may name, and that are not targets.
+    pub(crate) fn warning(&self) -> Option<(String, String)> {
+        let strangers = self.membership.shards.get()?.strangers();
+        (!strangers.is_empty()).then(|| {
+            (
+                format!(
+                    "redirects to these nodes of the cluster were not followed: {}",
+                    strangers.join(", ")
+                ),
+                "make all its nodes part of the target, the replicas too".to_owned(),
+            )
+        })
     }
 
     /// The indices of the targets that have not been retired.
@@ -100,6 +121,16 @@ impl RoutingTable {
             let mut claimants = self.claimants.lock().unwrap_or_else(PoisonError::into_inner);
             claimants.insert(role.to_owned(), indices);
         }
+    }
+}
+
+/// Finds out whether the nodes of `endpoint` are a Redis Cluster.
+pub(crate) fn discover_shards(service: &Service, endpoint: &Endpoint, membership: &Membership) {
+    if service.client.protocol.as_deref() == Some("redis")
+        && !service.routed_nodes().is_empty()
+        && let Some(shards) = Shards::discover(endpoint)
+    {
+        membership.shards.get_or_init(|| shards);
     }
 }
 

@@ -8,6 +8,8 @@ use super::{Decoded, Message};
 /// Each argument is preceded by its length. These two lengths stand for a null argument and for the end of a command.
 const NULL: u32 = u32::MAX;
 const END: u32 = u32::MAX - 1;
+/// Put before a request that follows an `ASK` of Redis Cluster. It is a command without arguments, which nobody can write.
+pub(crate) const ASKED: [u8; 4] = END.to_le_bytes();
 /// The header that carries the name of an error.
 pub(crate) const CODE: &str = "code";
 
@@ -24,7 +26,7 @@ pub fn end_command(out: &mut Vec<u8>) {
 
 /// The arguments of the first command in the bytes.
 #[derive(Clone, Debug)]
-pub(super) struct Arguments<'a>(&'a [u8]);
+pub(crate) struct Arguments<'a>(&'a [u8]);
 
 impl<'a> Iterator for Arguments<'a> {
     type Item = Option<&'a [u8]>;
@@ -45,7 +47,7 @@ impl<'a> Iterator for Arguments<'a> {
 
 /// The commands of a request; the field has those that are left.
 #[derive(Clone, Debug)]
-pub(super) struct Commands<'a>(pub(super) &'a [u8]);
+pub(crate) struct Commands<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Iterator for Commands<'a> {
     type Item = Arguments<'a>;
@@ -136,7 +138,7 @@ impl ErrorReply {
 }
 
 #[cfg(test)]
-pub(super) mod testing {
+pub(crate) mod testing {
     use super::*;
     use crate::codec::{Codec, Event};
 

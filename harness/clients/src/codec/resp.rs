@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use super::commands::{Arguments, Commands, ErrorReply, Login, push_string};
+use super::commands::{ASKED, Arguments, Commands, ErrorReply, Login, push_string};
 use super::{Codec, DecodeError, Decoded, Event};
 
 const MALFORMED: &str = "the response is not RESP2";
@@ -49,6 +49,8 @@ const REJECTIONS: [&str; 29] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Plain,
+    /// An `ASKING` that Tally has added. Its reply is no part of the response.
+    Asking,
     /// It changes no data by itself: `MULTI`, or a command that is queued.
     Preparation,
     /// A `WAIT` that is queued. It returns at once, and counts the copies of what was written before the transaction.
@@ -217,6 +219,9 @@ impl Resp {
         match (element, self.id) {
             _ if self.is_rejected => {}
             (Element::Array(_), _) if self.arrays.len() == MAX_DEPTH => return Err(TOO_DEEP),
+            (_, Some(_)) if self.login_replies == 0 && self.kinds[self.replied] == Kind::Asking => {
+                self.kinds.remove(self.replied);
+            }
             (_, Some(id)) if self.login_replies == 0 => {
                 self.judge(element);
                 if self.append(element) {
@@ -269,11 +274,11 @@ impl Resp {
             Kind::Preparation => {
                 self.error.is_some() && error.is_none() && !matches!(element, Element::Text(b"QUEUED"))
             }
-            Kind::Wait(_) | Kind::QueuedWait | Kind::Watch => false,
+            Kind::Wait(_) | Kind::QueuedWait | Kind::Watch | Kind::Asking => false,
             // Unlike other errors, these come before a script starts.
-            Kind::Script => !error
-                .as_ref()
-                .is_some_and(|error| matches!(&*error.code, "LOADING" | "NOAUTH" | "NOSCRIPT")),
+            Kind::Script => !error.as_ref().is_some_and(|error| {
+                matches!(&*error.code, "ASK" | "LOADING" | "MOVED" | "NOAUTH" | "NOSCRIPT")
+            }),
             Kind::Plain | Kind::Exec => !error.as_ref().is_some_and(|error| error.is_definite),
         };
         if self.error.is_none() {
@@ -351,7 +356,8 @@ impl Codec for Resp {
     }
 
     fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
-        let mut in_multi = false;
+        let asked = request.strip_prefix(&ASKED);
+        let (request, mut in_multi) = (asked.unwrap_or(request), false);
         self.kinds.clear();
         self.kinds
             .extend(Commands(request).map(|command| Kind::of(command, &mut in_multi)));
@@ -378,7 +384,15 @@ impl Codec for Resp {
         } else {
             out
         };
+        let mut at = 0_usize;
         for command in Commands(request) {
+            // `ASKING` holds for one command, or for a whole transaction.
+            if asked.is_some() && (at == 0 || self.kinds[at - 1] != Kind::Preparation) {
+                push_command([&b"ASKING"[..]].into_iter(), out);
+                self.kinds.insert(at, Kind::Asking);
+                at += 1;
+            }
+            at += 1;
             push_command(command.map(Option::unwrap_or_default), out);
         }
         (self.id, self.replied, self.received, self.may_have_written) = (Some(id), 0, 0, false);

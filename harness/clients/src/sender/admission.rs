@@ -158,6 +158,7 @@ impl Sender<'_> {
         if let (Some(Routing::Spread), Some(membership)) = (&self.options.routing, &self.options.membership) {
             node = membership.next_live(node, count);
         }
+        let node = self.owner(id).unwrap_or(node);
         self.supply.slot_mut(id).sent.node = Some(node as u16);
         self.pool.choose_at(node, now)
     }

@@ -19,6 +19,9 @@ impl Sender<'_> {
         if self.follow_redirect(id, &message, bytes).is_some() {
             return self.retries.push(now, id);
         }
+        if let Some(at) = self.follow_slot(id, &message, bytes, now) {
+            return self.retries.push(at, id);
+        }
         let record = &mut self.supply.slot_mut(id).sent;
         (record.first_byte_ns, record.last_byte_ns) = (first_byte, now);
         (record.status, record.retry_after) = (message.status, message.retry_after);
@@ -163,6 +166,7 @@ impl Sender<'_> {
 
     fn resolve(&mut self, id: u32, response: Option<(Message, &[u8])>, now: u64) {
         let until = self.deadline(id);
+        self.forget_moves(id);
         let is_queued = self.options.queues && self.blocked_since.is_some();
         let slot = self.supply.slot_mut(id);
         self.in_flight -= u32::from(slot.sent.attempts > 0);

@@ -4,8 +4,7 @@ use crate::diagnose::Place;
 use crate::document::{Node, Value};
 use crate::keys::Reader;
 use crate::scheme::Scheme;
-use crate::service::database_url::{self, Problem};
-use crate::service::running::first_url;
+use crate::service::database_url::{self, Problem, first_url};
 
 /// The scheme that `[target]` chooses. It is looked up first, because it decides how other keys are read.
 ///

@@ -112,7 +112,7 @@ impl Client {
         };
         let written = target
             .node("url")
-            .and_then(|url| super::running::first_url(url).text());
+            .and_then(|url| database_url::first_url(url).text());
         self.written_url = written
             .filter(|text| text.contains("{{") || url.get("password").is_some())
             .map(str::to_owned);

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use percent_encoding::percent_decode_str;
 use tally_request::{Name, Scope, Template, Within};
 
+use crate::document::{Node, Value};
 use crate::keys::Reader;
 
 /// What is wrong, and what to write.
@@ -95,11 +96,19 @@ pub(crate) fn expand(written: &str, environment: &dyn Fn(&str) -> Option<String>
     Ok(text.trim().to_owned())
 }
 
+/// The URL that decides the protocol and the login: the value itself, or the first of a list.
+pub(crate) fn first_url(urls: &Node) -> &Node {
+    match &urls.value {
+        Value::Array(items) => items.first().unwrap_or(urls),
+        _ => urls,
+    }
+}
+
 impl DatabaseUrl {
     /// Reads `url` of `target`; none if it is not a database's, or is for a driver.
     pub(crate) fn of(target: &Reader) -> Option<Result<Self, Problem>> {
         let scheme = target.scheme.filter(|_| !target.has("driver"))?;
-        let text = expand(super::running::first_url(target.node("url")?).text()?, &|name| {
+        let text = expand(first_url(target.node("url")?).text()?, &|name| {
             target.environment?(name)
         });
         Some(text.and_then(|text| Self::parse(&text, scheme.is_libpq)))

@@ -28,14 +28,6 @@ keys! {
 /// One URL, or that of each node.
 pub(crate) struct Urls(pub(super) Vec<Url>);
 
-/// The URL that decides the protocol and the login: the value itself, or the first of a list.
-pub(crate) fn first_url(urls: &Node) -> &Node {
-    match &urls.value {
-        Value::Array(items) => items.first().unwrap_or(urls),
-        _ => urls,
-    }
-}
-
 impl FromValue for Urls {
     const KIND: Kind = Kind::Custom(&CustomKind {
         example: "\"http://127.0.0.1:8080\"",

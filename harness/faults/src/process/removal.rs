@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tally_core::{Built, Capabilities, Fault, FaultError, Injection, Primitive, ProcessFault, RoleSource};
-use tally_history::{Effect, FaultScope};
+use tally_history::{Aftermath, Effect, FaultScope};
 
 /// Longer than any trial.
 const NEVER: Duration = Duration::from_hours(24 * 365);
@@ -62,6 +62,18 @@ impl Fault for Removal<'_> {
             "not restarted: the trial goes on without {}",
             self.victims
         )))
+    }
+
+    fn aftermath(&mut self) -> Aftermath {
+        let retired = self
+            .victims
+            .split(", ")
+            .filter(|_| self.is_dead)
+            .map(str::to_owned);
+        Aftermath {
+            retired: retired.collect(),
+            ..Aftermath::default()
+        }
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {

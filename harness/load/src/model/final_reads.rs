@@ -43,7 +43,11 @@ pub(crate) fn read_final_state(
     }
     let (mut records, mut is_complete) = read_keys(model, reader, None, progress)?;
     let nodes = spread_nodes(model.service);
-    for node in (0..nodes).filter(|_| nodes > 1) {
+    let is_replica = |node: &u16| {
+        !reader.transport.is_sharded()
+            && !tally_history::is_retired(reader.faults, &reader.loads.nodes, *node)
+    };
+    for node in (0..nodes).filter(|node| nodes > 1 && is_replica(node)) {
         if !is_complete {
             break;
         }

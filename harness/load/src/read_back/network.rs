@@ -31,6 +31,13 @@ impl Transport for Network {
         self.start.elapsed().as_nanos() as u64
     }
 
+    fn is_sharded(&self) -> bool {
+        self.options
+            .membership
+            .as_ref()
+            .is_some_and(|nodes| nodes.shards.get().is_some())
+    }
+
     fn sleep(&self, duration: Duration, stop: &dyn Fn() -> bool) {
         let until = Instant::now() + duration;
         while let Some(left) = until.checked_duration_since(Instant::now()).filter(|_| !stop()) {
@@ -61,6 +68,8 @@ impl Transport for Network {
                 Some(node) => Some(Routing::To(Arc::new(move || node.into()))),
                 None => self.options.routing.clone(),
             },
+            // What is asked of one node must not be answered by another.
+            membership: self.options.membership.clone().filter(|_| pace.node.is_none()),
             // Each round draws other nodes, so that one that is down hides no write.
             seed: offset,
             deadline: Duration::from_hours(24),

@@ -3,6 +3,7 @@
 //! With namespaces, a switch forwards the packets between the nodes, and the proxy relays only what enters or leaves them: the load,
 //! probes, and connections to dependencies. Without them, a client is given the port of a proxy instead of the server's.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -16,7 +17,7 @@ use tally_proxy::{Network, Proxy, Route};
 use tally_request::Scope;
 use tally_trial::TrialError;
 
-use crate::{listed, switched};
+use crate::switched;
 
 /// File descriptors to allow for each route: its listener, and both ends of a few connections.
 const FILES_PER_ROUTE: usize = 32;
@@ -48,7 +49,7 @@ impl ProxiedRoutes {
         service: &Service,
         plan: &Plan,
         addresses: &[SocketAddr],
-        listed: &listed::Addresses,
+        listed: &BTreeMap<String, SocketAddr>,
         scope: &Scope,
     ) -> Result<Self, TrialError> {
         let faults = plan

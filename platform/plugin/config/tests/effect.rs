@@ -138,7 +138,10 @@ fn every_key_changes_the_experiment() {
         .into_iter()
         .filter(|meaning| meaning.is_key())
         .map(|meaning| meaning.place);
+    // These tables are read by the code that reads `program.setup`.
+    let actions = ["target.roles.", "target.setup.", "fault.do.", "fault.proof."];
     let missing: Vec<String> = keys
+        .filter(|key| !actions.iter().any(|table| key.starts_with(table)))
         .filter(|key| !seen.contains(key) && !WITHOUT_ROW.contains(&key.as_str()))
         .collect();
     assert!(

@@ -40,7 +40,24 @@ const ACTION_KEYS: &[(&str, &str)] = &[
 ];
 
 pub(crate) fn rows() -> Vec<(String, String, String)> {
-    let mut rows = Vec::new();
+    let kill = |line| file("fault", line).replace("'partition'", "'kill'");
+    let listed = |line: &str| {
+        let head = file("target", &format!("url = ['127.0.0.1:1', '127.0.0.1:2']\n{line}"));
+        head[..head.find("[[program]]").unwrap()].to_owned()
+    };
+    let mut rows = vec![
+        ("fault.restart".to_owned(), kill(""), kill("restart = false")),
+        (
+            "target.roles".to_owned(),
+            listed("roles.a = '/'"),
+            listed("roles.b = '/'"),
+        ),
+        (
+            "target.setup".to_owned(),
+            listed("setup = ['/a']"),
+            listed("setup = ['/b']"),
+        ),
+    ];
     let mut add = |table: &str, key: &str, one: &str, other: &str| {
         rows.push((
             format!("{}.{key}", table.replace("first", "program")),

@@ -1,0 +1,68 @@
+//! Sends the requests of a Redis Cluster to the nodes that serve their keys, and follows `MOVED` and `ASK`.
+
+use super::Sender;
+use crate::codec::Message;
+use crate::codec::commands::{ASKED, CommandError};
+use crate::response::Response;
+use crate::shards::Shards;
+
+/// Two nodes may send a request back and forth until they agree. After this many redirects, the last one is its response.
+const MAX_HOPS: u8 = 16;
+/// From the third redirect on, each is followed this many nanoseconds later than the one before.
+const BACKOFF: u64 = 2_000_000;
+
+/// A request that was redirected.
+#[derive(Debug, Default)]
+pub(super) struct Moved {
+    node: usize,
+    hops: u8,
+}
+
+impl<'a> Sender<'a> {
+    fn shards(&self) -> Option<&'a Shards> {
+        Some(self.options.membership.as_ref()?.shards.get()?)
+    }
+
+    /// The node that the next attempt of `id` must go to, if its key decides that.
+    pub(super) fn owner(&self, id: u32) -> Option<usize> {
+        let shards = self.shards()?;
+        match self.moved.get(&id) {
+            Some(moved) if self.supply.slot(id).continues => Some(moved.node),
+            _ => shards.owner(self.supply.bytes(id)),
+        }
+    }
+
+    /// If `message` sends `id` to another node, and none of its commands has had an effect: when to go there.
+    pub(super) fn follow_slot(&mut self, id: u32, message: &Message, bytes: &[u8], now: u64) -> Option<u64> {
+        let shards = self
+            .shards()
+            .filter(|_| message.error == Some(CommandError::Definite))?;
+        let redirect = shards.redirect(&Response::new(bytes, message))?;
+        let hops = self.moved.get(&id).map_or(0, |moved| moved.hops) + 1;
+        let at = now + u64::from(hops.saturating_sub(2)) * BACKOFF;
+        if hops > MAX_HOPS || at >= self.deadline(id) {
+            return None;
+        }
+        self.moved.insert(
+            id,
+            Moved {
+                node: redirect.node,
+                hops,
+            },
+        );
+        self.redirects.remove(&id);
+        if redirect.is_once {
+            self.redirects
+                .insert(id, ([&ASKED, self.supply.bytes(id)].concat(), 0));
+        }
+        self.supply.slot_mut(id).continues = true;
+        Some(at)
+    }
+
+    /// Forgets the redirects of a request that is resolved.
+    pub(super) fn forget_moves(&mut self, id: u32) {
+        if self.moved.remove(&id).is_some() {
+            self.redirects.remove(&id);
+        }
+    }
+}

@@ -1,0 +1,238 @@
+//! Redis Cluster: which node serves a key. Follows "Redis cluster specification".
+//!
+//! Like a cluster-aware client, it keeps a table of slots, corrects it on `MOVED`, and refreshes it in the background. Nodes are known by
+//! their ids, so the addresses that they advertise need not be those at which Tally reaches them, and are never connected to.
+
+mod slot;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use crate::codec::commands::{end_command, push_argument};
+use crate::endpoint::Endpoint;
+use crate::fetch::fetch;
+use crate::response::{Response, error_code};
+
+const SLOTS: usize = 16_384;
+/// The pause between two queries of a node. A failover is noticed up to this much later.
+const REFRESH: Duration = Duration::from_millis(200);
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// The low bits of an entry of the table. They hold the index of the owner plus one, and the others its configuration epoch.
+const OWNER: u64 = 0xff;
+
+/// The slots and shards of a cluster.
+#[derive(Debug)]
+pub struct Shards {
+    slots: Box<[AtomicU64]>,
+    known: Mutex<Known>,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    /// By index: the node's id, and that of its primary, or its own again.
+    nodes: BTreeMap<usize, (String, String)>,
+    /// By id: the `ip:port` and the `hostname:port` that a redirect may name.
+    advertised: BTreeMap<String, [String; 2]>,
+}
+
+/// Where a node has sent a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Redirect {
+    pub(crate) node: usize,
+    /// `ASK`: the slot is being migrated, and only this request goes there.
+    pub(crate) is_once: bool,
+}
+
+impl Shards {
+    fn new() -> Self {
+        Self {
+            slots: (0..SLOTS).map(|_| AtomicU64::new(0)).collect(),
+            known: Mutex::default(),
+        }
+    }
+
+    /// Asks the nodes of `endpoint`, which speaks RESP; none unless they are in cluster mode. It is refreshed until it is dropped.
+    pub fn discover(endpoint: &Endpoint) -> Option<Arc<Self>> {
+        let addresses = std::iter::once(&endpoint.address).chain(&endpoint.others);
+        let nodes: Vec<Endpoint> = addresses
+            .map(|&address| Endpoint {
+                address,
+                ..endpoint.clone()
+            })
+            .collect();
+        let shards = Arc::new(Self::new());
+        for (index, node) in nodes.iter().enumerate() {
+            shards.learn(index, &describe(node));
+        }
+        if shards.known().nodes.is_empty() {
+            return None;
+        }
+        for (index, node) in nodes.into_iter().enumerate() {
+            let shards = Arc::downgrade(&shards);
+            std::thread::spawn(move || refresh(&shards, index, &node));
+        }
+        Some(shards)
+    }
+
+    fn known(&self) -> MutexGuard<'_, Known> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes in the reply of a node to `CLUSTER NODES`. Of two that claim a slot, the one with the higher epoch has it.
+    fn learn(&self, node: usize, description: &str) {
+        for line in description.lines() {
+            let fields: Vec<&str> = line.split(' ').collect();
+            let [id, address, flags, primary, _, _, epoch, _, ref slots @ ..] = fields[..] else {
+                continue;
+            };
+            let has = |flag: &str| flags.split(',').any(|own| own == flag);
+            // `ip:port@bus-port,hostname`. A node may not know its own IP address.
+            let (direct, rest) = address.split_once('@').unwrap_or((address, ""));
+            if let Some((_, port)) = direct
+                .rsplit_once(':')
+                .filter(|(ip, _)| !ip.is_empty() && !has("handshake"))
+            {
+                let named = format!("{}:{port}", rest.split(',').nth(1).unwrap_or_default());
+                self.known()
+                    .advertised
+                    .insert(id.to_owned(), [direct.to_owned(), named]);
+            }
+            if has("myself") {
+                let primary = if primary == "-" { id } else { primary };
+                self.known()
+                    .nodes
+                    .insert(node, (id.to_owned(), primary.to_owned()));
+                self.claim(node, epoch.parse().unwrap_or(0), slots);
+            }
+        }
+    }
+
+    fn claim(&self, node: usize, epoch: u64, ranges: &[&str]) {
+        let entry = epoch << OWNER.count_ones() | (node as u64 + 1);
+        // Slots that are being migrated are listed again in brackets, which are skipped here.
+        let ranges = ranges.iter().filter_map(|range| {
+            let (first, last) = range.split_once('-').unwrap_or((range, range));
+            self.slots.get(first.parse::<usize>().ok()?..=last.parse().ok()?)
+        });
+        for slot in ranges
+            .flatten()
+            .filter(|slot| slot.load(Ordering::Relaxed) & !OWNER < entry)
+        {
+            slot.store(entry, Ordering::Relaxed);
+        }
+    }
+
+    /// The node that serves the key of `request`, if it has one.
+    pub(crate) fn owner(&self, request: &[u8]) -> Option<usize> {
+        let entry = self.slots[slot::of_request(request)?].load(Ordering::Relaxed);
+        ((entry & OWNER) as usize).checked_sub(1)
+    }
+
+    /// Reads `MOVED` and `ASK`; none for any other response, and for a node that is not among Tally's.
+    pub(crate) fn redirect(&self, response: &Response) -> Option<Redirect> {
+        let is_once = error_code(response).filter(|code| ["MOVED", "ASK"].contains(code))? == "ASK";
+        let message = text(response)?;
+        let (slot, address) = message.split_once(' ')?;
+        let node = self.node_at(address)?;
+        if !is_once {
+            let slot = self.slots.get(slot.parse::<usize>().ok()?)?;
+            slot.store(
+                slot.load(Ordering::Relaxed) & !OWNER | (node as u64 + 1),
+                Ordering::Relaxed,
+            );
+        }
+        Some(Redirect { node, is_once })
+    }
+
+    fn node_at(&self, address: &str) -> Option<usize> {
+        let known = self.known();
+        let is_at = |id: &String| {
+            known
+                .advertised
+                .get(id)
+                .into_iter()
+                .flatten()
+                .any(|own| own == address)
+        };
+        known
+            .nodes
+            .iter()
+            .find(|(_, (id, _))| is_at(id))
+            .map(|(node, _)| *node)
+    }
+
+    /// The shard of a node, counted from 0 in the order of their first nodes.
+    pub fn shard_of(&self, node: usize) -> Option<usize> {
+        let nodes = &self.known().nodes;
+        let mut primaries: Vec<&String> = Vec::new();
+        for (_, primary) in nodes.values() {
+            if !primaries.contains(&primary) {
+                primaries.push(primary);
+            }
+        }
+        let (_, own) = nodes.get(&node)?;
+        primaries.iter().position(|primary| *primary == own)
+    }
+
+    /// The addresses of the cluster's nodes that are not among Tally's.
+    pub fn strangers(&self) -> Vec<String> {
+        let known = self.known();
+        let others = known
+            .advertised
+            .iter()
+            .filter(|(id, _)| known.nodes.values().all(|(own, _)| own != *id));
+        others.map(|(_, [address, _])| address.clone()).collect()
+    }
+}
+
+fn text(response: &Response) -> Option<String> {
+    serde_json::from_slice(&response.body().ok()?).ok()
+}
+
+/// A node's reply to `CLUSTER NODES`; empty if it gives none.
+fn describe(node: &Endpoint) -> String {
+    let mut request = Vec::new();
+    push_argument(Some("CLUSTER"), &mut request);
+    push_argument(Some("NODES"), &mut request);
+    end_command(&mut request);
+    let response = fetch(node, &request, TIMEOUT)
+        .ok()
+        .filter(|response| error_code(response).is_none());
+    response.as_ref().and_then(text).unwrap_or_default()
+}
+
+fn refresh(shards: &Weak<Shards>, index: usize, node: &Endpoint) {
+    while shards.strong_count() > 0 {
+        let description = describe(node);
+        if let Some(shards) = shards.upgrade() {
+            shards.learn(index, &description);
+        }
+        std::thread::sleep(REFRESH);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codec::commands::testing::request;
+
+    #[test]
+    fn a_promoted_replica_keeps_its_slots_against_the_deposed_primary() {
+        let shards = Shards::new();
+        let deposed = "a :1@2 myself,master - 0 0 1 connected 0-12181 12182 [7->-c]\nc 10.0.0.3:1@2 master - 0 0 2 connected 12183-16383";
+        shards.learn(1, deposed);
+        shards.learn(0, "b 10.0.0.2:1@2,two myself,slave a 0 0 1 connected\na 10.0.0.1:1@2 master - 0 0 1 connected 0-12182");
+        assert_eq!(shards.owner(&request("GET foo")), Some(1));
+        assert_eq!([0, 1].map(|node| shards.shard_of(node)), [Some(0); 2]);
+        assert_eq!(
+            ["10.0.0.1:1", "two:1", "10.0.0.3:1"].map(|at| shards.node_at(at)),
+            [Some(1), Some(0), None]
+        );
+        assert_eq!(shards.strangers(), ["10.0.0.3:1"]);
+        shards.learn(0, "b 10.0.0.2:1@2 myself,master - 0 0 3 connected 0-12182");
+        shards.learn(1, deposed);
+        assert_eq!(shards.owner(&request("GET foo")), Some(0));
+    }
+}

@@ -1,0 +1,34 @@
+//! Which kind of target a service is, and what follows from that.
+
+use super::Service;
+use crate::targets::{Environment, TargetKind};
+
+impl Service {
+    /// The kind of target that its file describes.
+    pub const fn kind(&self) -> &'static TargetKind {
+        if self.managed.is_some() {
+            &TargetKind::CONTAINER
+        } else if self.workload.is_some() {
+            &TargetKind::WORKLOAD
+        } else if self.programs.is_empty() {
+            &TargetKind::URL
+        } else {
+            &TargetKind::PROGRAMS
+        }
+    }
+
+    /// Whether it is known to compete with Tally for CPUs, whatever its address.
+    pub const fn shares_host(&self) -> bool {
+        matches!(self.kind().environment, Environment::Host | Environment::Docker)
+    }
+
+    /// Whether the load reaches it through a balancer of connections, such as a Kubernetes Service or a port-forward.
+    pub const fn is_balanced(&self) -> bool {
+        self.workload.is_some()
+    }
+
+    /// Whether faults name their victims and links by node, as opposed to by label.
+    pub(crate) const fn has_named_victims(&self) -> bool {
+        self.workload.is_none()
+    }
+}
