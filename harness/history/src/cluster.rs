@@ -10,7 +10,7 @@ pub const CLIENTS: &str = "clients";
 pub struct RoleObservation {
     /// When it was seen, in nanoseconds since the start of the trial.
     pub at: u64,
-    /// The program whose nodes were probed.
+    /// The program whose nodes were probed; `PROGRAM/SHARD` if it has shards.
     pub program: String,
     /// The name of the role, such as `leader`.
     pub role: String,
@@ -19,6 +19,13 @@ pub struct RoleObservation {
     /// The nodes that did not respond to the probe.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unreachable: Vec<String>,
+}
+
+impl RoleObservation {
+    /// The name of the shard, if the program has shards.
+    pub fn shard(&self) -> Option<&str> {
+        self.program.split_once('/').map(|(_, shard)| shard)
+    }
 }
 
 /// The nodes and links that a fault hit; empty if its target does not name them.

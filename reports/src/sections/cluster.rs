@@ -65,10 +65,7 @@ fn describe(term: &[RolePeriod]) -> String {
         || "until the end".to_owned(),
         |until| format!("for {}", unit::nanos(until.saturating_sub(seen.at))),
     );
-    let shard = seen
-        .program
-        .split_once('/')
-        .map(|(_, shard)| format!(" of {shard}"));
+    let shard = seen.shard().map(|shard| format!(" of {shard}"));
     let who = who + &shard.unwrap_or_default();
     format!("{who} from {} {length}", unit::moment(seen.at))
 }

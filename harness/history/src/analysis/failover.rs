@@ -115,10 +115,16 @@ impl Analysis {
             .iter()
             .zip(self.classes.writes())
             .zip(self.classes.select(selection));
+        // Nor do the writes of other shards.
+        let own = role[0]
+            .seen
+            .shard()
+            .map(|_| elected.map_or(old_leader, |(node, _)| node));
         let counts: Vec<bool> = classes
             .map(|((class, is_write), selected)| {
                 is_write
                     && selected == Some(true)
+                    && own.is_none_or(|own| self.classes.node(class) == Some(own))
                     && (elected.is_none() || self.classes.node(class) != Some(old_leader))
             })
             .collect();
