@@ -8,7 +8,7 @@ use crate::document::Document;
 use crate::table::{Layout, Table, Text};
 use crate::{chart, phrase, row, unit};
 
-/// The result of a capacity search. Rates are requests per second.
+/// The result of a capacity search. Rates are requests or iterations per second.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Capacity {
     /// The word of the exit code.
@@ -19,6 +19,9 @@ pub struct Capacity {
     pub sentence: String,
     /// Where the load went.
     pub url: String,
+    /// Whether the rates count the iterations of a scenario.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub of_iterations: bool,
     /// What had to hold.
     pub expectations: Vec<String>,
     /// The highest rate that held, also in a longer run.
@@ -76,10 +79,15 @@ impl RateRun {
 impl Capacity {
     /// `capacity: 400 to 420 requests/s`.
     pub fn headline(&self) -> String {
+        let what = if self.of_iterations {
+            "iterations"
+        } else {
+            "requests"
+        };
         match (self.holds_at.map(unit::count), self.fails_at.map(unit::count)) {
-            (Some(low), Some(high)) => format!("capacity: {low} to {high} requests/s"),
-            (Some(low), None) => format!("capacity: at least {low} requests/s"),
-            (None, Some(high)) => format!("capacity: below {high} requests/s"),
+            (Some(low), Some(high)) => format!("capacity: {low} to {high} {what}/s"),
+            (Some(low), None) => format!("capacity: at least {low} {what}/s"),
+            (None, Some(high)) => format!("capacity: below {high} {what}/s"),
             (None, None) => "capacity: unknown".to_owned(),
         }
     }

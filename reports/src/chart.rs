@@ -31,7 +31,7 @@ pub(crate) use latency::{latency, supports_p99};
 pub use line::{Line, Mark, Point, per_row, thin, values};
 pub(crate) use overview::overview;
 pub use palette::Style;
-pub(crate) use per_second::{cpu, errors, latency_by_group, memory};
+pub(crate) use per_second::{cpu, errors, latency_by_group, memory, users};
 pub use plot::small_panel;
 use plot::{Plot, Size};
 pub(crate) use rate::{latency_against_rate, rate_curve};

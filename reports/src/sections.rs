@@ -11,6 +11,7 @@ mod headline;
 mod run;
 mod screen;
 mod trial;
+mod users;
 mod workload;
 
 pub(crate) use comparison::comparison;

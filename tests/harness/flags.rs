@@ -86,6 +86,8 @@ const FLAGS: &[(&str, &str, Proof)] = &[
     ("run", "trials", Changes(DRY, &["--trials", "3"])),
     ("run", "set", Changes(DRY, &["--set", "phases.measure=2s"])),
     ("run", "dry-run", Shown("a_dry_run_touches_nothing")),
+    ("run", "once", Shown("once_prints_one_iteration_without_secrets")),
+    ("run", "find-rate", Shown("find_rate_scales_the_iterations_of_a_scenario")),
     ("run", "attach", Shown("a_platform_lives_from_up_to_down")),
     ("run", "attach", Refused(&["run", "small.toml", "--attach", "--target", "sim"])),
     ("run", "attach", Refused(&["run", "small.toml", "--attach", "--target", "kind"])),

@@ -31,13 +31,7 @@ fn run(text: &str, code: i32) -> String {
         std::fs::read_to_string(sandbox.path(&format!("runs/own/latest/trials/0001/{name}")))
             .unwrap_or_default()
     };
-    [
-        done.out,
-        done.err,
-        stored("faults.jsonl"),
-        stored("roles.jsonl"),
-    ]
-    .concat()
+    [done.out, done.err, stored("faults.jsonl"), stored("roles.jsonl")].concat()
 }
 
 /// Three nodes of a store, and their `[target]`. Node 1 leads until another is promoted, and node `empty` has no data.

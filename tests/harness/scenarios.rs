@@ -10,12 +10,12 @@ use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox, installed, service_turn};
 use super::protocols;
 
-fn reply(status: u16, body: &str) -> Vec<u8> {
+pub(super) fn reply(status: u16, body: &str) -> Vec<u8> {
     response(&format!("{status} X"), "", body.as_bytes())
 }
 
 /// Method, target and body of a request.
-fn parts(request: &str) -> (&str, &str, &str) {
+pub(super) fn parts(request: &str) -> (&str, &str, &str) {
     let mut words = request.split(' ');
     (
         words.next().unwrap(),
@@ -25,7 +25,7 @@ fn parts(request: &str) -> (&str, &str, &str) {
 }
 
 /// The rest of the line that begins with `start`.
-fn line<'a>(request: &'a str, start: &str) -> &'a str {
+pub(super) fn line<'a>(request: &'a str, start: &str) -> &'a str {
     request
         .lines()
         .find_map(|line| line.strip_prefix(start))
@@ -33,7 +33,7 @@ fn line<'a>(request: &'a str, start: &str) -> &'a str {
 }
 
 /// The targets of the server's requests that begin with `start`.
-fn targets(server: &MockServer, start: &str) -> Vec<String> {
+pub(super) fn targets(server: &MockServer, start: &str) -> Vec<String> {
     let all = server
         .requests()
         .into_iter()
@@ -42,7 +42,7 @@ fn targets(server: &MockServer, start: &str) -> Vec<String> {
 }
 
 /// Runs one second of the load `shop`; `rest` has its keys and further tables.
-fn run(sandbox: &Sandbox, server: &MockServer, rest: &str, flags: &[&str]) -> Done {
+pub(super) fn run(sandbox: &Sandbox, server: &MockServer, rest: &str, flags: &[&str]) -> Done {
     let text = format!(
         "version = 1\nname = 'case'\nphases = {{ measure = '1s', drain = '30s' }}\n\
          target = {{ url = 'http://{}', redirects = 1 }}\n[[load]]\nname = 'shop'\n{rest}",

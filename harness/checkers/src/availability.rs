@@ -45,7 +45,7 @@ impl Availability {
 
     /// Returns when the request was sent, if that was in vain.
     fn note_request(&mut self, RequestRecord { done, .. }: &RequestRecord) -> Option<u64> {
-        let (sent, outage) = (done.timing.sent?, done.outage());
+        let (sent, outage) = (done.timing.sent.filter(|_| !done.elsewhere)?, done.outage());
         let end = done.timing.done.or(outage.and(done.timing.gave_up))?;
         self.note(outage, sent, end);
         outage.map(|_| sent)

@@ -21,6 +21,7 @@ mod checker;
 mod durability;
 mod export;
 mod finding;
+mod iterations;
 mod model;
 mod register;
 mod registry;

@@ -6,7 +6,7 @@ use tally_history::{
 
 use crate::checker::{Checker, Options, Trial};
 use crate::report::CheckReport;
-use crate::{availability, durability, model, register, responses};
+use crate::{availability, durability, iterations, model, register, responses};
 
 /// Creates a checker for one trial.
 pub type NewChecker = fn(&Trial<'_>) -> Result<Box<dyn Checker>>;
@@ -31,6 +31,7 @@ impl Default for Registry {
     fn default() -> Self {
         Self {
             checkers: vec![
+                new_checker::<iterations::Iterations>,
                 responses::new,
                 new_checker::<availability::Availability>,
                 new_checker::<durability::Durability>,

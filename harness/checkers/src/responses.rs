@@ -1,6 +1,8 @@
 //! Counts the outcomes of a service's requests, reports the responses that failed a check, and requires that
 //! every step of a scenario was measured.
 
+mod tolerance;
+
 use std::collections::BTreeMap;
 
 use tally_history::{
@@ -21,6 +23,7 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
         } else {
             vec![Window::ALWAYS]
         },
+        checked: tolerance::Tolerances::new(&trial.contract.loads),
         ..Responses::default()
     }))
 }
@@ -59,10 +62,9 @@ struct Responses {
     succeeded: u64,
     refused: u64,
     unknown: u64,
-    too_slow: u64,
     /// By load: responses that were held against its checks.
     examined: Vec<u64>,
-    unmet: Finding,
+    checked: tolerance::Tolerances,
     undecided: Finding,
     declined: Finding,
     failed: Finding,
@@ -98,9 +100,8 @@ impl Responses {
     fn coverage(&self, contract: &Contract) -> Vec<Coverage> {
         const FAILING: &str =
             "check the causes of its errors; if its status is intended, expect it with a `check`";
-        const UNREACHED: &str =
-            "it was never reached: lengthen the measure phase, or raise the rate or its `chance`";
-        let (mut measured, mut missing) = (0, Vec::new());
+        const UNREACHED: &str = "it was never reached: check its `if` or `chance`, or lengthen the measure phase; `optional = true` allows this";
+        let (mut measured, mut skipped, mut missing) = (0, 0, Vec::new());
         for (index, load) in contract
             .loads
             .iter()
@@ -110,6 +111,10 @@ impl Responses {
             for (step, name) in load.steps.iter().enumerate() {
                 let counts = self.steps.get(&(index, step)).copied().unwrap_or_default();
                 let (place, remedy) = match counts {
+                    StepCounts { sent: 0, .. } if load.optional_steps.contains(&(step as u16)) => {
+                        skipped += 1;
+                        continue;
+                    }
                     StepCounts { sent: 0, .. } => ("", UNREACHED),
                     StepCounts { succeeded: 0, .. } => ("", FAILING),
                     StepCounts {
@@ -131,6 +136,7 @@ impl Responses {
             unchecked.filter(|(load, _)| contract.loads.get(**load).is_some_and(|load| load.has_checks));
         let counts = [
             ("steps that succeeded", measured),
+            ("optional steps that were never reached", skipped),
             ("error responses excused by a fault", self.excused),
             (
                 "error responses that no check covers",
@@ -188,9 +194,11 @@ impl Checker for Responses {
                 vec![step],
             )
         };
+        let checked = self.checked.of(op);
+        checked.examined += u64::from(done.outcome == Outcome::Ok || is_unmet);
         if is_unmet {
-            self.too_slow += u64::from(done.too_slow);
-            self.unmet.note_example(op.id, example);
+            checked.too_slow += u64::from(done.too_slow);
+            checked.unmet.note_example(op.id, example);
         }
         match done.outcome {
             Outcome::Ok => {
@@ -218,7 +226,8 @@ impl Checker for Responses {
     }
 
     fn finish(self: Box<Self>, trial: &Trial<'_>, report: &mut CheckReport) -> Result<Option<CheckResult>> {
-        let (contract, coverage) = (&trial.contract, self.coverage(&trial.contract));
+        let (contract, mut coverage) = (&trial.contract, self.coverage(&trial.contract));
+        let violations = self.checked.judge(&mut coverage);
         report.requests += self
             .ids
             .values()
@@ -229,12 +238,12 @@ impl Checker for Responses {
         report.answered += self.succeeded;
         report.refused += self.refused;
         report.unknown += self.unknown;
-        report.too_slow += self.too_slow;
+        report.too_slow += violations.too_slow;
         report.gaps.malformed.absorb(self.malformed);
         report.declined.absorb(self.declined);
         report.failed.absorb(self.failed);
         report.recovered.absorb(self.recovered);
-        report.unmet.absorb(self.unmet);
+        report.unmet.absorb(violations.unmet);
         report.undecided.absorb(self.undecided);
 
         let loads = contract

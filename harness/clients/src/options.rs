@@ -82,6 +82,8 @@ pub enum Loop {
 pub struct Options {
     /// Where the requests go.
     pub endpoint: Endpoint,
+    /// Further servers, each at one address, to which a [script](crate::Script::origin) may send.
+    pub origins: Vec<Endpoint>,
     /// None if any address of the endpoint may get any request.
     pub routing: Option<Routing>,
     /// With `routing`: what is known of the nodes.
@@ -148,10 +150,24 @@ pub struct Options {
 }
 
 impl Options {
+    /// The server with this index among the origins, or the endpoint.
+    pub(crate) fn server(&self, origin: Option<usize>) -> &Endpoint {
+        origin.map_or(&self.endpoint, |origin| &self.origins[origin])
+    }
+
+    /// Whether any server needs TLS.
+    pub(crate) fn has_tls(&self) -> bool {
+        self.origins
+            .iter()
+            .chain([&self.endpoint])
+            .any(|server| server.security.is_some())
+    }
+
     /// Open loop to `endpoint`, one thread, starting in 100 ms, with retries for 30 s.
     pub fn to(endpoint: impl Into<Endpoint>) -> Self {
         Self {
             endpoint: endpoint.into(),
+            origins: Vec::new(),
             routing: None,
             membership: None,
             threads: 1,

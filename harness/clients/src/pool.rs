@@ -67,6 +67,8 @@ pub(crate) struct Pool {
     /// By slot.
     listed: Vec<Option<List>>,
     addresses: Vec<Address>,
+    /// How many of them are the endpoint's. Those of [`Options::origins`] follow.
+    pub(crate) own: usize,
     /// Where connections go instead of to their address.
     via: Option<SocketAddr>,
     /// The index of the address that got the last request.
@@ -89,6 +91,7 @@ impl Pool {
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         reserve_files(most);
         let sockets = std::iter::once(&options.endpoint.address).chain(&options.endpoint.others);
+        let sockets = sockets.chain(options.origins.iter().map(|origin| &origin.address));
         let addresses = sockets.map(|socket| Address {
             socket: *socket,
             idle: Vec::with_capacity(most),
@@ -103,6 +106,7 @@ impl Pool {
             slots: (0..most).map(|_| Connection::default()).collect(),
             listed: vec![None; most],
             addresses: addresses.collect(),
+            own: 1 + options.endpoint.others.len(),
             via: options.endpoint.codec.via,
             turn: 0,
             vacant: (0..most as u32).rev().collect(),
@@ -125,12 +129,15 @@ impl Pool {
         if !self.vacant.is_empty() && self.quota.acquire(false) {
             return Some(Choice::New(address));
         }
-        let count = self.addresses.len();
+        let count = self.own;
         let mut all = (0..count).map(|step| (address + step) % count);
         if let Some(slot) =
             all.find_map(|other| self.take_idle(other, now).or_else(|| self.least_busy(other)))
         {
             return Some(Choice::Open(slot));
+        }
+        if self.own < self.addresses.len() {
+            return self.choose_at(address, now);
         }
         (!self.vacant.is_empty() && self.quota.acquire(true)).then_some(Choice::New(address))
     }
@@ -153,7 +160,7 @@ impl Pool {
     }
 
     fn next_address(&mut self, now: u64) -> usize {
-        let count = self.addresses.len();
+        let count = self.own;
         let mut following = (1..=count).map(|step| (self.turn + step) % count);
         let usable = following.find(|address| self.addresses[*address].avoided_until <= now);
         self.turn = usable.unwrap_or((self.turn + 1) % count);
@@ -163,7 +170,15 @@ impl Pool {
     /// Skips an address for a while; returns whether another one is worth trying.
     pub(crate) fn avoid(&mut self, address: usize, now: u64) -> bool {
         self.addresses[address].avoided_until = now + AVOID;
-        self.addresses.iter().any(|other| other.avoided_until <= now)
+        address < self.own
+            && self.addresses[..self.own]
+                .iter()
+                .any(|other| other.avoided_until <= now)
+    }
+
+    /// The index of a connection's server in [`Options::origins`].
+    pub(crate) fn origin(&self, slot: u32) -> Option<usize> {
+        self.slots[slot as usize].address.checked_sub(self.own)
     }
 
     fn take_idle(&mut self, address: usize, now: u64) -> Option<u32> {
@@ -290,11 +305,13 @@ impl Pool {
 
     /// Hands a connected socket to the handshake thread; returns false if that fails.
     pub(crate) fn start_handshake(&mut self, slot: u32) -> bool {
+        let server = self.origin(slot).map_or(0, |origin| origin + 1);
         let connection = &mut self.slots[slot as usize];
         let (Some(stream), Some(handshakes)) = (connection.stream.take(), &self.handshakes) else {
             return false;
         };
-        epoll::delete(&self.epoll, &stream).is_ok() && handshakes.begin(connection.token(slot), stream)
+        epoll::delete(&self.epoll, &stream).is_ok()
+            && handshakes.begin(connection.token(slot), server, stream)
     }
 
     /// Takes a socket back after its handshake.

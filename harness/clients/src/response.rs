@@ -99,13 +99,18 @@ impl Response {
 
     /// Notes that redirects led to `request`, if there is one.
     pub(crate) fn after_redirect(mut self, request: Option<&[u8]>) -> Self {
-        let path = request.and_then(|request| request.split(|byte| matches!(byte, b' ' | b'?')).nth(1));
+        let path = request.and_then(|request| request.split(|byte| *byte == b' ').nth(1));
         self.redirected_to = path.map(|path| String::from_utf8_lossy(path).into());
         self
     }
 
     /// The path that this response came from, if redirects were followed.
     pub fn redirected_to(&self) -> Option<&str> {
+        self.redirect_target()?.split('?').next()
+    }
+
+    /// The same with its query.
+    pub fn redirect_target(&self) -> Option<&str> {
         self.redirected_to.as_deref()
     }
 

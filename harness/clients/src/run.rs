@@ -116,9 +116,13 @@ fn start_handshakes<'scope>(
     options: &'scope Options,
     index: usize,
 ) -> io::Result<Option<Handshakes>> {
-    let Some(security) = options.endpoint.tls() else {
+    if !options.has_tls() {
         return Ok(None);
-    };
+    }
+    let servers = [&options.endpoint].into_iter().chain(&options.origins);
+    let security = servers
+        .map(|server| server.tls().map(std::sync::Arc::new))
+        .collect();
     let (handshakes, worker) = handshakes(security, options.retry.attempt_timeout, options.connections_max)?;
     thread::Builder::new()
         .name(format!("tally-tls-{index}"))

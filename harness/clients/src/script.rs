@@ -11,6 +11,16 @@ pub trait Script: Send {
     /// The due time and the user of the next request. The run ends when there is none and nothing is in flight.
     fn peek(&self) -> Option<(u64, u32)>;
 
+    /// What `peek` showed is due. Returns false if its user turns out to have nothing to send yet; `peek` then shows something else.
+    fn prepare(&mut self) -> bool {
+        true
+    }
+
+    /// The index in [`Options::origins`](crate::Options::origins) of the server that gets the current or next request of `user`.
+    fn origin(&self, _user: u32) -> Option<usize> {
+        None
+    }
+
     /// Under [`Routing::Spread`](crate::Routing::Spread), the current or next request of `user` goes to the node with this
     /// number, modulo the number of nodes.
     fn client(&self, user: u32) -> u64 {

@@ -137,10 +137,7 @@ impl<'a> Sender<'a> {
             cancellations: channels.cancellations,
             counters: Counters::default(),
             scratch: vec![0; 64 * 1024].into_boxed_slice(),
-            plain: match options.endpoint.security {
-                Some(_) => vec![0; PLAIN_TEXT].into_boxed_slice(),
-                None => Box::default(),
-            },
+            plain: vec![0; if options.has_tls() { PLAIN_TEXT } else { 0 }].into_boxed_slice(),
             decoded: Decoded::default(),
             unflushed: None,
             last_refused: 0,

@@ -69,6 +69,22 @@ impl<'a> Supply<'a> {
         }
     }
 
+    /// See [`Script::prepare`].
+    pub(crate) fn prepare(&mut self) -> bool {
+        match self {
+            Self::Planned(_) => true,
+            Self::Scripted(scripted) => scripted.script.prepare(),
+        }
+    }
+
+    /// See [`Script::origin`].
+    pub(crate) fn origin(&self, id: u32) -> Option<usize> {
+        match self {
+            Self::Planned(_) => None,
+            Self::Scripted(scripted) => scripted.script.origin(id),
+        }
+    }
+
     /// Takes the request `id`, which `peek` showed.
     pub(crate) fn pop(&mut self, id: u32) {
         match self {

@@ -111,7 +111,9 @@ pub fn parse(
         let overview = crate::overview::overview(&cli);
         cli = cli.override_help(overview);
     }
-    let matches = cli.try_get_matches_from_mut(words)?;
+    let matches = cli
+        .try_get_matches_from_mut(words)
+        .map_err(crate::habits::with_pointer)?;
     match unused_flags::find(&matches, &cli, plugin.map_or(&[], CommandPlugin::rules)) {
         Some(problem) => Err(cli.error(ErrorKind::ArgumentConflict, problem)),
         None => Ok(matches),

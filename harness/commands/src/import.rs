@@ -44,6 +44,9 @@ pub(crate) struct Import {
     /// Import only requests to this host [default: the host of the first request].
     #[arg(long, value_name = "HOST", help_heading = "Requests (HAR, curl)")]
     pub(crate) host: Option<String>,
+    /// Leave out scripts, style sheets, images, fonts and other media.
+    #[arg(long, help_heading = "Requests (HAR, curl)")]
+    pub(crate) no_static: bool,
     /// Write the extracted secrets to this file, as a shell script that only you can read.
     #[arg(long, value_name = "FILE", help_heading = "Requests (HAR, curl)")]
     pub(crate) secrets: Option<PathBuf>,

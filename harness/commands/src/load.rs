@@ -1,7 +1,5 @@
 //! `tally load URL`: writes an experiment file from its flags and runs it like any other.
 
-mod find_rate;
-
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -165,6 +163,7 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
     if args.data.is_some() && args.body.is_none() && !text.contains("row.") {
         output.note(&format!("nothing uses the table of `--data`: {DATA_HELP}"));
     }
+    crate::habits::warn_of_placeholders(&experiment, output);
     if let Some(file) = &args.save {
         return save(file, &text, output);
     }
@@ -179,7 +178,7 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
         ..Settings::new(&global.runs_dir)
     };
     if args.find_rate {
-        return find_rate::run(args, &text, &experiment, &settings, output);
+        return crate::find_rate::run(&text, &experiment, &[], &settings, output);
     }
     run_all(
         &[(text, experiment)],

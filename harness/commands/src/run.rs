@@ -1,6 +1,7 @@
 //! `tally run EXPERIMENT...`.
 
 mod against;
+mod once;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -17,6 +18,18 @@ use tally_agents::{AGENTS_MAX, Agents};
 use tally_output::{Exit, Output};
 use tally_runner::comparison::{Arm, ArmError, ComparisonPlan};
 use tally_runner::run::{Interrupt, Settings, execute, sets};
+
+/// The flags that mean nothing beside `--once` and `--find-rate`.
+const ALONE: [&str; 8] = [
+    "against",
+    "fail_if",
+    "trials",
+    "dry_run",
+    "agents",
+    "in_cluster",
+    "fail_fast",
+    "junit",
+];
 
 /// The flags of `tally run`.
 #[derive(Clone, Debug, Args)]
@@ -49,6 +62,12 @@ pub struct Run {
     /// Only validate the experiment, expand the plan and print the timeline.
     #[arg(long)]
     pub(crate) dry_run: bool,
+    /// Send one iteration of each load, without faults, and print every request, response, capture and check.
+    #[arg(long, conflicts_with_all = ALONE, conflicts_with = "find_rate")]
+    pub(crate) once: bool,
+    /// Search for the highest rate of requests or iterations at which the expectations hold.
+    #[arg(long, conflicts_with_all = ALONE)]
+    pub(crate) find_rate: bool,
     /// Send the load from N processes, each with an equal share of the plan.
     #[arg(long, value_name = "N")]
     pub(crate) agents: Option<u32>,
@@ -142,6 +161,13 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
         changes: sets(&overrides),
         ..Settings::new(&global.runs_dir)
     };
+    match &experiments[..] {
+        [one] if args.once => return once::run(one, &settings, output),
+        [(source, experiment)] if args.find_rate => {
+            return crate::find_rate::run(source, experiment, &overrides, &settings, output);
+        }
+        _ => {}
+    }
     if let Some(Err(exit)) = plugin.map(|plugin| plugin.prepare(&mut settings, output)) {
         return exit;
     }
@@ -249,6 +275,11 @@ pub fn needs_a_cluster(experiment: &Experiment) -> Refusal {
 fn compares(args: &Run, experiments: &[(String, Experiment)]) -> Result<bool, (&'static str, &'static str)> {
     let arms = experiments.iter().filter(|(_, one)| one.compare.is_some());
     match arms.count() {
+        _ if (args.once || args.find_rate) && args.files.len() > 1 => Err((
+            "--once and --find-rate take one experiment",
+            "run them one by one",
+        )),
+        _ if args.once || args.find_rate => Ok(false),
         _ if !args.against.is_empty() => Ok(true),
         0 if !args.fail_if.is_empty() => Err((
             "--fail-if needs arms to compare",

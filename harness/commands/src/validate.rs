@@ -134,6 +134,7 @@ fn load_variant(
     let Source { name, text } = source::read(file, output)?;
     match tally_config::parse_variant(&text, overrides, variant, &tally_runner::registry().format) {
         Ok(mut experiment) => {
+            crate::habits::warn_of_placeholders(&experiment, output);
             if let Some(service) = experiment.service_mut() {
                 service.folder = folder_of(file);
                 with_contents(service, output)?;

@@ -71,10 +71,18 @@ fn unit(table: &[(&str, u128)], name: &str) -> Option<u128> {
         .map(|(_, factor)| *factor)
 }
 
-/// `250ms`, `1.5s`, `2m`.
-pub fn duration(text: &str) -> Option<Duration> {
-    let (number, rest) = Decimal::split(text)?;
-    Some(Duration::from_nanos(number.times(unit(&TIME, rest)?, 1)))
+/// `250ms`, `1.5s`, `2m`, or several units from the largest down: `1m30s`.
+pub fn duration(mut text: &str) -> Option<Duration> {
+    let (mut nanos, mut previous) = (0_u64, u128::MAX);
+    loop {
+        let (number, rest) = Decimal::split(text)?;
+        let (name, rest) = rest.split_at(rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len()));
+        previous = unit(&TIME, name).filter(|factor| *factor < previous)?;
+        (nanos, text) = (nanos.saturating_add(number.times(previous, 1)), rest);
+        if text.is_empty() {
+            return Some(Duration::from_nanos(nanos));
+        }
+    }
 }
 
 /// `64KiB`, `1MiB`, `512B`.
@@ -107,6 +115,7 @@ impl Quantity {
             ("", _) => Self::Number(number.scaled(1, 1)),
             ("%", _) => Self::Share(number.scaled(1, 100)),
             (_, Some(nanos)) => Self::Time(number.scaled(nanos, 1_000_000_000)),
+            (_, None) if let Some(time) = duration(text) => Self::Time(time.as_secs_f64()),
             (_, None) => Self::Bytes(number.scaled(unit(&SIZE, name)?, 1)),
         })
     }

@@ -28,7 +28,7 @@ pub(crate) const CODES: &[(&str, &str)] = &[
     ("F0506", "Tally does not have this metric or form of condition, although other tools do. The help line says what to use instead."),
     ("F0507", "A key refers to a fault, load or program that the file does not have, or a per-fault metric is used with `before` or `steady`, which contain no fault."),
     ("F0508", "A comparison does not depend on the run: it has two constants, a ratio above 1, or a division by 0."),
-    ("F0509", "There is no such function. The functions are p50 to p99.99, avg, min, max, median, rate and count."),
+    ("F0509", "There is no such function. The functions are p50 to p99.99, avg, min, max, median, rate, count and sum."),
     ("F0601", "A fault starts or ends outside the measure phase. `at` counts from the start of that phase, so changing the warm-up does not move faults."),
     ("F0602", "Two faults overlap on the same victim. Their effects and recoveries could not be told apart."),
     ("F0604", "A burst or a stage is outside the measure phase."),

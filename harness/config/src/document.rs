@@ -75,6 +75,40 @@ impl Node {
         }
     }
 
+    /// The same, but a number or a boolean as the string that spells it.
+    pub(crate) fn as_text(&self) -> std::borrow::Cow<'_, Self> {
+        let text = match &self.value {
+            Value::Integer(number) => number.to_string(),
+            Value::Float(number) if number.is_finite() => format!("{number:?}"),
+            Value::Beyond(text) => text.clone(),
+            Value::Boolean(flag) => flag.to_string(),
+            _ => return std::borrow::Cow::Borrowed(self),
+        };
+        std::borrow::Cow::Owned(Self {
+            place: self.place.clone(),
+            value: Value::Text { text, start: None },
+        })
+    }
+
+    /// The elements of a list; anything else is a list of one.
+    pub(crate) fn elements(&self) -> &[Self] {
+        match &self.value {
+            Value::Array(items) => items,
+            _ => std::slice::from_ref(self),
+        }
+    }
+
+    /// The value of a key of a table.
+    pub(crate) fn get(&self, key: &str) -> Option<&Self> {
+        let Value::Table(entries) = &self.value else {
+            return None;
+        };
+        entries
+            .iter()
+            .find(|entry| entry.key == key)
+            .map(|entry| &entry.node)
+    }
+
     /// Reports that it has the wrong type, and returns `None`.
     pub fn wrong_type<T>(&self, help: impl Into<String>, diagnostics: &mut Diagnostics) -> Option<T> {
         let message = format!("this is {}", self.value.describe());

@@ -94,6 +94,10 @@ fn add_requests(experiment: &Experiment, index: u32, load: &Load, format: &Forma
         measure: experiment.phases.measure,
     };
     let room = (MAX_REQUESTS as usize).saturating_sub(schedule.len());
+    let fixed = experiment
+        .service()
+        .and_then(|service| service.loads[index as usize].iterations.total);
+    let room = fixed.map_or(room, |count| room.min(count as usize));
     let expected = load.pattern.expected_requests(span.warmup, span.measure) as usize;
     schedule.reserve(expected.min(room));
     let plugin = format.plugin.filter(|_| experiment.service().is_none());

@@ -90,6 +90,12 @@ impl Expectation {
         }
     }
 
+    /// Whether it is about iterations.
+    pub fn counts_iterations(&self) -> bool {
+        let mut metrics = self.metrics().into_iter().flat_map(MetricRef::metrics);
+        metrics.any(|metric| matches!(metric, Metric::Iterations | Metric::IterationDuration))
+    }
+
     /// The metrics it needs.
     pub fn metrics(&self) -> Vec<&MetricRef> {
         self.condition.metrics()
@@ -110,7 +116,7 @@ keys! {
         /// Only the responses with this status: `"503"`, `"5xx"`, or a code such as `"UNAVAILABLE"`.
         status: Option<String>;
         /// The name shown in reports. Default: the condition.
-        name: Option<String> = Kind::Name;
+        name: Option<String> = Kind::Label;
         /// Stop and fail the trial as soon as the condition is false.
         abort: bool, default false;
         /// With `abort`: how long the condition may stay false.

@@ -90,7 +90,11 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
         let is_scenario = experiment
             .service()
             .is_some_and(|service| service.loads[index].scenario.is_some());
+        let fixed = experiment
+            .service()
+            .and_then(|service| service.loads[index].iterations.count(&planned.pattern));
         let count = match planned.pattern {
+            _ if let Some(count) = fixed => format!("{count} iterations"),
             Pattern::Closed { .. } | Pattern::Users { .. } => "closed loop".to_owned(),
             _ if is_scenario => format!("{} iterations", planned.requests),
             _ => format!("{} requests", planned.requests),

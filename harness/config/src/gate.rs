@@ -29,7 +29,7 @@ const METRICS: [(&str, Function, Metric); 14] = [
 /// What is wrong, with an example.
 pub fn parse_gate(text: &str) -> Result<Gate, String> {
     let (load, condition) = text
-        .split_once(':')
+        .rsplit_once(':')
         .map_or((None, text), |(load, rest)| (Some(load.trim().to_owned()), rest));
     let [name, limit] = condition.split(['<', '>']).collect::<Vec<_>>()[..] else {
         return Err("a gate is one comparison, such as `p99 > +10%` or `success_rate < -1%`".to_owned());

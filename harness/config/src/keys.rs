@@ -254,6 +254,8 @@ pub enum Kind {
     Condition,
     /// `[a-z0-9-]{1,40}`.
     Name,
+    /// A name that is only shown and referred to: up to 100 characters on one line.
+    Label,
     /// A name that becomes a directory of runs: it starts with a letter or digit and is not `latest` or `comparisons`.
     Folder,
     /// An integer.
@@ -284,6 +286,8 @@ pub enum Kind {
     Pairs,
     /// Like [`Kind::Pairs`], with a list of strings for a repeated header.
     Headers,
+    /// Like [`Kind::Pairs`], with values of any type.
+    Values,
     /// A name, or a list of names.
     Names,
     /// Other values for any keys of the file.
@@ -370,13 +374,13 @@ impl Kind {
             Self::OneOf(numbers) => return numbers.first().map_or_else(String::new, i64::to_string),
             Self::Text => "\"...\"",
             Self::Condition => "\"lost == 0\"",
-            Self::Name | Self::Names | Self::Folder => "\"my-name\"",
+            Self::Name | Self::Names | Self::Label | Self::Folder => "\"my-name\"",
             Self::Flag => "true",
             Self::Duration { .. } => "\"10s\"",
             Self::Rate => "\"50/s\"",
             Self::Size { .. } => "\"64KiB\"",
             Self::Counts => "[10, 20]",
-            Self::Pairs | Self::Headers => "{ name = \"...\" }",
+            Self::Pairs | Self::Headers | Self::Values => "{ name = \"...\" }",
             Self::Texts | Self::Arms => "[\"...\"]",
             Self::Changes | Self::Table(_) | Self::Flat(_) => "{ ... }",
             Self::Tables(_) => "[...]",

@@ -18,6 +18,7 @@ mod fault_family;
 mod fault_target;
 mod format;
 mod gate;
+mod iterations;
 mod keys;
 mod load;
 mod overrides;
@@ -48,11 +49,12 @@ pub use fault_family::{FaultEntry, FaultFamily, FaultTable};
 pub use fault_target::{FaultTarget, SelectorKeys, overlap_by_name};
 pub use format::{Explanation, Format, Plugin};
 pub use gate::parse_gate;
+pub use iterations::Iterations;
 pub use keys::{
     Addition, CustomKind, DAY, Field, Flat, FromValue, HOUR, Key, Kind, Reader, Section, Table, Word,
     defaults, join, optional, required,
 };
-pub use load::{Load, MAX_USERS};
+pub use load::{Load, MAX_USERS, amount_keys};
 pub use plan::{ClosedLoad, MAX_CLOSED_SERVICE, MAX_REQUESTS, Plan, PlannedLoad};
 pub use read::{MAX_FILE_BYTES, parse, parse_variant, parse_with};
 pub use schedule::{Payload, PlannedRequest, Schedule};
@@ -61,7 +63,7 @@ pub use scheme::Scheme;
 pub use service::client::TlsMode;
 pub use service::client::{Client, DRIVER_PORT_VARIABLE};
 pub use service::model::{Function as ModelFunction, ModelSpec, OperationSpec, has_placeholder};
-pub use service::{Branch, Capture, Effect, Scenario, Step};
+pub use service::{Block, Branch, COUNTERS, Capture, Effect, Flow, MAX_PASSES, Repeat, Scenario, Step};
 pub use service::{
     COPIES, CommandLine, Connection, Data, LOAD, Managed, NEEDS_TARGET, Program, Proto, ReadBack, Register,
     RequestSpec, RowOrder, Runtime, Service, ServiceCheck, Url, Workload, WorkloadKind, WorkloadName,
@@ -71,7 +73,7 @@ pub use service::{
     unknown_name,
 };
 pub use share::Share;
-pub use tally_history::{Function, Metric};
+pub use tally_history::{Custom, Function, Metric};
 pub use targets::{Environment, Feature, TargetKind};
 pub use think::Think;
 pub use units::{duration as parse_duration, format_duration, rate as parse_rate};

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use tally_workloads::{Pattern, Rate};
 
 use crate::diagnose::{Diagnostics, quoted};
+use crate::iterations::Iterations;
 use crate::keys::{DAY, Flat, Kind, Table};
 use crate::service::RequestKeys;
 use crate::think::Think;
@@ -34,7 +35,7 @@ const ONE_LINE: &str = "put the method and path in `request`: `request = \"POST 
 keys! {
     pub(crate) struct LoadKeys in "[[load]]" {
         /// The name of the load. Its random numbers depend on it.
-        name: Option<String> = Kind::Name, required;
+        name: Option<String> = Kind::Label, required;
         /// The arrival pattern of the requests, or of a scenario's iterations. Default: `constant` with `rate`, `closed` with `users`.
         pattern: Option<PatternKind>;
         /// The parameters of the pattern.
@@ -48,6 +49,11 @@ keys! {
     }
     @instead {
         "vus" => "use `users`",
+        "arrivalRate" | "arrival_rate" => "use `rate`: `rate = \"50/s\"`",
+        "sleep" | "wait_time" | "pause" => "use `think`",
+        "flow" | "tasks" => "use `steps`",
+        "thresholds" | "expect" => "use `[[expect]]` tables for the run, and `check` for each response",
+        "if" | "repeat" | "each" | "while" | "until" | "one_of" | "parallel" => "it is a key of a step: `steps = [{ ... }]`",
         "rps" => "use `rate`: `rate = \"50/s\"`",
         "url" | "path" | "method" => ONE_LINE,
         "json" => "use `body`: `body = '{\"key\": \"{{ id }}\"}'`",
@@ -128,6 +134,12 @@ patterns! {
     Closed = "closed" { users; think }
 }
 
+/// The keys of a load that say how much it sends.
+pub fn amount_keys() -> impl Iterator<Item = &'static str> {
+    let keys = PatternKeys::SECTION.keys.iter().chain(Iterations::SECTION.keys);
+    keys.map(|key| key.name).chain(["pattern", "stages"])
+}
+
 /// Reads the pattern of a load, and its think time unless the pattern holds that.
 pub(crate) fn pattern(
     table: &Table<LoadKeys>,
@@ -143,6 +155,18 @@ pub(crate) fn pattern(
     } else {
         named_pattern(table, diagnostics)?
     };
+    Iterations::check(table, &pattern, diagnostics);
+    if table.keys.name.as_ref().is_some_and(|name| name.contains('.')) {
+        table
+            .invalid(
+                "name",
+                "F0301",
+                "the name of a load cannot have a dot",
+                diagnostics,
+            )
+            .label("here")
+            .help("`LOAD.STEP` names one of its steps");
+    }
     let mut think = table.keys.think;
     if let Pattern::Closed { think: fixed, .. } = &mut pattern
         && let Some(given) = think.take_if(|think| think.min == think.max)
@@ -181,6 +205,15 @@ fn named_pattern(table: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Opti
         PatternKind::Constant
     } else if table.has("users") {
         PatternKind::Closed
+    } else if table.has("iterations") {
+        table.refuse_all(PatternKeys::SECTION, "add a `pattern`, or remove it", diagnostics);
+        return Some((
+            Pattern::Closed {
+                users: 1,
+                think: Duration::ZERO,
+            },
+            "iterations",
+        ));
     } else {
         table.lacks(
             "[[load]] does not say how much to send",

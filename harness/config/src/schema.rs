@@ -65,16 +65,19 @@ fn description(key: &Key, format: &Format) -> String {
 fn of(kind: &Kind, format: &Format) -> Value {
     let text = |pattern: &str| json!({ "type": "string", "pattern": pattern });
     let of = |kind| of(&kind, format);
+    let scalar = json!({ "type": ["string", "number", "boolean"] });
     match kind {
         Kind::Text | Kind::Condition => json!({ "type": "string" }),
         Kind::Name => text("^[a-z0-9-]{1,40}$"),
+        Kind::Label => json!({ "type": "string", "minLength": 1, "maxLength": 100 }),
+        Kind::Values => json!({ "type": "object", "additionalProperties": {} }),
         Kind::Folder => {
             json!({ "type": "string", "pattern": "^[a-z0-9][a-z0-9-]{0,39}$", "not": { "enum": RESERVED } })
         }
         Kind::Integer { min, max } => json!({ "type": "integer", "minimum": min, "maximum": max }),
         Kind::Number { min, max } => json!({ "type": "number", "minimum": min, "maximum": max }),
         Kind::Flag => json!({ "type": "boolean" }),
-        Kind::Duration { .. } => text("^[0-9]+(\\.[0-9]+)?(ns|us|ms|s|m|h)$"),
+        Kind::Duration { .. } => text("^([0-9]+(\\.[0-9]+)?(ns|us|ms|s|m|h))+$"),
         Kind::Rate => text("^[0-9]+(\\.[0-9]+)?/(s|m|h)$"),
         Kind::Size { .. } => text("^[0-9]+(\\.[0-9]+)?(B|kB|MB|GB|KiB|MiB|GiB)$"),
         Kind::Choice { of, aliases, .. } => {
@@ -87,10 +90,10 @@ fn of(kind: &Kind, format: &Format) -> Value {
         Kind::Names => {
             json!({ "oneOf": [of(Kind::Name), { "type": "array", "minItems": 1, "items": of(Kind::Name) }] })
         }
-        Kind::Texts => json!({ "type": "array", "items": { "type": "string" } }),
-        Kind::Pairs => json!({ "type": "object", "additionalProperties": { "type": "string" } }),
+        Kind::Texts => json!({ "type": "array", "items": scalar }),
+        Kind::Pairs => json!({ "type": "object", "additionalProperties": scalar }),
         Kind::Headers => {
-            json!({ "type": "object", "additionalProperties": { "oneOf": [{ "type": "string" }, of(Kind::Texts)] } })
+            json!({ "type": "object", "additionalProperties": { "oneOf": [scalar, of(Kind::Texts)] } })
         }
         Kind::Changes => {
             let keys = FileKeys::SECTION

@@ -52,7 +52,7 @@ impl FromValue for Think {
         words: &[],
         tables: &[],
         schema: |_| {
-            let time = r"[0-9]+(\.[0-9]+)?(ns|us|ms|s|m|h)";
+            let time = r"([0-9]+(\.[0-9]+)?(ns|us|ms|s|m|h))+";
             serde_json::json!({ "type": "string", "pattern": format!(r"^{time}( *\.\. *{time})?$") })
         },
     });

@@ -61,9 +61,13 @@ const FUNCTIONS: &[Word] = &[
     ("max", "The largest value."),
     (
         "rate",
-        "A counter divided by the number of requests that were due: 0 to 1.",
+        "A counter divided by the number of requests that were due: 0 to 1. For a custom metric, the share of its samples that are not 0.",
     ),
-    ("count", "The value of a counter."),
+    (
+        "count",
+        "The value of a counter, or the number of samples of a custom metric.",
+    ),
+    ("sum", "The sum of the samples of a custom metric."),
 ];
 
 /// Every name, topic by topic, each once per topic.

@@ -70,12 +70,7 @@ fn a_service_is_read_whole() {
 fn what_does_not_fit_is_told_at_its_place() {
     for (old, new, place, help) in [
         ("json('$.key') == id", "json('$.key') = id", "=", "write `==`"),
-        (
-            "{{ row.user }}",
-            "{{ rwo.user }}",
-            "rwo.user",
-            "did you mean `row`?",
-        ),
+        ("{{ row.user }}", "{{ rwo.user }}", "rwo", "did you mean `row`?"),
         (
             "request = \"POST /orders\"\n",
             "",

@@ -10,6 +10,8 @@ mod groups;
 mod interval;
 mod recovery;
 mod rows;
+mod users;
+mod values;
 
 pub use distribution::Distribution;
 
@@ -43,6 +45,7 @@ const RATIO: f64 = 1e6;
 pub struct Analysis {
     rows: Rows,
     classes: Classes,
+    users: users::Users,
     roles: Vec<RolePeriod>,
     programs: Vec<ProgramUsage>,
     torn: bool,
@@ -89,12 +92,14 @@ impl Analysis {
             programs: usage::summarize(trial.directory())?,
             ..Self::default()
         };
+        analysis.users = users::Users::new(trial.directory(), &analysis.classes.contract);
         let tail = read_history(&trial.history_path(), plugins, |line| {
             analysis.add(line);
             each(line);
         })?;
         analysis.torn = tail != Tail::Clean;
         analysis.rows.close_chunk();
+        analysis.users.rows.close_chunk();
         analysis.samples = trial.series()?.0;
         for plugin in plugins {
             analysis.plugins.push(plugin.measure(trial, threads)?);
@@ -112,7 +117,9 @@ impl Analysis {
         let row = match line {
             Line::Request(record) => {
                 self.is_synchronous = true;
-                Some(Row::of(record, self.classes.of(record)))
+                let class = self.classes.of(record);
+                self.users.add(record, class);
+                Some(Row::of(record, class))
             }
             Line::Plugin(line) => line.row(),
             Line::ReadBack(_) => None,
@@ -135,9 +142,22 @@ impl Analysis {
         let spacing = self.rows.last_due / self.rows.count.saturating_sub(1).max(1);
         let next_due = self.rows.last_due.saturating_add(spacing.max(1));
         let estimate = next_due.max(self.last_arrival.map_or(0, |at| at.saturating_add(1)));
+        // Fixed numbers of iterations may be done before their time is up.
+        let is_fixed = self.users.end > 0
+            && self
+                .classes
+                .contract
+                .loads
+                .iter()
+                .all(|load| load.iterations.is_some());
+        let done = if is_fixed {
+            estimate.max(self.users.end)
+        } else {
+            u64::MAX
+        };
         Window {
             from: 0,
-            to: self.load_end.unwrap_or(estimate),
+            to: self.load_end.unwrap_or(estimate).min(done),
         }
     }
 
@@ -175,7 +195,7 @@ impl Analysis {
     /// # Errors
     /// If the temporary file could not be read, so that they lack requests.
     pub fn verify(&self) -> Result<()> {
-        self.rows.verify()
+        self.rows.verify().and_then(|()| self.users.rows.verify())
     }
 
     /// Whether the history ends in a torn frame.
@@ -302,6 +322,12 @@ impl Analysis {
             Source::Requests(of, stored) => function
                 .of_quantiles(stored(window))
                 .or_else(|| function.of_histogram(&self.times(selection, spans, of))),
+            Source::Iterations(Form::Counter) => of_one(
+                self.of_users(selection, Function::Count, metric, spans)?,
+                function,
+                window,
+            ),
+            Source::Iterations(_) | Source::Custom(_) => self.of_users(selection, function, metric, spans),
             Source::PluginTimes => function.of_histogram(&histogram_of(self.request_times(metric, spans)?)),
             Source::Faults(of) => of_faults(&self.fault_times(selection), of, function, fault?),
             Source::Failovers(of) => of_failovers(&self.failovers(selection), of, function, fault?),

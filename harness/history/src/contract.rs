@@ -57,6 +57,41 @@ pub struct LoadContract {
     pub model: Option<ModelContract>,
     /// Its checks with `when = "after"`.
     pub read_backs: Vec<ReadBackContract>,
+    /// The most users of a closed load.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub users: Option<u32>,
+    /// How many iterations it must run, if that is fixed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub iterations: Option<u64>,
+    /// The steps that need not be reached.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub optional_steps: Vec<u16>,
+    /// Which of its responses may fail their checks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tolerances: Vec<Tolerance>,
+    /// The names of its custom metrics, each with whether it is a duration.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub metrics: Vec<(String, bool)>,
+}
+
+impl LoadContract {
+    /// The index of the tolerance that covers a request of `step`.
+    pub fn tolerance_of(&self, step: Option<u16>) -> Option<usize> {
+        self.tolerances
+            .iter()
+            .position(|tolerance| step.is_none_or(|step| tolerance.steps.contains(&step)))
+    }
+}
+
+/// The share of some responses that may fail their checks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tolerance {
+    /// The load, or `LOAD.STEP`.
+    pub name: String,
+    /// The steps whose responses count together; empty if the load has none.
+    pub steps: Vec<u16>,
+    /// The share, in millionths.
+    pub millionths: u32,
 }
 
 /// A check with `when = "after"`.

@@ -38,6 +38,7 @@ mod failures;
 mod frame;
 mod history;
 mod host;
+mod iteration;
 mod lines;
 mod metric;
 mod model;
@@ -67,7 +68,7 @@ pub use comparison::{
     ArmRecord, ArmTrial, ComparisonReader, ComparisonRecord, ComparisonStart, ComparisonWriter,
     comparison_directory, write_documents,
 };
-pub use contract::{Contract, InitialState, LoadContract, ReadBackContract};
+pub use contract::{Contract, InitialState, LoadContract, ReadBackContract, Tolerance};
 pub use coverage::Coverage;
 pub use data::{DataAccess, keep_data, remove_data};
 pub use durable::read_json;
@@ -82,8 +83,11 @@ pub use frame::{
 };
 pub use history::{Line, read_history};
 pub use host::HostLoad;
+pub use iteration::{Ending, Iteration};
 pub use lines::{LineWriter, read_lines};
-pub use metric::{DurationOf, Form, Function, Gate, Known, Metric, MetricDef, Source, Subject, other_names};
+pub use metric::{
+    Custom, DurationOf, Form, Function, Gate, Known, Metric, MetricDef, Source, Subject, other_names,
+};
 pub use model::{FINAL_READS, ModelContract, ModelInput, ModelOutput, ModelStep};
 pub use name::COMPARISONS;
 pub use op::{Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing, Transcript};
@@ -98,7 +102,8 @@ pub use seal::{describe_changes, seal, verify_seal};
 pub use selection::Selection;
 pub use status::{Code, Meaning, Status, StatusName};
 pub use summary::{
-    Breakdown, Counts, FaultTimes, Group, Quantiles, Second, Summary, WindowSummary, histogram, histogram_of,
+    Breakdown, Counts, CustomSummary, FaultTimes, Group, Quantiles, Second, Summary, UserSummary,
+    WindowSummary, histogram, histogram_of,
 };
 pub use tally_secrets::mask;
 pub use trial::{TrialReader, TrialWriter};

@@ -3,10 +3,12 @@
 //! Expectations, `tally explain`, the manual, summaries and comparisons take names and numbers from here, so a metric is added in
 //! this file alone. Percentiles are not metrics, see [`Function`]. A metric is computed from stored files, so old runs have it too.
 
+mod custom;
 mod function;
 mod gate;
 mod number;
 
+pub use custom::Custom;
 pub use function::Function;
 pub use gate::Gate;
 pub(crate) use number::{of_failovers, of_faults, of_one, of_shutdowns};
@@ -32,6 +34,8 @@ pub enum Form {
     Bytes,
     /// Many counts, one per sample.
     Levels,
+    /// Many numbers, of a custom metric.
+    Numbers,
     /// One duration.
     Time,
     /// One value from 0 to 1.
@@ -102,6 +106,10 @@ pub enum Source {
     Share(fn(&Counts) -> Option<f64>),
     /// A rate per second.
     Pace(fn(&WindowSummary) -> Option<f64>),
+    /// The number or the durations of iterations.
+    Iterations(Form),
+    /// The samples that steps take.
+    Custom(Custom),
     /// The checkers count it over the whole trial.
     Checked,
     /// A duration of each request, from [`Measurements::request_times`](crate::Measurements::request_times). Summaries store its
@@ -184,6 +192,10 @@ metrics! {
         "Requests that ended in any error (`refused`, `failed` or `timeout`) divided by sent requests, 0 to 1.";
     Goodput = "goodput", ALL, DuringTrial, Source::Pace(WindowSummary::goodput),
         "Successful responses that arrived in the window, per second. A service that falls behind has less goodput than it is offered.";
+    Iterations = "iterations", &[Subject::Service, Subject::Workload], AtTheEnd, Source::Iterations(Form::Counter),
+        "Iterations that began in the window and ended, with or without a failed step.";
+    IterationDuration = "iteration_duration", &[Subject::Service, Subject::Workload], DuringTrial, Source::Iterations(Form::Times(DurationOf::Request)),
+        "How long an iteration occupied its user, with its pauses, over iterations without a failed step.";
     Rss = "rss", ALL, DuringTrial, Source::Bytes(Sample::largest),
         "Resident memory of the largest process under test that Tally started, sampled every 200 ms. No data where processes cannot be inspected, as in a simulation or on a cluster.";
     Offered = "offered", ALL, DuringTrial, Source::Requested(|counts| counts.offered),
@@ -235,6 +247,15 @@ const OTHER_NAMES: &[(&str, &str)] = &[
     ("http_req_duration", USE_LATENCY),
     ("http_req_failed", USE_ERROR_RATE),
     ("rps", USE_GOODPUT),
+    (
+        "http_reqs",
+        "`offered` counts the requests, and `goodput` is the number of successful ones per second",
+    ),
+    ("http_req_waiting", "`first_byte` is the time to the first byte"),
+    (
+        "checks",
+        "a failed check fails the run, unless its load or step has `tolerate = \"5%\"`",
+    ),
     ("throughput", USE_GOODPUT),
     (
         "inflight",
@@ -308,7 +329,9 @@ impl Metric {
             | Source::Counted(_)
             | Source::Shutdowns(_)
             | Source::Checked => Form::Counter,
-            Source::Plugin(form) => form,
+            Source::Custom(Custom::Durations) => Form::Times(DurationOf::Request),
+            Source::Custom(_) => Form::Numbers,
+            Source::Plugin(form) | Source::Iterations(form) => form,
         }
     }
 
@@ -382,6 +405,10 @@ impl Serialize for Metric {
 impl<'de> Deserialize<'de> for Metric {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let name = String::deserialize(deserializer)?;
+        if let Some(name) = name.strip_prefix(custom::PREFIX) {
+            // Only the experiment file says what its samples are, and expectations are evaluated from that file.
+            return Ok(Self::custom(name, Custom::Numbers));
+        }
         let of_plugins = OF_PLUGINS.lock().unwrap_or_else(PoisonError::into_inner);
         let found = Self::BUILT_IN
             .iter()

@@ -194,6 +194,12 @@ pub struct Completion {
     pub output: Option<Box<Value>>,
     /// Kept for failures, and for reads and writes of keys.
     pub transcript: Option<Transcript>,
+    /// The iteration that ended with this request.
+    pub iteration: Option<crate::iteration::Iteration>,
+    /// The samples of custom metrics, each with the metric's name. Durations are in nanoseconds.
+    pub samples: Vec<(String, serde_json::Number)>,
+    /// It went to another origin than the target, so it shows nothing about the target's availability.
+    pub elsewhere: bool,
 }
 
 impl Completion {
@@ -220,6 +226,9 @@ impl Completion {
             observed: None,
             output: None,
             transcript: None,
+            iteration: None,
+            samples: Vec::new(),
+            elsewhere: false,
         }
     }
 

@@ -88,6 +88,21 @@ impl Row {
         }
     }
 
+    /// Not a request, but a `value` of the series `tag` that belongs to the time `at`.
+    pub(crate) fn sample(at: u64, class: u32, tag: u8, end: End, value: f64) -> Self {
+        Self {
+            duration: value.to_bits(),
+            class,
+            tag,
+            ..Self::new(at, Timing::default(), end)
+        }
+    }
+
+    /// The value of a [sample](Self::sample).
+    pub(crate) const fn value(&self) -> f64 {
+        f64::from_bits(self.duration)
+    }
+
     /// The row as it is stored in a temporary file.
     pub(crate) fn encode(&self) -> [[u8; 8]; 6] {
         let flags = u32::from_le_bytes([

@@ -2,7 +2,7 @@
 
 mod breakdown;
 
-pub use breakdown::{Breakdown, Group};
+pub use breakdown::{Breakdown, CustomSummary, Group, UserSummary};
 
 use std::collections::BTreeMap;
 
@@ -159,6 +159,9 @@ pub struct Counts {
     /// Of those refused: got a 401, and were repeated after a new login.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub session_expired: u64,
+    /// Of those that did not succeed: failed a check to which `tolerate` applies.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub tolerated: u64,
     /// The bytes of all requests, without TLS.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub bytes_sent: u64,

@@ -11,12 +11,12 @@ use tally_config::{Connection, Experiment, Plan, Service, Url};
 use tally_request::{Schema, Scope};
 use tally_trial::TrialError;
 
-use crate::address;
 use crate::client::{ServiceClient, id_prefix};
 use crate::inputs::{self, Input};
 use crate::lane::Numbers;
 use crate::requests::BoundLoads;
 use crate::sender::{self, Sender};
+use crate::{address, origins};
 
 /// What an agent needs beside the experiment.
 #[derive(Serialize, Deserialize)]
@@ -53,7 +53,7 @@ pub fn refuse_agents(experiment: &Experiment, count: u32) -> Option<(String, Str
     let service = experiment.service()?;
     let needs_sessions = experiment.loads.iter().zip(&service.loads).any(|(load, spec)| {
         let is_read_back = service.checks_of(&load.name, true).next().is_some();
-        (spec.scenario.as_ref()).is_some_and(|scenario| scenario.login.start > 0 || is_read_back)
+        (spec.scenario.as_ref()).is_some_and(|scenario| scenario.has_setup() || is_read_back)
     });
     let what = if service.loads.iter().any(|load| load.model.is_some()) {
         "send a load with `model`, whose checker needs a single clock"
@@ -117,8 +117,12 @@ pub(crate) fn details(client: &ServiceClient<'_>) -> Result<serde_json::Value, T
     serde_json::to_value(details).map_err(unwritten)
 }
 
-/// Certificates can only be loaded from files, so they are written to temporary ones.
-fn endpoint(service: &Service, details: &Details, address: std::net::SocketAddr) -> Result<Endpoint, String> {
+/// The target and the other origins. Certificates can only be loaded from files, so they are written to temporary ones.
+fn endpoints(
+    service: &Service,
+    details: &Details,
+    address: std::net::SocketAddr,
+) -> Result<(Endpoint, Vec<Endpoint>), String> {
     let (mut service, mut files) = (service.clone(), Vec::new());
     for (path, content) in tls_files(&mut service.connection).zip(&details.tls) {
         let file =
@@ -129,9 +133,18 @@ fn endpoint(service: &Service, details: &Details, address: std::net::SocketAddr)
     }
     let scope = Scope {
         environment: details.environment.clone(),
+        ports: details.ports.clone(),
         ..Scope::default()
     };
-    address::endpoint(&service, &details.url, address, &scope).map_err(|error| error.to_string())
+    let others =
+        crate::requests::origins::urls(&service, &scope).and_then(|urls| origins::endpoints(&service, &urls));
+    let both = others.and_then(|others| {
+        Ok((
+            address::endpoint(&service, &details.url, address, &scope)?,
+            others,
+        ))
+    });
+    both.map_err(|error| error.to_string())
 }
 
 /// Runs an agent's assignment.
@@ -145,10 +158,8 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     let details: Details = serde_json::from_value(assignment.details)
         .map_err(|_| "its assignment comes from another version of Tally")?;
     tally_secrets::register(details.secrets.iter().cloned());
-    let endpoint = Endpoint {
-        others: assignment.others,
-        ..endpoint(service, &details, assignment.address)?
-    };
+    let (mut endpoint, origins) = endpoints(service, &details, assignment.address)?;
+    endpoint.others = assignment.others;
     let endpoint = address::name_nodes(endpoint, service);
     let scope = Scope {
         environment: details.environment,
@@ -184,6 +195,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         loads: &loads,
         options: tally_clients::Options {
             membership: Some(membership),
+            origins,
             ..sender::options(experiment, service, endpoint, Some(share))
         },
         share,

@@ -120,7 +120,7 @@ impl<'a> ServiceClient<'a> {
             &authority,
             &tag,
         )?;
-        Ok(())
+        crate::origins::check(service, &self.loads.origins)
     }
 
     /// Waits until the service passes its readiness probe.

@@ -29,11 +29,10 @@ pub(crate) fn read(service: &Service, plan: &Plan, authority: &str) -> Result<Ve
             .scenario
             .as_ref()
             .is_some_and(|scenario| !scenario.login.is_empty());
-        let rows = planned
-            .pattern
-            .users()
-            .filter(|_| has_login)
-            .map_or(planned.requests, u64::from);
+        let rows = planned.pattern.users().filter(|_| has_login).map_or(
+            ask.iterations.count(&planned.pattern).unwrap_or(planned.requests),
+            u64::from,
+        );
         input(service, ask, rows, plan.seed, Some(authority))
     });
     inputs.collect()

@@ -5,7 +5,7 @@ use std::sync::{Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tally_agents::Data;
-use tally_clients::Limits;
+use tally_clients::{Endpoint, Limits, Options};
 use tally_config::Share;
 use tally_core::{Context, Silent};
 use tally_history::{Cause, Contract, FINAL_READS, FaultRecord};
@@ -48,6 +48,7 @@ impl ServiceClient<'_> {
                 &self.scope,
                 initial_state(&self.service),
             )?,
+            origins: crate::origins::endpoints(&self.service, &self.loads.origins)?,
             trial: self.trial,
             numbers: Numbers::of(self.trial.plan, &self.loads),
             limits: self.probe.options().limits,
@@ -67,6 +68,7 @@ struct ServiceLoad<'a> {
     numbers: Numbers<'a>,
     models: Vec<ModelLoad<'a>>,
     limits: Limits,
+    origins: Vec<Endpoint>,
     recorder: Recorder,
     /// The requests that this process has started, including those in flight; 0 once the load is sent.
     started: AtomicU64,
@@ -79,9 +81,26 @@ struct ServiceLoad<'a> {
     flights: Flights,
 }
 
+impl Drop for ServiceLoad<'_> {
+    /// The trace is wanted most when the setup or the load has failed.
+    fn drop(&mut self) {
+        if let Some(trace) = &self.client.loads.trace {
+            self.trial
+                .write(|writer| writer.document(crate::trace::FILE, &trace.finish()));
+        }
+    }
+}
+
 impl ServiceLoad<'_> {
+    fn options(&self) -> Options {
+        Options {
+            origins: self.origins.clone(),
+            ..self.client.options()
+        }
+    }
+
     fn record(&self, done: Completed) {
-        if !self.trial.plan.faults.is_empty() {
+        if !self.trial.plan.faults.is_empty() && !done.record.done.elsewhere {
             let mut availability = self.availability.lock().unwrap_or_else(PoisonError::into_inner);
             availability.extend(Availability::of(&done.record));
             self.flights.add(&done.record);
@@ -144,8 +163,9 @@ impl Load for ServiceLoad<'_> {
         self.trial.write(|writer| writer.contract(&contract));
         untimed::set_up(
             &self.client.loads,
-            &self.client.options(),
+            &self.options(),
             self.client.scope.timeout,
+            self.trial,
         )
     }
 
@@ -156,7 +176,7 @@ impl Load for ServiceLoad<'_> {
             plan: self.trial.plan,
             numbers: &self.numbers,
             loads: &self.client.loads,
-            options: self.client.options(),
+            options: self.options(),
             share: Share::ALL,
             start: self.trial.start().start,
             on_complete: &|done| self.record(done),
@@ -175,7 +195,8 @@ impl Load for ServiceLoad<'_> {
     }
 
     fn pace(&self) -> String {
-        self.recorder.pace(self.trial.now())
+        let users = crate::users::status(self.trial, &self.client.loads, self.recorder.counts().iterations);
+        users + &self.recorder.pace(self.trial.now())
     }
 
     fn counts(&self) -> String {

@@ -74,21 +74,19 @@ pub(crate) trait Protocol: Debug + Sync {
     /// Calls `with` once, on the response as checks see it, unless it is [invalid](Self::validate).
     fn decode(
         &self,
-        _request: &BoundRequest,
+        request: &BoundRequest,
         response: &Response,
         took: Duration,
         with: &mut dyn FnMut(&ResponseView<'_>),
     ) -> Result<(), String> {
         let headers: &Headers<'_> = &|name| response.header(name);
-        match response.body() {
-            Ok(body) => with(&ResponseView::new(response.status(), headers, &body, took)),
-            Err(error) => with(&ResponseView::undecodable(
-                response.status(),
-                headers,
-                error.to_string(),
-                took,
-            )),
-        }
+        let body = response.body();
+        let mut view = match &body {
+            Ok(body) => ResponseView::new(response.status(), headers, body, took),
+            Err(error) => ResponseView::undecodable(response.status(), headers, error.to_string(), took),
+        };
+        view.set_source(request, response.redirect_target());
+        with(&view);
         Ok(())
     }
 
@@ -143,12 +141,28 @@ impl PreparedRequest {
         scope: &Scope,
         authority: &str,
     ) -> Result<Self, ParseError> {
+        let mut bound = request.bind(scope, authority, &service.headers)?;
+        bound.is_secure = service.url.as_ref().is_some_and(|url| url.secure);
         Ok(Self {
             protocol: select(
                 request.syntax.and(service.client.protocol.as_deref()),
                 request.is_call(),
             ),
-            bound: request.bind(scope, authority, &service.headers)?,
+            bound,
+        })
+    }
+
+    /// An HTTP request to another server than the target, and so without the target's headers.
+    pub(crate) fn to_origin(
+        request: &Request,
+        scope: &Scope,
+        url: &tally_config::Url,
+    ) -> Result<Self, ParseError> {
+        let mut bound = request.bind(scope, &url.authority(), &[])?;
+        bound.is_secure = url.secure;
+        Ok(Self {
+            protocol: &http::Http,
+            bound,
         })
     }
 

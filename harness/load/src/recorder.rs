@@ -14,6 +14,7 @@ use crate::requests::RequestPosition;
 pub(crate) struct Counts {
     pub(crate) sent: u64,
     pub(crate) succeeded: u64,
+    pub(crate) iterations: u64,
     pub(crate) failures: BTreeMap<Cause, u64>,
 }
 
@@ -65,6 +66,7 @@ impl Recorder {
             table.recent.observe(&record);
             let (done, counts) = (&record.done, &mut table.counts);
             counts.sent += u64::from(done.timing.sent.is_some());
+            counts.iterations += u64::from(done.iteration.is_some());
             counts.succeeded += u64::from(done.outcome == Outcome::Ok);
             if let Some(cause) = done.cause.filter(|cause| *cause != Cause::Stopped) {
                 *counts.failures.entry(cause).or_default() += 1;

@@ -1,8 +1,12 @@
 //! Builds each request of a trial from its load and its index in that load.
 
 mod items;
+pub(crate) mod origins;
 mod preconditions;
+pub(crate) mod program;
 mod steps;
+mod tolerances;
+mod variables;
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -22,6 +26,7 @@ use crate::rows::Rows;
 pub(crate) use items::{Item, Session, Version};
 pub(crate) use steps::BoundScenario;
 use tally_trial::TrialError;
+pub(crate) use variables::Assignment;
 
 /// A check that reads back acknowledged requests.
 #[derive(Debug)]
@@ -115,6 +120,12 @@ pub(crate) struct BoundLoad {
     pub(crate) has_users: bool,
     /// Whether it is a step with an `effect`.
     pub(crate) has_effect: bool,
+    pub(crate) name: String,
+    pub(crate) iterations: tally_config::Iterations,
+    /// Whether the history records its iterations.
+    pub(crate) records_iterations: bool,
+    /// How many of its users in this process are active, for the status line.
+    pub(crate) active_users: std::sync::atomic::AtomicU32,
 }
 
 impl BoundLoad {
@@ -204,13 +215,18 @@ impl BoundLoad {
                     Some(bound.map_err(|error| flawed(&place("`reads` or `writes`"), error))?)
                 }
             },
-            scenario: None,
-            has_effect: false,
             read_backs,
             capture,
             secret_columns: steps::credentials(&rows.columns).collect(),
             rows,
+            ..Self::default()
         })
+    }
+
+    /// The credentials in one of its rows.
+    pub(crate) fn credentials(&self, row: &[tally_request::Cell]) -> Vec<String> {
+        let cells = self.secret_columns.iter().filter_map(|column| row.get(*column));
+        cells.map(|cell| cell.text().to_owned()).collect()
     }
 
     /// Whether a checker relies on its acknowledgements.
@@ -257,6 +273,9 @@ pub struct BoundLoads {
     authority: String,
     pub(crate) is_secure: bool,
     pub(crate) tag: String,
+    /// The other servers that steps send to.
+    pub(crate) origins: Vec<Url>,
+    pub(crate) trace: Option<crate::trace::Trace>,
 }
 
 /// Which request: the load, its place there, and its number in the trial.
@@ -352,6 +371,19 @@ pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadC
     let contracts = loads.map(|(load, spec)| LoadContract {
         name: load.name.clone(),
         steps: spec.step_names(),
+        users: load.pattern.users(),
+        iterations: spec.iterations.count(&load.pattern),
+        optional_steps: (0..)
+            .zip(spec.scenario.iter().flat_map(Scenario::measured))
+            .filter_map(|(number, step)| step.is_optional.then_some(number))
+            .collect(),
+        tolerances: tolerances::of(&load.name, spec, service),
+        metrics: spec
+            .samples()
+            .map(|sample| (sample.name.clone(), sample.from.is_duration()))
+            .collect::<std::collections::BTreeSet<_>>()
+            .into_iter()
+            .collect(),
         has_checks: service.checks_of(&load.name, false).next().is_some()
             || spec.scenario.iter().flat_map(Scenario::measured).any(|step| {
                 step.check.is_some()
@@ -429,11 +461,35 @@ impl BoundLoads {
     ) -> Result<Self, TrialError> {
         let loads = experiment.loads.iter().zip(inputs).enumerate();
         let loads = loads.map(|(index, (load, input))| {
-            BoundLoad::bind(index, load, input, service, plan, scope, authority)
+            let (bound, spec) = (
+                BoundLoad::bind(index, load, input, service, plan, scope, authority)?,
+                &service.loads[index],
+            );
+            let records_iterations = spec.model.is_none()
+                && (spec.scenario.is_some()
+                    || !spec.iterations.is_default()
+                    || bound.has_users && load.pattern.users().is_some()
+                    || experiment
+                        .expectations
+                        .iter()
+                        .any(tally_config::Expectation::counts_iterations));
+            Ok(BoundLoad {
+                name: load.name.clone(),
+                iterations: spec.iterations,
+                records_iterations,
+                has_users: bound.has_users || records_iterations,
+                ..bound
+            })
         });
-        let loads = loads.collect::<Result<_, _>>()?;
+        let loads = loads.collect::<Result<_, TrialError>>()?;
         let bound = Self {
             loads,
+            origins: origins::urls(service, scope)?,
+            trace: service
+                .loads
+                .iter()
+                .any(|spec| spec.is_traced)
+                .then(Default::default),
             authority: authority.to_owned(),
             is_secure: service.url.as_ref().is_some_and(|url| url.secure),
             nodes: service.routed_nodes(),
@@ -502,9 +558,10 @@ impl BoundLoads {
         if load.secret_columns.is_empty() {
             return describe();
         }
-        let row = load.rows.row(u64::from(which.ordinal));
-        let cells = load.secret_columns.iter().filter_map(|column| row.get(*column));
-        tally_secrets::with_issued(cells.map(|cell| cell.text().to_owned()).collect(), describe)
+        tally_secrets::with_issued(
+            load.credentials(load.rows.row(u64::from(which.ordinal))),
+            describe,
+        )
     }
 
     /// What a request does to a key, if its load has `reads` or `writes`.

@@ -37,7 +37,7 @@ impl Rows {
             };
             TrialError::input(problem.to_string(), help)
         };
-        let mut table = Table::open(file).map_err(wrong)?;
+        let mut table = Table::open_with(file, &data.columns).map_err(wrong)?;
         let columns = table.headers().to_vec();
         let (mut rows, mut bytes) = (Vec::new(), 0);
         for row in &mut table {
@@ -55,9 +55,22 @@ impl Rows {
                 return Err(TrialError::input(what, "use a part of it: rows are reused"));
             }
         }
+        // A header that only repeats `columns` is not a row.
+        if !data.columns.is_empty()
+            && rows.first().is_some_and(|row| {
+                row.iter()
+                    .zip(&columns)
+                    .all(|(cell, name)| cell.text().eq_ignore_ascii_case(name))
+            })
+        {
+            rows.remove(0);
+        }
         if rows.is_empty() {
             let what = format!("{} has names of columns and no rows", data.file.display());
-            return Err(TrialError::input(what, "add a row for the first request"));
+            return Err(TrialError::input(
+                what,
+                "add a row for the first request; if the file has no header, name its `columns` in the load",
+            ));
         }
         if data.order == RowOrder::Queue && requests > rows.len() as u64 {
             let what = format!(

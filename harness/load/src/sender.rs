@@ -140,12 +140,21 @@ impl Sender<'_> {
     /// What the users of `load` send.
     fn behavior(&self, load: u16) -> Box<dyn Behavior + '_> {
         if let Some(steps) = Steps::of(self.loads, load) {
-            return Box::new(ScenarioUsers::new(steps));
+            let fixed = self
+                .plan
+                .closed
+                .iter()
+                .find(|closed| closed.load == u32::from(load));
+            let fixed = Duration::from_nanos(fixed.map_or(0, |closed| closed.think));
+            let think = self.service.loads[usize::from(load)]
+                .think
+                .unwrap_or(tally_config::Think::fixed(fixed));
+            return Box::new(ScenarioUsers::new(steps, think));
         }
         if let Some(model) = self.models.iter().find(|model| model.load == load) {
             return Box::new(ModelUsers::new(model));
         }
-        Box::new(Single(self.loads))
+        Box::new(Single(self.loads, load))
     }
 
     fn on_response(&self, requests: &Requests<'_>, exchange: &Exchange) {

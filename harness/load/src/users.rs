@@ -3,90 +3,31 @@
 //! In an open loop an iteration begins at each arrival, with the user that has been idle longest, or with a new one. In a closed loop
 //! each user iterates while the stages include it. Iterations begin until the end of the measure phase, and may finish in the drain.
 
+mod behavior;
 mod outbox;
+mod status;
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tally_base::nanos;
 use tally_clients::{Control, Exchange, LoadError, Loop, Options, Report, Response, Script, Source as _};
 use tally_config::{MAX_USERS, PlannedRequest, Share, Think};
+use tally_history::Iteration;
 use tally_request::Random;
 use tally_workloads::{Pattern, Stream, next_active};
 
 use crate::lane::Requests;
-use crate::outcome::{Completed, complete};
-use crate::requests::{BoundLoads, RequestPosition};
+use crate::outcome::Completed;
+use crate::requests::{BoundLoad, RequestPosition};
+pub(crate) use behavior::{Behavior, LANES, Next, Single, Start, Turn};
 use outbox::Outbox;
+pub(crate) use status::status;
 
-/// One request of a user.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Turn {
-    /// Its `ordinal` is the number of the iteration within the load.
-    pub(crate) which: RequestPosition,
-    /// The index of the user in this process, dense from 0.
-    pub(crate) user: u32,
-    /// The number of the user among those of all agents.
-    pub(crate) global_user: u32,
-    /// When it is due.
-    pub(crate) due: u64,
-    /// Whether it begins an iteration.
-    pub(crate) is_first: bool,
-    /// A random number for the iteration, which depends on the seed and not on timing.
-    pub(crate) draw: u64,
-}
-
-/// What a user does after a response, and its pause before that; none stands for the load's `think`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Next {
-    /// The iteration has another request.
-    Step(Option<Think>),
-    /// The iteration is over.
-    End(Option<Think>),
-}
-
-/// What the users of one load send. It runs on the sending thread.
-pub(crate) trait Behavior: Send {
-    /// Appends the request, which is due now.
-    fn write(&mut self, turn: Turn, out: &mut Vec<u8>);
-
-    /// Sees every response with its request. If it is a redirect that is followed, `next` is the following request.
-    fn observe(&mut self, _user: u32, _request: &[u8], _response: &Response, _next: Option<&mut Vec<u8>>) {}
-
-    /// Decides the outcome of the request, and what follows.
-    fn complete(&mut self, turn: Turn, exchange: &Exchange) -> (Completed, Next);
-
-    /// A user that is pausing within an iteration, and a new due time for its next request. Called until it returns none, after
-    /// each request and each response.
-    fn reschedule(&mut self) -> Option<(u32, u64)> {
-        None
-    }
-
-    /// The user's iteration is over, or was cut off.
-    fn end(&mut self, _user: u32) {}
-}
-
-/// Each iteration is one request of an ordinary load.
-pub(crate) struct Single<'a>(pub(crate) &'a BoundLoads);
-
-impl Behavior for Single<'_> {
-    fn write(&mut self, turn: Turn, out: &mut Vec<u8>) {
-        self.0.write(turn.which, out);
-    }
-
-    fn complete(&mut self, Turn { which, .. }: Turn, exchange: &Exchange) -> (Completed, Next) {
-        let (record, captured) = complete(self.0, which, exchange);
-        (
-            Completed {
-                which,
-                record,
-                captured,
-            },
-            Next::End(None),
-        )
-    }
-}
+/// The nanoseconds that an iteration without a request takes at least, so that such iterations cannot occupy the sending thread.
+const MIN_IDLE: u64 = 1_000_000;
 
 /// Runs the users of `load`, whose run `requests` is. `on_complete` is called on another thread than the sending one.
 pub(crate) fn run(
@@ -130,6 +71,11 @@ pub(crate) fn run_with(
 struct User {
     /// Its latest request, while it is in an iteration.
     turn: Option<Turn>,
+    /// Whether that request is the first of its iteration, and is yet to be sent.
+    is_prepared: bool,
+    is_active: bool,
+    /// When its latest iteration began.
+    began: u64,
     iterations: u32,
     /// Draws its think times.
     random: Random,
@@ -138,20 +84,24 @@ struct User {
 struct Users<'a> {
     requests: &'a Requests<'a>,
     load: u16,
+    bound: &'a BoundLoad,
+    /// The engine allows one request at a time for each id. So an id is a user's index followed by this many bits for its lane.
+    lane_bits: u32,
     behavior: &'a mut dyn Behavior,
     outbox: &'a Outbox,
     think: Think,
     seed: u64,
     is_open: bool,
     users: Vec<User>,
-    /// The users that are thinking, by the due time of their next request.
+    /// The ids of the users that are thinking, by the due time of their next request.
     due: BinaryHeap<Reverse<(u64, u32)>>,
     /// In an open loop: the users without an iteration, and the next arrival.
     idle: VecDeque<u32>,
     arrival: Option<PlannedRequest<'a>>,
     iterations: u64,
-    /// For how many iterations this process has rows, and whether a user would have begun a further one.
+    /// How many iterations this process may begin, whether its rows are that limit, and whether a user would have needed another row.
     max_iterations: u64,
+    is_short_of_rows: bool,
     lacked_rows: bool,
     /// How many request numbers beyond the schedule are used, and how many there are.
     numbered: usize,
@@ -167,10 +117,27 @@ impl<'a> Users<'a> {
         outbox: &'a Outbox,
     ) -> Self {
         let plan = requests.numbers.plan;
-        let rows = requests.loads.load(load).max_iterations();
+        let (bound, pattern) = (requests.loads.load(load), &plan.loads[usize::from(load)].pattern);
+        let rows = bound
+            .max_iterations()
+            .map_or(u64::MAX, |rows| requests.share.len(rows));
+        // The iterations are divided among agents as their users are. Those of an open load are in its schedule.
+        let fixed = bound
+            .iterations
+            .count(pattern)
+            .zip(pattern.users().map(u64::from));
+        let own = fixed.map_or(u64::MAX, |(count, users)| {
+            count / users * requests.share.len(users) + requests.share.len(count % users)
+        });
         let mut users = Self {
             requests,
             load,
+            bound,
+            lane_bits: if behavior.has_lanes() {
+                LANES.next_power_of_two().ilog2()
+            } else {
+                0
+            },
             behavior,
             outbox,
             think: think.unwrap_or(Think::fixed(Duration::from_nanos(requests.think))),
@@ -181,7 +148,8 @@ impl<'a> Users<'a> {
             idle: VecDeque::new(),
             arrival: None,
             iterations: 0,
-            max_iterations: rows.map_or(u64::MAX, |rows| requests.share.len(rows)),
+            max_iterations: rows.min(own),
+            is_short_of_rows: rows < own,
             lacked_rows: false,
             numbered: 0,
             limit: requests.len(),
@@ -194,7 +162,7 @@ impl<'a> Users<'a> {
                     // Users that think start spread over their shortest pause, or half the longest, instead of all at once.
                     let spread = nanos(users.think.min.max(users.think.max / 2)).min(plan.measure_end() / 2);
                     let start = users.users[user as usize].random.up_to(spread);
-                    users.begin_from(user, start);
+                    users.begin_from(user, if fixed.is_some() { 0 } else { start });
                 }
             }
         }
@@ -205,6 +173,9 @@ impl<'a> Users<'a> {
         let random = Random::new(!self.seed, self.requests.share.nth(self.users.len() as u64));
         self.users.push(User {
             turn: None,
+            is_prepared: false,
+            is_active: false,
+            began: 0,
             iterations: 0,
             random,
         });
@@ -230,25 +201,116 @@ impl<'a> Users<'a> {
             }
             _ => Some(earliest),
         };
-        match due.filter(|due| *due < plan.measure_end()) {
-            Some(_) if self.iterations >= self.max_iterations => self.lacked_rows = true,
-            due => self.due.extend(due.map(|due| Reverse((due, user)))),
+        let is_done = self.bound.iterations.per_user == Some(self.users[user as usize].iterations);
+        let mut due = due.filter(|due| *due < plan.measure_end() && !is_done);
+        if self.iterations >= self.max_iterations {
+            self.lacked_rows |= due.take().is_some() && self.is_short_of_rows;
+        }
+        if due != Some(earliest) {
+            self.set_active(user, false);
+        }
+        self.due
+            .extend(due.map(|due| Reverse((due, user << self.lane_bits))));
+    }
+
+    fn set_active(&mut self, user: u32, is_active: bool) {
+        match (
+            std::mem::replace(&mut self.users[user as usize].is_active, is_active),
+            is_active,
+        ) {
+            (false, true) => _ = self.bound.active_users.fetch_add(1, Ordering::Relaxed),
+            (true, false) => _ = self.bound.active_users.fetch_sub(1, Ordering::Relaxed),
+            _ => {}
         }
     }
 
-    /// Retires the users that are waiting to begin an iteration, after the last row was taken.
+    /// Retires the users that are waiting to begin an iteration, after the last one has begun.
     fn retire_waiting_users(&mut self) {
-        let (users, before) = (&self.users, self.due.len());
-        self.due
-            .retain(|Reverse((_, user))| users[*user as usize].turn.is_some());
-        self.lacked_rows |= self.due.len() < before;
+        for Reverse((due, id)) in std::mem::take(&mut self.due) {
+            let (user, _) = self.split(id);
+            if self.users[user as usize].turn.is_some() {
+                self.due.push(Reverse((due, id)));
+            } else {
+                self.lacked_rows |= self.is_short_of_rows;
+                self.set_active(user, false);
+            }
+        }
     }
 
     fn reschedule(&mut self) {
         while let Some((user, due)) = self.behavior.reschedule() {
-            self.due.retain(|Reverse((_, other))| *other != user);
-            self.due.push(Reverse((due, user)));
+            let id = user << self.lane_bits;
+            self.due.retain(|Reverse((_, other))| *other != id);
+            self.due.push(Reverse((due, id)));
         }
+    }
+
+    /// The user and the lane of an id.
+    const fn split(&self, id: u32) -> (u32, usize) {
+        (id >> self.lane_bits, (id & ((1 << self.lane_bits) - 1)) as usize)
+    }
+
+    /// Takes the next request number beyond the schedule.
+    fn next_number(&mut self) -> u64 {
+        self.numbered += 1;
+        self.requests.scheduled(self.numbered - 1).n
+    }
+
+    /// Begins an iteration whose first request has the number `n`.
+    fn begin(&mut self, user: u32, n: u64, due: u64) -> Start {
+        self.set_active(user, true);
+        let (state, share) = (&mut self.users[user as usize], self.requests.share);
+        let (ordinal, global_user) = (share.nth(self.iterations), share.nth(user.into()));
+        let index = if self.is_open {
+            ordinal
+        } else {
+            global_user << 32 | u64::from(state.iterations)
+        };
+        self.iterations += 1;
+        state.iterations += 1;
+        state.random = Random::new(self.seed, index);
+        let turn = Turn {
+            which: RequestPosition {
+                load: self.load,
+                ordinal: ordinal as u32,
+                n: n as u32,
+            },
+            user,
+            lane: 0,
+            global_user: global_user as u32,
+            due,
+            is_first: true,
+            draw: state.random.word(),
+        };
+        (state.turn, state.is_prepared, state.began) = (Some(turn), true, due);
+        if self.iterations == self.max_iterations {
+            self.retire_waiting_users();
+        }
+        self.behavior.begin(turn)
+    }
+
+    /// Draws a pause, in nanoseconds.
+    fn pause(&mut self, user: u32, think: Option<Think>) -> u64 {
+        let Think { min, max } = think.unwrap_or(self.think);
+        nanos(min)
+            + self.users[user as usize]
+                .random
+                .up_to(nanos(max.saturating_sub(min)))
+    }
+
+    /// Ends an iteration whose last pause is over at `rested`. Returns when the user of a closed loop is free for the next.
+    fn end(&mut self, user: u32, rested: u64) -> u64 {
+        let state = &mut self.users[user as usize];
+        let free = rested.max(state.began + self.bound.iterations.pace.map_or(0, nanos));
+        state.turn = None;
+        self.behavior.end(user);
+        if self.is_open {
+            self.set_active(user, false);
+            self.idle.push_back(user);
+        } else {
+            self.begin_from(user, free);
+        }
+        free
     }
 
     /// The next arrival with its user, if it comes before every other request. It waits while the most users are busy.
@@ -263,14 +325,58 @@ impl<'a> Users<'a> {
 
 impl Script for Users<'_> {
     fn peek(&self) -> Option<(u64, u32)> {
-        let arrival = self.next_arrival().map(|(arrival, user)| (arrival.due, user));
+        let arrival = self
+            .next_arrival()
+            .map(|(arrival, user)| (arrival.due, user << self.lane_bits));
         arrival
             .or_else(|| self.due.peek().map(|Reverse(next)| *next))
             .filter(|_| self.numbered < self.limit)
     }
 
-    fn client(&self, user: u32) -> u64 {
-        let share = self.requests.share;
+    fn prepare(&mut self) -> bool {
+        let (user, n, due) = if let Some((arrival, user)) = self.next_arrival() {
+            if self.idle.pop_front().is_none() {
+                self.add_user();
+            }
+            self.find_arrival(arrival.n + 1);
+            self.due.push(Reverse((arrival.due, user << self.lane_bits)));
+            (user, arrival.n, arrival.due)
+        } else {
+            match self
+                .due
+                .peek()
+                .map(|Reverse((due, id))| (*due, id >> self.lane_bits))
+            {
+                Some((due, user)) if self.users[user as usize].turn.is_none() => {
+                    (user, self.next_number(), due)
+                }
+                _ => return true,
+            }
+        };
+        match self.begin(user, n, due) {
+            Start::After(0) => return true,
+            Start::After(pause) => {
+                self.due.pop();
+                // Only a request can record the iteration, so it is sent by the end of the drain.
+                let due = due.saturating_add(pause).min(self.requests.numbers.plan.end());
+                self.due.push(Reverse((due, user << self.lane_bits)));
+            }
+            Start::Never(think) => {
+                self.due.pop();
+                let pause = self.pause(user, think).max(MIN_IDLE);
+                self.end(user, due.saturating_add(pause));
+            }
+        }
+        false
+    }
+
+    fn origin(&self, id: u32) -> Option<usize> {
+        let (user, lane) = self.split(id);
+        self.behavior.origin(user, lane)
+    }
+
+    fn client(&self, id: u32) -> u64 {
+        let (share, user) = (self.requests.share, id >> self.lane_bits);
         if !self.is_open {
             return self.seed / 2 + share.nth(user.into());
         }
@@ -281,91 +387,76 @@ impl Script for Users<'_> {
     }
 
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64 {
-        let (user, n, due) = if let Some((arrival, user)) = self.next_arrival() {
-            if self.idle.pop_front().is_none() {
-                self.add_user();
-            }
-            self.find_arrival(arrival.n + 1);
-            (user, arrival.n, arrival.due)
-        } else {
-            let Some(Reverse((due, user))) = self.due.pop() else {
-                unreachable!("`peek` showed a request")
-            };
-            self.numbered += 1;
-            (user, self.requests.scheduled(self.numbered - 1).n, due)
+        // For a caller of `run_with`; after the engine's own call, this does nothing.
+        self.prepare();
+        let Some(Reverse((due, id))) = self.due.pop() else {
+            unreachable!("`peek` showed a request")
         };
-        let (state, share) = (&mut self.users[user as usize], self.requests.share);
-        let turn = match state.turn {
-            Some(last) => Turn {
-                which: RequestPosition {
-                    n: n as u32,
-                    ..last.which
-                },
-                due,
-                is_first: false,
-                ..last
-            },
-            None => {
-                let (ordinal, global_user) = (share.nth(self.iterations), share.nth(user.into()));
-                let index = if self.is_open {
-                    ordinal
-                } else {
-                    global_user << 32 | u64::from(state.iterations)
-                };
-                self.iterations += 1;
-                state.iterations += 1;
-                state.random = Random::new(self.seed, index);
-                Turn {
-                    which: RequestPosition {
-                        load: self.load,
-                        ordinal: ordinal as u32,
-                        n: n as u32,
-                    },
-                    user,
-                    global_user: global_user as u32,
-                    due,
-                    is_first: true,
-                    draw: state.random.word(),
-                }
-            }
+        let (user, lane) = self.split(id);
+        let state = &mut self.users[user as usize];
+        let Some(mut turn) = state.turn else {
+            unreachable!("its iteration has begun")
         };
-        state.turn = Some(turn);
-        if turn.is_first && self.iterations == self.max_iterations {
-            self.retire_waiting_users();
+        (turn.due, turn.lane, turn.is_first) = (due, lane, std::mem::take(&mut state.is_prepared));
+        if !turn.is_first {
+            turn.which.n = self.next_number() as u32;
         }
+        self.users[user as usize].turn = Some(turn);
         self.behavior.write(turn, bytes);
+        if self.lane_bits > 0 {
+            self.due
+                .extend((1..=self.behavior.fork(user)).map(|lane| Reverse((due, id + lane))));
+        }
         self.reschedule();
-        n
+        turn.which.n.into()
     }
 
-    fn on_redirect(&mut self, user: u32, request: &[u8], response: &Response, next: &mut Vec<u8>) {
-        self.behavior.observe(user, request, response, Some(next));
+    fn on_redirect(&mut self, id: u32, request: &[u8], response: &Response, next: &mut Vec<u8>) {
+        self.behavior
+            .observe(self.split(id), request, Some(response), Some(next));
     }
 
-    fn on_resolved(&mut self, user: u32, request: &[u8], exchange: Exchange) {
-        let Some(turn) = self.users[user as usize].turn else {
+    fn on_resolved(&mut self, id: u32, request: &[u8], exchange: Exchange) {
+        let ((user, lane), now) = (self.split(id), exchange.sent.last_byte_ns);
+        let User {
+            turn: Some(mut turn),
+            began,
+            ..
+        } = self.users[user as usize]
+        else {
             unreachable!("the user has a request in flight")
         };
-        if let Some(response) = &exchange.response {
-            self.behavior.observe(user, request, response, None);
+        if self.lane_bits > 0 {
+            (turn.lane, turn.which.n) = (lane, exchange.sent.n as u32);
         }
-        let (completed, next) = self.behavior.complete(turn, &exchange);
-        self.outbox.push(completed);
+        self.behavior
+            .observe((user, lane), request, exchange.response.as_ref(), None);
+        let (mut completed, next) = self.behavior.complete(turn, &exchange);
         self.reschedule();
-        let state = &mut self.users[user as usize];
-        let (Next::Step(think) | Next::End(think)) = next;
-        let Think { min, max } = think.unwrap_or(self.think);
-        let due =
-            exchange.sent.last_byte_ns + nanos(min) + state.random.up_to(nanos(max.saturating_sub(min)));
-        if matches!(next, Next::Step(_)) && due < self.requests.numbers.plan.end() {
-            return self.due.push(Reverse((due, user)));
+        match next {
+            Next::Wait => {}
+            Next::Beside => self.due.push(Reverse((now, id))),
+            Next::Step(think) | Next::End(think) => {
+                let (due, goes_on) = (
+                    now.saturating_add(self.pause(user, think)),
+                    matches!(next, Next::Step(_)),
+                );
+                if goes_on && due < self.requests.numbers.plan.end() {
+                    self.due.push(Reverse((due, user << self.lane_bits)));
+                } else {
+                    let done = &mut completed.record.done;
+                    let ending = self.behavior.ending(user, goes_on, done);
+                    let free = self.end(user, due);
+                    let took = if self.is_open { now } else { free }.saturating_sub(began);
+                    done.iteration = self.bound.records_iterations.then_some(Iteration {
+                        user: turn.global_user,
+                        began,
+                        took,
+                        ending,
+                    });
+                }
+            }
         }
-        state.turn = None;
-        self.behavior.end(user);
-        if self.is_open {
-            self.idle.push_back(user);
-        } else {
-            self.begin_from(user, due);
-        }
+        self.outbox.push(completed);
     }
 }

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::json::{Json, Kind};
+
 /// One cell of a row: its text, and its type if the table's format has types.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Cell(Box<str>, CellType);
@@ -17,12 +19,54 @@ pub enum CellType {
     Json,
     /// `null` in JSON, and empty everywhere else.
     Null,
+    /// A variable that has no value, because its step was skipped or failed.
+    Unset,
 }
 
 impl Cell {
     /// Creates a cell.
     pub fn new(text: String, kind: CellType) -> Self {
         Self(text.into_boxed_str(), kind)
+    }
+
+    /// An empty cell of this type.
+    pub fn empty(kind: CellType) -> Self {
+        Self(Box::default(), kind)
+    }
+
+    /// A JSON value; null if there is none.
+    pub(crate) fn of_json(json: Option<Json<'_>>) -> Self {
+        match json.map(|json| (json, json.kind())) {
+            None | Some((_, Kind::Null)) => Self::empty(CellType::Null),
+            Some((_, Kind::String(text))) => Self(text.into(), CellType::String),
+            Some((json, _)) => Self(json.text().into(), CellType::Json),
+        }
+    }
+
+    /// Its value as JSON.
+    pub(crate) fn to_json(&self) -> String {
+        let is_word = |text| matches!(text, "true" | "false" | "null") || crate::number::is_number(text);
+        match self.1 {
+            CellType::Null | CellType::Unset => "null".to_owned(),
+            CellType::Json => self.text().to_owned(),
+            CellType::Untyped if is_word(self.text()) => self.text().to_owned(),
+            CellType::Untyped | CellType::String => serde_json::Value::from(self.text()).to_string(),
+        }
+    }
+
+    /// Its elements, if it is a JSON array. An empty cell is an empty list.
+    pub fn elements(&self) -> Option<Vec<Self>> {
+        if self.0.is_empty() {
+            return Some(Vec::new());
+        }
+        let list = Json::parse(&self.0).filter(|json| json.kind() == Kind::Array)?;
+        Some(list.elements().into_iter().map(Some).map(Self::of_json).collect())
+    }
+
+    /// The integers that it names, if it is a range such as `1..10`.
+    pub fn range(&self) -> Option<std::ops::RangeInclusive<i64>> {
+        let (first, last) = self.0.split_once("..")?;
+        Some(first.trim().parse().ok()?..=last.trim().parse().ok()?)
     }
 
     /// Its text; a string is without quotes.

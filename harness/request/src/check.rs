@@ -128,6 +128,55 @@ impl Check {
         matches!(Name::parse(word, 0), Ok(Name::Variable(_))) && !parse::is_keyword(word)
     }
 
+    /// Whether it reads a response, and not only variables and cookies.
+    pub fn asks_response(&self) -> bool {
+        self.root.any(&mut |node| {
+            matches!(
+                node,
+                Node::Status
+                    | Node::Body
+                    | Node::Size
+                    | Node::Took
+                    | Node::Url
+                    | Node::Header(_)
+                    | Node::Regex(_)
+                    | Node::Json(_)
+                    | Node::Count(_)
+            )
+        })
+    }
+
+    /// Whether it depends on the duration of the response.
+    pub fn asks_duration(&self) -> bool {
+        self.root.any(&mut |node| matches!(node, Node::Took))
+    }
+
+    /// Whether its value is the duration of the response.
+    pub const fn is_duration(&self) -> bool {
+        matches!(self.root, Node::Took)
+    }
+
+    /// The variables that are certainly set if it holds.
+    pub fn required_variables(&self) -> Vec<String> {
+        let (mut found, mut open) = (Vec::new(), vec![&self.root]);
+        while let Some(node) = open.pop() {
+            match node {
+                Node::And(left, right) => open.extend([&**left, right]),
+                Node::Compare { left, right, .. } => {
+                    open.extend([&**left, right].into_iter().filter(|side| !side.is_condition()))
+                }
+                Node::Matches { left: inner, .. }
+                | Node::Apply(Function::Field(_) | Function::Count, inner) => open.push(inner),
+                Node::Name {
+                    name: Name::Variable(name),
+                    ..
+                } => found.push(name.clone()),
+                _ => {}
+            }
+        }
+        found
+    }
+
     /// The names in it.
     pub fn names(&self) -> Vec<Name> {
         self.root.names().into_iter().map(|(name, _)| name).collect()
@@ -159,6 +208,19 @@ impl BoundCheck {
     /// As written.
     pub fn text(&self) -> &str {
         &self.text
+    }
+
+    /// Whether it is true or false, and not a value.
+    pub const fn is_condition(&self) -> bool {
+        self.root.is_condition()
+    }
+
+    /// Its value as a sample of a metric: a number, nanoseconds, or 1 and 0 for true and false. None if the response lacks it.
+    ///
+    /// # Errors
+    /// If it cannot be evaluated, or is something else.
+    pub fn sample(&self, view: &ResponseView<'_>, values: &Values<'_>) -> Result<Option<f64>, String> {
+        evaluate::sample(&self.root, view, values)
     }
 
     /// Whether it is just the value of a header that holds a URL.
@@ -276,6 +338,23 @@ impl Operator {
     }
 }
 
+/// A function of one value.
+#[derive(Clone, Debug)]
+enum Function {
+    UrlDecode,
+    HtmlDecode,
+    /// A random one of a list or of all matches; with its seed.
+    Pick(u64),
+    /// All matches as a list.
+    All,
+    /// The number of matches or elements.
+    Count,
+    /// Null instead of a missing value.
+    Optional,
+    /// A field of a variable.
+    Field(String),
+}
+
 /// A node of a condition's syntax tree; `N` is the representation of names.
 #[derive(Clone, Debug)]
 enum Node<N> {
@@ -302,6 +381,9 @@ enum Node<N> {
     Json(Path),
     Count(Path),
     Base64(Box<Self>),
+    Apply(Function, Box<Self>),
+    /// The URL after redirects.
+    Url,
     Text(String),
     Number(Number),
     Duration(Duration),
@@ -315,6 +397,13 @@ enum Node<N> {
 }
 
 impl<N> Node<N> {
+    const fn is_condition(&self) -> bool {
+        matches!(
+            self,
+            Self::And(..) | Self::Or(..) | Self::Not(_) | Self::Compare { .. } | Self::Matches { .. }
+        )
+    }
+
     /// Whether `see` is true for this node or any node below it.
     fn any(&self, see: &mut dyn FnMut(&Self) -> bool) -> bool {
         see(self)
@@ -322,7 +411,10 @@ impl<N> Node<N> {
                 Self::And(left, right) | Self::Or(left, right) | Self::Compare { left, right, .. } => {
                     left.any(see) || right.any(see)
                 }
-                Self::Not(inner) | Self::Base64(inner) | Self::Matches { left: inner, .. } => inner.any(see),
+                Self::Not(inner)
+                | Self::Base64(inner)
+                | Self::Apply(_, inner)
+                | Self::Matches { left: inner, .. } => inner.any(see),
                 _ => false,
             }
     }
@@ -393,6 +485,11 @@ impl Node<Name> {
             Self::Body => Node::Body,
             Self::Size => Node::Size,
             Self::Took => Node::Took,
+            Self::Url => Node::Url,
+            Self::Apply(Function::Pick(_), inner) => {
+                Node::Apply(Function::Pick(scope.draws.next_seed()), boxed(inner)?)
+            }
+            Self::Apply(function, inner) => Node::Apply(function.clone(), boxed(inner)?),
             Self::Header(name) => Node::Header(name.clone()),
             Self::Regex(pattern) => Node::Regex(pattern.clone()),
             Self::Json(path) => Node::Json(path.clone()),

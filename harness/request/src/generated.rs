@@ -32,6 +32,12 @@ impl Random {
         ((self.word() as u128 * (most as u128 + 1)) >> 64) as u64
     }
 
+    /// One of `items`, if there are any.
+    pub(crate) fn pick<T>(&mut self, mut items: Vec<T>) -> Option<T> {
+        let last = items.len().checked_sub(1)?;
+        Some(items.swap_remove(self.up_to(last as u64) as usize))
+    }
+
     const fn between(&mut self, least: i64, most: i64) -> i64 {
         least.wrapping_add_unsigned(self.up_to(most.abs_diff(least)))
     }
@@ -78,6 +84,12 @@ pub enum Generator {
     Choice(Vec<String>),
     /// Lower-case letters, with a length in this inclusive range.
     Text(i64, i64),
+    /// This many characters of an alphabet.
+    Characters(i64, Vec<char>),
+    /// A number in this inclusive range, whose ends are in units of its last decimal, and its number of decimals.
+    Decimal(i64, i64, usize),
+    /// The date in UTC.
+    Date,
     /// The time in RFC 3339 format.
     Now,
     /// Unix time, in units of this many milliseconds.
@@ -91,18 +103,24 @@ impl Generator {
             return match word {
                 "uuid" => Some(Ok(Self::Uuid)),
                 "now" => Some(Ok(Self::Now)),
+                "now.date" => Some(Ok(Self::Date)),
                 "now.s" => Some(Ok(Self::UnixTime(1_000))),
                 "now.ms" => Some(Ok(Self::UnixTime(1))),
                 _ => word
                     .starts_with("now.")
-                    .then_some(Err("write `now`, `now.s` or `now.ms`")),
+                    .then_some(Err("write `now`, `now.date`, `now.s` or `now.ms`")),
             };
         };
         let arguments = rest.strip_suffix(')').and_then(arguments).unwrap_or_default();
         let numbers: Option<Vec<i64>> = arguments.iter().map(|text| text.parse().ok()).collect();
         Some(match (function.trim_end(), numbers.as_deref()) {
             ("random", Some(&[least, most])) if least <= most => Ok(Self::Integer(least, most)),
-            ("random", _) => Err("give two integers, the lower one first: `random(1, 100)`"),
+            ("random", _) => {
+                decimal(&arguments).ok_or("give two numbers, the lower one first: `random(1, 100)`")
+            }
+            ("text", _) if rest.contains(['\'', '"']) => {
+                characters(&arguments).ok_or("give a length and the characters: `text(6, '0123456789')`")
+            }
             ("text", Some(&[length @ 0..=MAX_TEXT])) => Ok(Self::Text(length, length)),
             ("text", Some(&[least @ 0..=MAX_TEXT, most @ 0..=MAX_TEXT])) if least <= most => {
                 Ok(Self::Text(least, most))
@@ -117,7 +135,7 @@ impl Generator {
 
     /// Whether it reads the clock, so that a request with it cannot be prepared ahead.
     pub const fn is_time(&self) -> bool {
-        matches!(self, Self::Now | Self::UnixTime(_))
+        matches!(self, Self::Now | Self::Date | Self::UnixTime(_))
     }
 
     pub(crate) fn write(&self, mut random: Random, out: &mut String) {
@@ -138,10 +156,38 @@ impl Generator {
             Self::Choice(all) => out.write_str(&all[random.up_to(all.len() as u64 - 1) as usize]),
             Self::Text(least, most) => (0..random.between(*least, *most))
                 .try_for_each(|_| out.write_char(char::from(b'a' + random.up_to(25) as u8))),
+            Self::Characters(length, all) => (0..*length)
+                .try_for_each(|_| out.write_char(all[random.up_to(all.len() as u64 - 1) as usize])),
+            Self::Decimal(least, most, places) => {
+                let number = random.between(*least, *most);
+                let digits = format!("{:01$}", number.unsigned_abs(), places + 1);
+                let (whole, fraction) = digits.split_at(digits.len() - places);
+                write!(out, "{}{whole}.{fraction}", if number < 0 { "-" } else { "" })
+            }
+            Self::Date => write!(out, "{}", Timestamp::now().strftime("%F")),
             Self::Now => write!(out, "{:.3}", Timestamp::now()),
             Self::UnixTime(unit) => write!(out, "{}", Timestamp::now().as_millisecond() / unit),
         };
     }
+}
+
+/// `random(0.5, 9.99)`, with as many decimals as the more precise end.
+fn decimal(arguments: &[String]) -> Option<Generator> {
+    let [least, most] = arguments else { return None };
+    let ends = [least, most].map(|end| end.split_once('.').unwrap_or((end, "")));
+    let places = Some(ends[0].1.len().max(ends[1].1.len())).filter(|places| (1..=18).contains(places))?;
+    let [least, most] = ends.map(|(whole, fraction)| format!("{whole}{fraction:0<places$}").parse().ok());
+    (least <= most).then_some(Generator::Decimal(least?, most?, places))
+}
+
+/// `text(6, '0123456789')`.
+fn characters(arguments: &[String]) -> Option<Generator> {
+    let [length, all] = arguments else { return None };
+    let length = length
+        .parse()
+        .ok()
+        .filter(|length| (0..=MAX_TEXT).contains(length))?;
+    (!all.is_empty()).then(|| Generator::Characters(length, all.chars().collect()))
 }
 
 /// Splits a list of numbers and quoted strings.

@@ -59,6 +59,8 @@ pub struct Recorded {
     pub stale_tokens: Vec<String>,
     /// When it began and ended, in milliseconds of Unix time, if that was recorded.
     pub span: Option<(i64, i64)>,
+    /// Whether it fetches a script, a style sheet, an image, a font or other media.
+    pub is_static: bool,
 }
 
 /// curl's connection options; unset where no flag was given.
@@ -132,9 +134,17 @@ fn recorded(
         statuses: Vec::new(),
         stale_tokens: std::mem::take(&mut secrets.stale_tokens),
         span: None,
+        is_static: request.method.name() == "GET" && has_static_extension(request.path.text()),
         origin: url.origin,
         request,
     })
+}
+
+fn has_static_extension(target: &str) -> bool {
+    const EXTENSIONS: &str = "js mjs css map png jpg jpeg gif svg ico webp avif woff woff2 ttf otf eot mp3 mp4 webm wasm webmanifest";
+    let path = target.split('?').next().unwrap_or_default();
+    path.rsplit_once('.')
+        .is_some_and(|(_, own)| EXTENSIONS.split(' ').any(|known| known.eq_ignore_ascii_case(own)))
 }
 
 /// Reduces `Accept-Encoding` to the codings that Tally can decode.

@@ -94,6 +94,13 @@ impl<'a> Json<'a> {
         reader.deserialize_map(Member(name)).ok()?.map(Self::of)
     }
 
+    /// The value at a path of keys and indices: `lines.0.sku`.
+    pub(crate) fn field(self, path: &str) -> Option<Self> {
+        path.split('.').try_fold(self, |at, key| {
+            at.member(key).or_else(|| at.element(key.parse().ok()?))
+        })
+    }
+
     /// The element of an array.
     pub(crate) fn element(self, index: usize) -> Option<Self> {
         let mut reader = serde_json::Deserializer::from_str(self.0);

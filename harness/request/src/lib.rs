@@ -35,7 +35,7 @@ pub use location::split_url;
 pub use number::canonical;
 pub use path::Path;
 pub use request::{Binary, BoundRequest, MAX_BODY, Method, Part, Request, body_text};
-pub use response::{Headers, ResponseView};
+pub use response::{HasUrl, Headers, ResponseView};
 pub use schema::{Call, Files, Schema};
 pub use scope::{Name, Scope, Values};
 pub use tally_history::{Code, Meaning, Status, StatusName};

@@ -141,7 +141,10 @@ impl Request {
             ..invalid
         };
         let path = Template::parse(path).map_err(shift)?;
-        if let Some(blank) = literal_blank(path.text()) {
+        // In a query, a blank is part of a value, and is encoded.
+        let is_in_query =
+            |blank: &usize| path.text()[..*blank].contains('?') && !path.text().contains(" HTTP/");
+        if let Some(blank) = literal_blank(path.text()).filter(|blank| !is_in_query(blank)) {
             return Err(ParseError::new(
                 start + blank,
                 start + blank + 1,
@@ -339,7 +342,7 @@ impl Request {
         let path = path.bind(scope, Within::Url)?;
         let reference = path.after_captured(false);
         if reference.is_none() && self.path.starts_with_captured() {
-            let message = "a captured URL takes no filter";
+            let message = "a captured URL takes no filter that encodes it";
             return Err(ParseError::new(
                 0,
                 self.path.text().len(),
@@ -367,6 +370,7 @@ impl Request {
             message: message.transpose()?,
             call,
             has_length,
+            is_secure: false,
         })
     }
 
@@ -572,7 +576,7 @@ mod tests {
             ("POST", ""),
             ("PO$T /x", "PO$T"),
             ("GET /a b", " "),
-            ("GET /a/{{ no.pe }}", "no.pe"),
+            ("GET /a/{{ id | nope }}", "nope"),
         ] {
             let invalid = Request::parse(line).unwrap_err();
             assert_eq!(&line[invalid.start..invalid.end], place, "{line}: {invalid}");

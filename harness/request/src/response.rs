@@ -9,10 +9,17 @@ use serde_json::Value;
 
 use crate::json::{Json, unquote_documents};
 use crate::schema::Call;
+use crate::scope::Values;
 use crate::{Code, Status};
 
 /// Finds the first header of a name, whatever its case.
 pub type Headers<'a> = dyn Fn(&str) -> Option<&'a str> + 'a;
+
+/// A request, as far as a check of its response needs it.
+pub trait HasUrl {
+    /// Its URL, or that of the target to which it was `redirected`.
+    fn url(&self, values: &Values<'_>, redirected: Option<&str>) -> Option<String>;
+}
 
 /// The response to one request.
 pub struct ResponseView<'a> {
@@ -26,6 +33,8 @@ pub struct ResponseView<'a> {
     json: OnceCell<Result<Cow<'a, str>, Unreadable>>,
     tree: OnceCell<Result<Value, Unreadable>>,
     unquoted: OnceCell<Option<Box<Self>>>,
+    /// Its request, and the target that redirects led to.
+    pub(crate) source: Option<(&'a dyn HasUrl, Option<&'a str>)>,
 }
 
 /// Why a condition cannot read what it needs from a response.
@@ -96,7 +105,13 @@ impl<'a> ResponseView<'a> {
             json: OnceCell::new(),
             tree: OnceCell::new(),
             unquoted: OnceCell::new(),
+            source: None,
         }
+    }
+
+    /// Names its `request`, and the target that redirects led to, for `response.url`.
+    pub const fn set_source(&mut self, request: &'a dyn HasUrl, redirected: Option<&'a str>) {
+        self.source = Some((request, redirected));
     }
 
     /// The HTTP or gRPC status.

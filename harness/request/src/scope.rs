@@ -142,6 +142,20 @@ fn is_identifier(word: &str) -> bool {
 }
 
 impl Name {
+    /// Splits `item.owner.id` into a variable and the path of a field; any other word has no path.
+    pub(crate) fn split_field(word: &str) -> (&str, Option<&str>) {
+        let is_variable = |name| {
+            !matches!(name, "cookie" | "json" | "header" | "answer" | "response")
+                && matches!(Self::parse(name, 0), Ok(Self::Variable(_)))
+        };
+        let is_key =
+            |key: &str| !key.is_empty() && key.chars().all(|c| c.is_alphanumeric() || "_-@$".contains(c));
+        match word.split_once('.') {
+            Some((name, path)) if is_variable(name) && path.split('.').all(is_key) => (name, Some(path)),
+            _ => (word, None),
+        }
+    }
+
     /// Reads a name that stands at `start` of its text.
     pub(crate) fn parse(word: &str, start: usize) -> Result<Self, ParseError> {
         let end = start + word.len();
@@ -227,7 +241,12 @@ impl Name {
                         .position(|name| name.eq_ignore_ascii_case(column))
                 });
                 let known: Vec<&str> = scope.columns.iter().map(String::as_str).collect();
-                let help = || suggest(column, &known, "name a file with `data = \"users.csv\"`");
+                let help = || match suggest(column, &known, "name a file with `data = \"users.csv\"`") {
+                    list if list.starts_with("there is") => {
+                        list + "; if the file has no header, name its `columns` in the load"
+                    }
+                    help => help,
+                };
                 place.map_or_else(
                     || invalid(format!("there is no column `{}`", column.escape_debug()), help()),
                     |place| Ok(Bound::Column(place)),
@@ -276,9 +295,16 @@ impl Bound {
         match self {
             Self::Column(place) => values.row.get(*place).map_or(CellType::Untyped, Cell::kind),
             Self::Variable(index) => values.variables.get(*index).map_or(CellType::Untyped, Cell::kind),
-            Self::Generated(Generator::Text(..), _) => CellType::String,
+            Self::Generated(Generator::Text(..) | Generator::Characters(..), _) => CellType::String,
             _ => CellType::Untyped,
         }
+    }
+
+    /// Its value for a request, with its type.
+    pub(crate) fn cell(&self, values: &Values<'_>) -> Cell {
+        let mut text = String::new();
+        self.write(values, &mut text);
+        Cell::new(text, self.kind(values))
     }
 
     /// Its value for a request.

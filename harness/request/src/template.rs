@@ -3,18 +3,16 @@
 //! Values are escaped for their context: a quote in a row cannot end a JSON string, and a space cannot end a URL. `raw` turns
 //! escaping off, except for what would break the request line or start another header.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
+mod filter;
 
 use serde::{Deserialize, Serialize};
 
 use crate::cell::{Cell, CellType};
-use crate::decode::{html_decode, url_decode};
-use crate::error::{ParseError, suggest};
+use crate::error::ParseError;
 use crate::generated::Generator;
 use crate::location::{encode_illegal, encode_value};
-use crate::number::is_number;
 use crate::scope::{Bound, Name, Scope, Values, candidates, unknown};
+use filter::{BoundFilter, Filter, Operation};
 
 /// More than fit into an experiment file; only a `body_file` can have them.
 const MAX_PLACEHOLDERS: usize = 250_000;
@@ -53,25 +51,6 @@ impl Within {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Filter {
-    Base64,
-    Url,
-    Json,
-    Raw,
-    UrlDecode,
-    HtmlDecode,
-}
-
-const FILTERS: [(&str, Filter); 6] = [
-    ("base64", Filter::Base64),
-    ("url", Filter::Url),
-    ("json", Filter::Json),
-    ("raw", Filter::Raw),
-    ("urldecode", Filter::UrlDecode),
-    ("htmldecode", Filter::HtmlDecode),
-];
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
     Literal(String),
@@ -85,10 +64,39 @@ enum Part {
 
 /// A parsed template.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[serde(try_from = "Stored", into = "Stored")]
 pub struct Template {
     text: String,
     parts: Vec<Part>,
+    is_structured: bool,
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Stored {
+    Text(String),
+    Structured { json: String },
+}
+
+impl TryFrom<Stored> for Template {
+    type Error = ParseError;
+
+    fn try_from(stored: Stored) -> Result<Self, ParseError> {
+        match stored {
+            Stored::Text(text) => Self::parse(&text),
+            Stored::Structured { json } => Self::structured(&json),
+        }
+    }
+}
+
+impl From<Template> for Stored {
+    fn from(template: Template) -> Self {
+        if template.is_structured {
+            Self::Structured { json: template.text }
+        } else {
+            Self::Text(template.into())
+        }
+    }
 }
 
 impl Template {
@@ -130,7 +138,7 @@ impl Template {
             });
             at = inner + length + 2;
             if let Some(Part::Value {
-                name: Name::Generated(Generator::Text(_, most)),
+                name: Name::Generated(Generator::Text(_, most) | Generator::Characters(most, _)),
                 ..
             }) = parts.last()
             {
@@ -147,7 +155,24 @@ impl Template {
         Ok(Self {
             text: text.to_owned(),
             parts,
+            is_structured: false,
         })
+    }
+
+    /// Reads a template that stands for a JSON list or object, and not for its text.
+    ///
+    /// # Errors
+    /// As for [`Self::parse`].
+    pub fn structured(json: &str) -> Result<Self, ParseError> {
+        Ok(Self {
+            is_structured: true,
+            ..Self::parse(json)?
+        })
+    }
+
+    /// See [`Self::structured`].
+    pub const fn is_structured(&self) -> bool {
+        self.is_structured
     }
 
     /// A text without values, whatever braces it has.
@@ -155,6 +180,7 @@ impl Template {
         Self {
             text: text.to_owned(),
             parts: vec![Part::Literal(text.to_owned())],
+            is_structured: false,
         }
     }
 
@@ -165,20 +191,31 @@ impl Template {
 
     /// The names in it.
     pub fn names(&self) -> impl Iterator<Item = &Name> {
-        self.parts.iter().filter_map(|part| match part {
-            Part::Value { name, .. } => Some(name),
+        self.located_names().map(|(name, _)| name)
+    }
+
+    /// Its names, also those in the arguments of filters, each with its position.
+    fn located_names(&self) -> impl Iterator<Item = (&Name, usize)> {
+        let values = self.parts.iter().filter_map(|part| match part {
+            Part::Value {
+                name, filters, start, ..
+            } => Some(((name, *start), filters)),
             Part::Literal(_) => None,
+        });
+        values.flat_map(|(own, filters)| {
+            let arguments = filters.iter().filter_map(|filter| filter.name.as_ref());
+            [own]
+                .into_iter()
+                .chain(arguments.map(|(name, start)| (name, *start)))
         })
     }
 
     /// An error for each variable in it that is not among `known`, up to a hundred.
     pub fn unknown_variables(&self, known: &[String]) -> Vec<ParseError> {
-        let errors = self.parts.iter().filter_map(|part| match part {
-            Part::Value {
-                name: Name::Variable(name),
-                start,
-                ..
-            } if !known.contains(name) => Some(unknown(name, *start, &candidates(known, &[]))),
+        let errors = self.located_names().filter_map(|(name, start)| match name {
+            Name::Variable(name) if !known.contains(name) => {
+                Some(unknown(name, start, &candidates(known, &[])))
+            }
             _ => None,
         });
         errors.take(100).collect()
@@ -252,11 +289,16 @@ impl Template {
                     let value = name.bind(scope, *start, *end)?;
                     let place = Slot {
                         value,
-                        filters: filters.clone(),
+                        filters: filters
+                            .iter()
+                            .map(|filter| filter.bind(scope))
+                            .collect::<Result<_, _>>()?,
                         within,
                         quoted: context.quoted,
                     };
-                    if matches!(place.value, Bound::Text(_)) {
+                    if matches!(place.value, Bound::Text(_))
+                        && place.filters.iter().all(BoundFilter::is_fixed)
+                    {
                         let mut text = String::new();
                         place.write(&Values::NONE, &mut text);
                         literal(&text, &mut pieces);
@@ -344,21 +386,20 @@ fn value(inner: &str, start: usize) -> Result<Part, ParseError> {
             "write a value such as `{{ id }}`",
         ));
     }
+    let (word, path) = Name::split_field(word);
     let name = Name::parse(word, place)?;
-    let mut filters = Vec::new();
+    let mut filters = Vec::from_iter(path.map(Filter::field));
     for (place, word) in &words[1..] {
-        match FILTERS.iter().find(|(known, _)| known == word) {
-            Some((_, filter)) => filters.push(*filter),
-            None => {
-                let known = FILTERS.map(|(name, _)| name);
-                return Err(ParseError::new(
-                    *place,
-                    place + word.len(),
-                    format!("`{}` is no filter", word.escape_debug()),
-                    suggest(word, &known, ""),
-                ));
-            }
-        }
+        filters.push(Filter::parse(word, *place)?);
+    }
+    // Checkers rely on a value with `n` in it being unique.
+    if name == Name::Number && filters.iter().any(|filter| filter.operation == Operation::Mod) {
+        return Err(ParseError::new(
+            place,
+            place + 1,
+            "`n` has gaps, so its remainders are uneven",
+            "use `iteration`",
+        ));
     }
     Ok(Part::Value {
         name,
@@ -377,7 +418,7 @@ enum Piece {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Slot {
     value: Bound,
-    filters: Vec<Filter>,
+    filters: Vec<BoundFilter>,
     within: Within,
     /// Inside a JSON string or a CDATA section.
     quoted: bool,
@@ -402,17 +443,17 @@ impl BoundTemplate {
 
     /// The text as the value of a variable. A lone placeholder keeps its type.
     pub fn cell(&self, values: &Values<'_>) -> Cell {
+        if let [Piece::Slot(slot)] = &self.pieces[..] {
+            return slot.cell(values);
+        }
         let mut text = String::new();
         self.write(values, &mut text);
-        match &self.pieces[..] {
-            [Piece::Slot(slot)] if slot.filters.is_empty() => Cell::new(text, slot.value.kind(values)),
-            _ => Cell::new(text, CellType::Untyped),
-        }
+        Cell::new(text, CellType::Untyped)
     }
 
     /// If a URL template begins with a captured value, that and the rest. A slash before the value is ignored if the value is
     /// known to be a URL.
-    pub(crate) fn after_captured(&self, is_url: bool) -> Option<(Bound, Self)> {
+    pub(crate) fn after_captured(&self, is_url: bool) -> Option<(Self, Self)> {
         let (slot, rest) = match &self.pieces[..] {
             [Piece::Slot(slot), rest @ ..] => (slot, rest),
             [Piece::Literal(slash), Piece::Slot(slot), rest @ ..]
@@ -422,11 +463,21 @@ impl BoundTemplate {
             }
             _ => return None,
         };
-        let is_plain = slot.filters.iter().all(|filter| *filter == Filter::Raw);
+        let is_plain = slot.filters.iter().all(|filter| {
+            !matches!(
+                filter.operation,
+                Operation::Base64 | Operation::Url | Operation::Json
+            )
+        });
         let is_captured = matches!(slot.value, Bound::Captured | Bound::Variable(_));
         (is_captured && is_plain).then(|| {
             (
-                slot.value.clone(),
+                Self {
+                    pieces: vec![Piece::Slot(Slot {
+                        within: Within::Text,
+                        ..slot.clone()
+                    })],
+                },
                 Self {
                     pieces: rest.to_vec(),
                 },
@@ -465,46 +516,43 @@ impl BoundTemplate {
 }
 
 impl Slot {
+    /// Its value after the filters, without escaping.
+    fn cell(&self, values: &Values<'_>) -> Cell {
+        self.filters
+            .iter()
+            .fold(self.value.cell(values), |value, filter| {
+                filter.apply(&value, values)
+            })
+    }
+
     fn write(&self, values: &Values<'_>, out: &mut String) {
         let plain = matches!(self.value, Bound::Id | Bound::Number) && self.filters.is_empty();
         // Ids and numbers need no escaping, except that an id needs quotes in JSON outside a string.
         if plain && (self.within != Within::Json || self.quoted || self.value == Bound::Number) {
             return self.value.write(values, out);
         }
-        let mut text = String::new();
-        self.value.write(values, &mut text);
-        let mut done = false;
-        for filter in &self.filters {
-            text = match filter {
-                Filter::Base64 => STANDARD.encode(&text),
-                Filter::Url => encode_value(&text).into_owned(),
-                Filter::Json => escaped(&text),
-                Filter::Raw => text,
-                Filter::UrlDecode => url_decode(&text),
-                Filter::HtmlDecode => html_decode(&text),
-            };
-            done |= matches!(filter, Filter::Url | Filter::Json | Filter::Raw);
-        }
-        let kind = if self.filters.is_empty() {
-            self.value.kind(values)
-        } else {
-            CellType::Untyped
+        let owned;
+        let cell = match self.value {
+            Bound::Variable(index) if self.filters.is_empty() && index < values.variables.len() => {
+                &values.variables[index]
+            }
+            Bound::Column(index) if self.filters.is_empty() && index < values.row.len() => &values.row[index],
+            _ => {
+                owned = self.cell(values);
+                &owned
+            }
         };
+        let (text, done) = (cell.text(), self.filters.iter().any(BoundFilter::escapes));
         match self.within {
             Within::Header => out.extend(text.chars().map(|c| if breaks_header(c) { ' ' } else { c })),
-            Within::Url if done => out.push_str(&encode_illegal(&text)),
-            _ if done => out.push_str(&text),
-            Within::Text => out.push_str(&text),
-            Within::Url | Within::Form => out.push_str(&encode_value(&text)),
+            Within::Url if done => out.push_str(&encode_illegal(text)),
+            _ if done => out.push_str(text),
+            Within::Text => out.push_str(text),
+            Within::Url | Within::Form => out.push_str(&encode_value(text)),
             Within::Xml if self.quoted => out.push_str(&text.replace("]]>", "]]]]><![CDATA[>")),
-            Within::Xml => escape_xml(&text, out),
-            Within::Json if self.quoted => out.push_str(&escaped(&text)),
-            Within::Json => match kind {
-                CellType::Null => out.push_str("null"),
-                CellType::Json => out.push_str(&text),
-                CellType::Untyped if is_json_word(&text) => out.push_str(&text),
-                CellType::Untyped | CellType::String => out.extend(["\"", &escaped(&text), "\""]),
-            },
+            Within::Xml => escape_xml(text, out),
+            Within::Json if self.quoted => out.push_str(&escaped(text)),
+            Within::Json => out.push_str(&cell.to_json()),
         }
     }
 }
@@ -531,10 +579,6 @@ fn escape_xml(text: &str, out: &mut String) {
 fn escaped(text: &str) -> String {
     let quoted = serde_json::Value::from(text).to_string();
     quoted[1..quoted.len() - 1].to_owned()
-}
-
-fn is_json_word(text: &str) -> bool {
-    matches!(text, "true" | "false" | "null") || is_number(text)
 }
 
 #[cfg(test)]

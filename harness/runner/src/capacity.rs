@@ -19,7 +19,7 @@ use crate::run::{Interrupt, Settings, execute};
 /// A search usually takes 10 to 20 runs. One that takes this many has contradictory results.
 const MAX_RUNS: usize = 40;
 
-/// A search for the highest rate that holds. Rates are requests per second.
+/// A search for the highest rate that holds. Rates are requests or iterations per second.
 #[derive(Debug)]
 pub struct RateSearch<'a> {
     /// The first rate to try.
@@ -28,6 +28,8 @@ pub struct RateSearch<'a> {
     pub rates: RangeInclusive<u64>,
     /// The most requests that can be in flight; none if requests share connections.
     pub connections: Option<u32>,
+    /// The mean number of requests of an iteration, if there is a scenario.
+    pub requests_per_iteration: Option<f64>,
     /// How each attempt is run.
     pub settings: &'a Settings,
     /// Where the report will be written.
@@ -47,7 +49,10 @@ impl RateSearch<'_> {
             connections: self.connections,
             unloaded: f64::INFINITY,
         };
-        let mut found = Capacity::default();
+        let mut found = Capacity {
+            of_iterations: self.requests_per_iteration.is_some(),
+            ..Capacity::default()
+        };
         let exit = loop {
             let (rate, confirms) = match next(&found.runs, self.start, &self.rates) {
                 Next::Done(low, high) => break conclude(&mut found, low, high),
@@ -105,7 +110,8 @@ impl RateSearch<'_> {
         if window.service.count > 0 {
             concurrency.unloaded = concurrency.unloaded.min(window.service.mean);
         }
-        (run.held, run.reason) = judge(run.rate, exit, &report, trial, *concurrency);
+        let requests = (run.rate as f64 * self.requests_per_iteration.unwrap_or(1.0)) as u64;
+        (run.held, run.reason) = judge(requests, exit, &report, trial, *concurrency);
         (run.sent, run.succeeded) = (window.counts.sent, window.counts.answered);
         run.latency = (trial.validity().counts() && run.held.is_some()).then_some(window.latency);
         run.page = finished
@@ -147,8 +153,20 @@ impl RateSearch<'_> {
 
 /// States the result of a search that ended between the rates `low` and `high`.
 fn conclude(found: &mut Capacity, low: Option<u64>, high: Option<u64>) -> Exit {
+    let unconfirmed = found
+        .runs
+        .iter()
+        .filter(|run| run.held == Some(true))
+        .map(|run| run.rate)
+        .max();
     let held = low.map_or_else(
-        || "No rate held.".to_owned(),
+        || match unconfirmed {
+            Some(rate) => format!(
+                "{}/s held at first, but no rate was confirmed by a longer run.",
+                unit::count(rate)
+            ),
+            None => "No rate held.".to_owned(),
+        },
         |rate| format!("{}/s held, also in a run twice as long.", unit::count(rate)),
     );
     let (exit, limit, why) = match high.and_then(|rate| deciding(&found.runs, rate)) {
@@ -158,7 +176,7 @@ fn conclude(found: &mut Capacity, low: Option<u64>, high: Option<u64>) -> Exit {
         }
 Some(run) if !judge::GENERATOR_LIMITS.contains(&run.reason.as_str()) => (Exit::Inconclusive, "undecided", format!("Cannot tell at {}/s: {}.", unit::count(run.rate), run.reason)),
         Some(run) => (Exit::Inconclusive, "generator", format!("At {}/s the load generator was the limit, so the service may sustain more: {}.", unit::count(run.rate), run.reason)),
-        None => (Exit::Inconclusive, "max_rate", "That is the most that --max-rate and the limit of requests per run allow, so the service may sustain more.".to_owned()),
+        None => (Exit::Inconclusive, "max_rate", "That is the most that `max_rate` (--max-rate) and the limit of requests per run allow, so the service may sustain more.".to_owned()),
     };
     (found.holds_at, found.limited_by, found.sentence) = (low, Some(limit), format!("{held} {why}"));
     exit

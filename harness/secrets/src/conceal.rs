@@ -41,6 +41,23 @@ pub fn conceal(message: &str, input: &str) -> String {
     concealed
 }
 
+/// `text` with `***` for the value of each field that is named like a credential, however short it is.
+pub fn redact(text: &str) -> String {
+    let mut places: Vec<_> = scan(text, is_credential)
+        .into_iter()
+        .map(|(_, place)| place)
+        .collect();
+    places.sort_by_key(|place| place.start);
+    let (mut redacted, mut done) = (String::new(), 0);
+    for place in places {
+        if place.start >= done {
+            redacted.extend([&text[done..place.start], "***"]);
+        }
+        done = done.max(place.end);
+    }
+    redacted + &text[done..]
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -20,7 +20,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use serde::{Deserialize, Serialize};
 
-pub use conceal::{conceal, conceal_source};
+pub use conceal::{conceal, conceal_source, redact};
 pub use discover::discover;
 pub use issued::with_issued;
 use masker::{Masker, Words};

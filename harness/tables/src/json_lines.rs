@@ -1,4 +1,6 @@
-//! JSON Lines as a table: one object a line, whose keys are the columns.
+//! JSON as a table: one object a line, or one array of objects. Their keys are the columns.
+
+mod array;
 
 use std::collections::HashMap;
 use std::fmt;
@@ -70,15 +72,42 @@ pub(crate) fn is_json(start: &[u8]) -> bool {
 pub(crate) struct Objects<R> {
     source: R,
     line: u64,
+    /// Where in the file's array the reader is; none for JSON Lines.
+    array: Option<array::Place>,
 }
 
 impl<R: BufRead> Objects<R> {
     pub(crate) const fn new(source: R) -> Self {
-        Self { source, line: 0 }
+        Self {
+            source,
+            line: 0,
+            array: None,
+        }
     }
 
     /// The entries of the next line that has any, and its number.
     pub(crate) fn next(&mut self) -> Result<Option<(u64, Vec<(String, Field)>)>, TableError> {
+        if self.line == 0
+            && self
+                .source
+                .fill_buf()
+                .map_err(unreadable)?
+                .trim_ascii_start()
+                .starts_with(b"[")
+        {
+            (self.line, self.array) = (1, Some(array::Place::Start));
+        }
+        if let Some(place) = &mut self.array {
+            let Some((line, text)) = array::next(&mut self.source, place, &mut self.line)? else {
+                return Ok(None);
+            };
+            let invalid =
+                |_| TableError::new("this object is not valid JSON", "`jq . FILE` shows why").at(line);
+            return Ok(Some((
+                line,
+                serde_json::from_slice::<Object>(&text).map_err(invalid)?.0,
+            )));
+        }
         let mut line = Vec::new();
         loop {
             line.clear();

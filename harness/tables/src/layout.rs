@@ -18,7 +18,7 @@ const NONE: u8 = 0x1f;
 #[derive(Debug)]
 pub(crate) struct Layout {
     pub(crate) separator: u8,
-    /// The line of the column names.
+    /// The line of the column names, or the last one before the rows; 0 if there is none.
     pub(crate) line: u64,
     pub(crate) decimals: Decimals,
 }
@@ -37,8 +37,8 @@ impl SampledRow {
     }
 }
 
-/// The layout of a file that begins with `start` and goes on after it if `more`.
-pub(crate) fn layout(start: &[u8], more: bool) -> Result<Layout, TableError> {
+/// The layout of a file that begins with `start` and goes on after it if `more`. `width` is the number of its columns, if no row names them.
+pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<Layout, TableError> {
     let (separator, rows) = match declared_separator(start) {
         Some(separator) => {
             let mut rows = rows(start, separator, more)?;
@@ -47,6 +47,31 @@ pub(crate) fn layout(start: &[u8], more: bool) -> Result<Layout, TableError> {
         }
         None => separated(start, more)?,
     };
+    if let Some(width) = width {
+        let fence = rows.first().filter(|row| row.cells[0].starts_with("```"));
+        if let Some(first) = rows
+            .get(usize::from(fence.is_some()))
+            .filter(|row| row.cells.len() < width)
+        {
+            let message = format!(
+                "this row has {} field(s), and `columns` has {width} names",
+                first.cells.len()
+            );
+            return Err(TableError::new(
+                message,
+                "name each column once, and remove any title above the rows",
+            )
+            .at(first.line));
+        }
+        let cells = rows.iter().flat_map(|row| row.cells.iter().map(String::as_str));
+        // In a list of single values, a comma is text unless every row has one.
+        let is_list = width == 1 && rows.iter().any(|row| row.cells.len() == 1);
+        return Ok(Layout {
+            separator: if is_list { NONE } else { separator },
+            line: fence.map_or_else(|| u64::from(declared_separator(start).is_some()), |row| row.line),
+            decimals: Decimals::of(cells, separator),
+        });
+    }
     let width = rows.iter().map(SampledRow::filled).max().unwrap_or(0);
     // A title stands in the first cell and leaves most of the others empty.
     let is_title = |row: &&SampledRow| width > 1 && row.filled() * 2 <= width && !row.cells[0].is_empty();
@@ -64,7 +89,7 @@ pub(crate) fn layout(start: &[u8], more: bool) -> Result<Layout, TableError> {
     {
         return Err(TableError::new(
             "the first row has numbers where the names of the columns are expected",
-            "write a row of names above it",
+            "write a row of names above it; for the `data` of a load, `columns` can name them instead",
         )
         .at(header.line));
     }

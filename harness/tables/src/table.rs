@@ -62,9 +62,17 @@ impl Table {
     /// # Errors
     /// If it cannot be read, or has no row of names.
     pub fn open(path: &Path) -> Result<Self, TableError> {
+        Self::open_with(path, &[])
+    }
+
+    /// Like [`Table::open`]. If there are `columns`, they name the columns of a file that has no row of names.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    pub fn open_with(path: &Path, columns: &[String]) -> Result<Self, TableError> {
         let name = path.display().to_string();
         let file = File::open(path).map_err(|error| unreadable(error).of(Some(&name)))?;
-        Self::read(file, Some(&name))
+        Self::read_with(file, Some(&name), columns)
     }
 
     /// Reads a table from anywhere; messages call it `name`.
@@ -72,7 +80,15 @@ impl Table {
     /// # Errors
     /// As [`Table::open`].
     pub fn read(source: impl Read + Send + 'static, name: Option<&str>) -> Result<Self, TableError> {
-        let table = Self::begin(source, name).map_err(|problem| problem.of(name))?;
+        Self::read_with(source, name, &[])
+    }
+
+    fn read_with(
+        source: impl Read + Send + 'static,
+        name: Option<&str>,
+        columns: &[String],
+    ) -> Result<Self, TableError> {
+        let table = Self::begin(source, name, columns).map_err(|problem| problem.of(name))?;
         if table.headers.len() > MAX_COLUMNS {
             let message = format!("the table has more than {MAX_COLUMNS} columns");
             return Err(TableError::new(message, "leave out those that are not used").of(name));
@@ -80,7 +96,11 @@ impl Table {
         Ok(table)
     }
 
-    fn begin(source: impl Read + Send + 'static, name: Option<&str>) -> Result<Self, TableError> {
+    fn begin(
+        source: impl Read + Send + 'static,
+        name: Option<&str>,
+        columns: &[String],
+    ) -> Result<Self, TableError> {
         let (mut source, declared) = decoded(source)?;
         let mut start = Vec::new();
         source
@@ -101,19 +121,28 @@ impl Table {
             ended: false,
         };
         if is_json(&start) {
+            if !columns.is_empty() {
+                return Err(TableError::new(
+                    "this is JSON, whose keys name the columns",
+                    "remove `columns`",
+                ));
+            }
             let mut last_line = source.by_ref().take(MAX_LINE);
             last_line.read_until(b'\n', &mut start).map_err(unreadable)?;
             let (headers, columns) = Columns::of(&start, more)?;
             let rows = Rows::Objects(Objects::new(Box::new(Cursor::new(start).chain(source))), columns);
             return Ok(table(headers, Decimals::Point, rows));
         }
-        let layout = layout(&start, more)?;
+        let layout = layout(&start, more, (!columns.is_empty()).then_some(columns.len()))?;
         let mut records = Records::new(
             Box::new(Cursor::new(start).chain(source)) as Source,
             layout.separator,
         );
         let mut header = ByteRecord::new();
-        while records.next(&mut header)?.is_some_and(|line| line < layout.line) {}
+        while layout.line > 0 && records.next(&mut header)?.is_some_and(|line| line < layout.line) {}
+        if !columns.is_empty() {
+            return Ok(table(columns.to_vec(), layout.decimals, Rows::Separated(records)));
+        }
         let name = |cell| match narrow(cell, declared) {
             Ok(name) => Ok(name.trim().to_owned()),
             Err(problem) => Err(problem.at(layout.line)),

@@ -184,7 +184,8 @@ fn json_lines_are_a_table() {
     let types: Vec<_> = table.map(|row| row.unwrap().types).collect();
     let (null, string, other) = (JsonType::Null, JsonType::String, JsonType::Other);
     assert_eq!(types, [[other, string, null], [other, null, other]]);
-    assert!(error_of("[\n{\"a\": 1}\n]").contains("not one object a line"));
+    assert!(error_of("[\n{\"a\": 1},\n2]").contains("line 3: this is not an object"));
+    assert!(error_of("[\n{\"a\": 1},").contains("not closed"));
     assert!(error_of("{\n\"a\": 1}\n").contains("not one object a line"));
     assert!(error_of("{\"a\": 1}\n{\"a\": x}\n").starts_with("t.csv: line 2: this is not a JSON object"));
     assert!(error_of("{\"a\": 1, \"a\": 2}\n").contains("the key `a` is there twice"));

@@ -83,6 +83,15 @@ pub fn did_you_mean<'a>(written: &str, names: impl IntoIterator<Item = &'a str>)
         .map(|(_, name)| name)
 }
 
+/// The `count` names that are most similar to `written`, however little that is.
+pub fn nearest<'a>(written: &str, names: impl IntoIterator<Item = &'a str>, count: usize) -> Vec<&'a str> {
+    let written: String = written.chars().take(100).flat_map(char::to_lowercase).collect();
+    let score = |name: &str| strsim::jaro_winkler(&written, name) + strsim::sorensen_dice(&written, name);
+    let mut scored: Vec<_> = names.into_iter().map(|name| (score(name), name)).collect();
+    scored.sort_by(|a, b| b.0.total_cmp(&a.0));
+    scored.into_iter().take(count).map(|(_, name)| name).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,6 +5,6 @@ mod instant;
 mod named;
 mod sanitize;
 
-pub use diagnostic::{Diagnostic, Span, did_you_mean};
+pub use diagnostic::{Diagnostic, Span, did_you_mean, nearest};
 pub use instant::{Instant, nanos};
 pub use sanitize::{Sanitizer, is_unprintable};

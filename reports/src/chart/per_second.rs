@@ -79,6 +79,20 @@ pub(crate) fn cpu(time: &Timeline, programs: &[ProgramUsage]) -> Result<Option<C
     )
 }
 
+pub(crate) fn users(time: &Timeline, loads: &[tally_history::UserSummary]) -> Result<Option<Chart>, Error> {
+    let varying = loads.iter().filter(|load| !load.active_per_second.is_empty());
+    let series = varying
+        .map(|load| (&load.load, &load.active_per_second))
+        .collect();
+    chart(
+        time,
+        "Active users",
+        "The mean number of users within an iteration, or in the pause after it.",
+        series,
+        Scale::Count,
+    )
+}
+
 fn chart(
     time: &Timeline,
     title: &str,

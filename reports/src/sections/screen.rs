@@ -140,6 +140,9 @@ fn results(doc: &mut Document, trial: &TrialReport, width: usize) {
         };
         doc.paragraph(format!("{throughput}{sent}"));
     }
+    if let Some(breakdown) = &summary.breakdown {
+        super::users::lines(doc, breakdown);
+    }
     trial::requests(doc, whole);
     if summary.torn {
         doc.paragraph(Text::badge(Tone::Doubtful, "truncated").then("the history ends early"));

@@ -70,6 +70,7 @@ pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sectio
         }
         if let Some(breakdown) = &summary.breakdown {
             doc.chart(|| chart::errors(&time, "cause", breakdown.errors.iter().collect()));
+            super::users::users(doc, breakdown, &time);
         }
         system.trial(doc, Slot::Load, trial);
     });

@@ -16,7 +16,7 @@ const PAGES: [(&str, &str); 9] = [
     ),
     (
         "steps",
-        "load.steps load.login load.setup load.teardown load.clear_cookies load.set",
+        "load.steps load.login load.setup load.teardown load.clear_cookies load.set load.on_failure",
     ),
     ("load", "load"),
     ("target", "target"),
@@ -32,7 +32,7 @@ const COMMON: [(&str, &str); 5] = [
     ("program", "name command count ports environment ready"),
     (
         "load",
-        "name request rate users stages think headers body form data",
+        "name request rate users stages think headers body form check data",
     ),
     ("load.steps", "name request headers body form check capture think"),
     ("fault", "name kind at for program role pick every"),
@@ -62,9 +62,10 @@ fn described<'a>(schema: &'a Value, path: &[&str]) -> Option<(&'a Value, bool)> 
 /// A key's type, in a few words. The schema's choices include aliases, so only those in `documented` are listed.
 fn type_of(key: &Value, documented: &[(&str, &str)]) -> String {
     let patterns = [
-        ("|s|m|h)$", "a duration"),
+        ("|s|m|h))+$", "a duration"),
         ("/(s|m|h)$", "a rate"),
         ("GiB)$", "a size"),
+        ("%$", "a share"),
         ("fixed-[0-9]+)$", "a policy"),
         ("{1,40}$", "a name"),
         ("{0,39}$", "a name"),
@@ -101,6 +102,9 @@ fn type_of(key: &Value, documented: &[(&str, &str)]) -> String {
         Some("integer" | "number") => format!("{} to {}", key["minimum"], key["maximum"]),
         Some("boolean") => "`true` or `false`".to_owned(),
         Some("array") => "a list".to_owned(),
+        None if key["$ref"].is_string() => "steps".to_owned(),
+        None if key["type"][0] == "integer" => "a number or a string".to_owned(),
+        None if key["type"][1] == "object" => "a string, a table or a list".to_owned(),
         Some("object") => "a table".to_owned(),
         _ => "a string".to_owned(),
     }

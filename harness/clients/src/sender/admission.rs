@@ -62,6 +62,9 @@ impl Sender<'_> {
                 }
                 break;
             };
+            if !self.supply.prepare() {
+                continue;
+            }
             self.supply.slot_mut(id).sent.intended_ns = due;
             if now > self.deadline(id) {
                 self.supply.pop(id);
@@ -147,6 +150,11 @@ impl Sender<'_> {
 
     /// Finds the connection for an attempt of `id`.
     fn choose(&mut self, id: u32, now: u64) -> Option<Choice> {
+        if !self.options.origins.is_empty()
+            && let Some(origin) = self.supply.origin(id)
+        {
+            return self.pool.choose_at(self.pool.own + origin, now);
+        }
         let number = match (&self.options.routing, &self.supply) {
             (None, _) => return self.pool.choose(now),
             (Some(Routing::To(node)), _) => node() as u64,

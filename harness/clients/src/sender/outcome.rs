@@ -67,7 +67,7 @@ impl Sender<'_> {
             request,
             message.status,
             &redirect::escaped(location, &bytes[message.start..message.body]),
-            self.options.endpoint.security.is_some(),
+            self.options.server(self.supply.origin(id)).security.is_some(),
         )?;
         let request = self.supply.is_scripted().then(|| request.to_vec());
         if let (Supply::Scripted(scripted), Some(request)) = (&mut self.supply, request) {

@@ -62,7 +62,7 @@ impl Sender<'_> {
             self.lose(slot, Failure::Refused);
         } else if !flags.contains(EventFlags::OUT) {
             // Not connected yet.
-        } else if self.pool.handshakes.is_none() {
+        } else if self.options.server(self.pool.origin(slot)).security.is_none() {
             self.on_established(slot);
         } else if !self.pool.start_handshake(slot) {
             self.lose(slot, Failure::NoConnection);
@@ -94,9 +94,9 @@ impl Sender<'_> {
     /// Starts the codec of a new connection, and sends the request that it was opened for.
     fn on_established(&mut self, slot: u32) {
         let now = self.clock.now();
-        let server = self.pool.connected(slot, now);
+        let (server, origin) = (self.pool.connected(slot, now), self.pool.origin(slot));
         let (connection, options) = (&mut self.pool.slots[slot as usize], self.options);
-        connection.codec = Some(options.endpoint.open_codec(
+        connection.codec = Some(options.server(origin).open_codec(
             server,
             options.response_limit,
             &mut connection.out,

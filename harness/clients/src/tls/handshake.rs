@@ -28,7 +28,7 @@ pub(crate) type HandshakeResult = Result<(TcpStream, Option<Box<ClientConnection
 /// The sending thread's end of the channel.
 #[derive(Debug)]
 pub(crate) struct Handshakes {
-    to: SyncSender<(u64, TcpStream)>,
+    to: SyncSender<(u64, usize, TcpStream)>,
     from: Receiver<(u64, HandshakeResult)>,
     requested: Arc<OwnedFd>,
     done_event: Arc<OwnedFd>,
@@ -37,17 +37,18 @@ pub(crate) struct Handshakes {
 /// The handshake thread's end of the channel.
 #[derive(Debug)]
 pub(crate) struct HandshakeWorker {
-    security: Tls,
+    /// By server.
+    security: Vec<Option<Arc<Tls>>>,
     timeout: Duration,
     epoll: OwnedFd,
-    from: Receiver<(u64, TcpStream)>,
+    from: Receiver<(u64, usize, TcpStream)>,
     to: SyncSender<(u64, HandshakeResult)>,
     /// Kept open for as long as it is watched.
     _requested: Arc<OwnedFd>,
     /// Wakes the sending thread.
     done_event: Arc<OwnedFd>,
     /// With whether the server has agreed to start TLS, and the deadline.
-    open: BTreeMap<u64, (TcpStream, Box<ClientConnection>, bool, Instant)>,
+    open: BTreeMap<u64, (TcpStream, Box<ClientConnection>, Arc<Tls>, bool, Instant)>,
 }
 
 /// Both ends, for at most `most` connections at once.
@@ -55,7 +56,7 @@ pub(crate) struct HandshakeWorker {
 /// # Errors
 /// When the process may open no more files.
 pub(crate) fn handshakes(
-    security: Tls,
+    security: Vec<Option<Arc<Tls>>>,
     timeout: Duration,
     most: usize,
 ) -> io::Result<(Handshakes, HandshakeWorker)> {
@@ -105,8 +106,8 @@ impl Handshakes {
     }
 
     /// Hands a connected socket to the handshake thread; returns false if its queue is full.
-    pub(crate) fn begin(&self, token: u64, stream: TcpStream) -> bool {
-        let given = self.to.try_send((token, stream)).is_ok();
+    pub(crate) fn begin(&self, token: u64, server: usize, stream: TcpStream) -> bool {
+        let given = self.to.try_send((token, server, stream)).is_ok();
         wake(&self.requested);
         given
     }
@@ -169,17 +170,19 @@ impl HandshakeWorker {
     /// Starts the queued handshakes; returns false once the sending thread has closed the channel.
     fn take_new(&mut self) -> bool {
         loop {
-            let (token, stream) = match self.from.try_recv() {
+            let (token, server, stream) = match self.from.try_recv() {
                 Ok(requested) => requested,
                 Err(TryRecvError::Empty) => return true,
                 Err(TryRecvError::Disconnected) => return false,
             };
-            let connection = self
-                .security
+            let Some(security) = self.security[server].clone() else {
+                self.report(token, Ok((stream, None)));
+                continue;
+            };
+            let connection = security
                 .connection(stream.peer_addr().ok())
                 .map_err(|error| explain(&error));
-            let watched = self
-                .security
+            let watched = security
                 .request_start(&mut &stream)
                 .and_then(|()| watch(&self.epoll, &stream, token))
                 .map_err(|error| error.to_string());
@@ -187,7 +190,7 @@ impl HandshakeWorker {
                 Ok(connection) => {
                     let end = Instant::now() + self.timeout;
                     self.open
-                        .insert(token, (stream, Box::new(connection), false, end));
+                        .insert(token, (stream, Box::new(connection), security, false, end));
                     self.advance(token);
                 }
                 Err(reason) => self.report(token, Err(reason)),
@@ -197,12 +200,13 @@ impl HandshakeWorker {
 
     /// Advances the handshake of `token` as far as possible without blocking.
     fn advance(&mut self, token: u64) {
-        let Some((mut stream, mut connection, mut is_started, end)) = self.open.remove(&token) else {
+        let Some((mut stream, mut connection, security, mut is_started, end)) = self.open.remove(&token)
+        else {
             return;
         };
         let outcome = loop {
             if !connection.is_handshaking() && !connection.wants_write() {
-                if let Some(reason) = self.security.disagrees(&connection) {
+                if let Some(reason) = security.disagrees(&connection) {
                     break Err(reason.to_owned());
                 }
                 break Ok(Some(connection));
@@ -210,13 +214,14 @@ impl HandshakeWorker {
             let step = if is_started {
                 connection.complete_io(&mut stream).map(|_| true)
             } else {
-                self.security.confirm_start(&mut stream)
+                security.confirm_start(&mut stream)
             };
             match step {
                 Ok(true) => is_started = true,
                 Ok(false) => break Ok(None),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    self.open.insert(token, (stream, connection, is_started, end));
+                    self.open
+                        .insert(token, (stream, connection, security, is_started, end));
                     return;
                 }
                 Err(error) => break Err(cause(&error)),

@@ -14,7 +14,8 @@ use rcgen::{
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig, ServerConnection, StreamOwned};
 use tally_clients::{
-    CodecFactory, Control, Endpoint, FetchError, Options, RequestList, RetryPolicy, Tls, TlsFiles, fetch, run,
+    CodecFactory, Control, Endpoint, Exchange, FetchError, Options, RequestList, Response, RetryPolicy,
+    Script, Tls, TlsFiles, fetch, run, run_script,
 };
 
 use crate::options;
@@ -307,4 +308,59 @@ fn a_file_that_cannot_be_used_is_named() {
         assert!(error.contains(".pem: "), "{error}");
     }
     assert!(Tls::new("no name", &with(vec![ca], None)).is_err());
+}
+
+/// One user that sends a request to each of these origins, the last first, and keeps the statuses.
+struct Tour {
+    origins: Vec<Option<usize>>,
+    is_waiting: bool,
+    statuses: Vec<u16>,
+}
+
+impl Script for Tour {
+    fn peek(&self) -> Option<(u64, u32)> {
+        (!self.is_waiting && !self.origins.is_empty()).then_some((0, 0))
+    }
+
+    fn origin(&self, _: u32) -> Option<usize> {
+        *self.origins.last()?
+    }
+
+    fn take(&mut self, bytes: &mut Vec<u8>) -> u64 {
+        self.is_waiting = true;
+        bytes.extend_from_slice(GET);
+        0
+    }
+
+    fn on_redirect(&mut self, _: u32, _: &[u8], _: &Response, _: &mut Vec<u8>) {}
+
+    fn on_resolved(&mut self, _: u32, _: &[u8], exchange: Exchange) {
+        self.is_waiting = false;
+        self.origins.pop();
+        self.statuses.push(exchange.sent.status);
+    }
+}
+
+#[test]
+fn each_origin_has_its_own_tls_settings() {
+    let authority = Authority::new("origins");
+    let (demanding, open) = (authority.serve(false, true), authority.serve(false, false));
+    let identity = TlsFiles {
+        certificate: Some(authority.folder.join("client.pem")),
+        ..authority.files()
+    };
+    let anonymous = |address| endpoint(address, Tls::new("127.0.0.1", &authority.files()).unwrap());
+    let options = Options {
+        endpoint: endpoint(demanding, Tls::new("127.0.0.1", &identity).unwrap()),
+        origins: vec![anonymous(demanding), anonymous(open)],
+        retry: RetryPolicy::ONCE,
+        ..options(demanding)
+    };
+    let mut tour = Tour {
+        origins: vec![None, Some(1), Some(0), None],
+        is_waiting: false,
+        statuses: Vec::new(),
+    };
+    run_script(&options, &mut tour, &Control::new(0).unwrap()).unwrap();
+    assert_eq!(tour.statuses, [200, 0, 200, 200]);
 }

@@ -43,6 +43,7 @@ struct Converted {
     others: BTreeMap<String, usize>,
     /// See [`Recorded::stale_tokens`].
     stale_tokens: BTreeSet<String>,
+    static_files: usize,
 }
 
 /// Makes an experiment from a file of requests; none if the file is a trace.
@@ -50,7 +51,7 @@ pub(super) fn import(args: &Import, output: &Output) -> Option<Exit> {
     let made = match read(&args.file) {
         Ok(None) if !is_of_requests(args) => return None,
         Ok(None) => Err(TableError::new(
-            "this is neither a HAR file nor curl commands, which `--rate`, `--for`, `--host` and `--secrets` are for",
+            "this is neither a HAR file nor curl commands, which `--rate`, `--for`, `--host`, `--no-static` and `--secrets` are for",
             "for a trace, leave them out",
         )),
         Ok(Some(_)) if is_of_trace(args) => Err(TableError::new(
@@ -124,7 +125,11 @@ fn is_meant_as_har(file: &Path, start: &str) -> bool {
 }
 
 fn is_of_requests(args: &Import) -> bool {
-    args.host.is_some() || args.secrets.is_some() || args.rate != "10/s" || args.length != "30s"
+    args.host.is_some()
+        || args.no_static
+        || args.secrets.is_some()
+        || args.rate != "10/s"
+        || args.length != "30s"
 }
 
 fn is_of_trace(args: &Import) -> bool {
@@ -204,13 +209,29 @@ fn make(args: &Import, Source { text: source, is_har }: &Source) -> Result<Conve
             + 1;
         TableError::new(flaw.message, flaw.help).at(line)
     })?;
-    let (requests, others) = chosen(&imported.requests, args.host.as_deref())?;
+    let (mut requests, others) = chosen(&imported.requests, args.host.as_deref())?;
+    // A later request may need a value from the headers of a static file.
+    let is_static = |one: &Recorded| one.is_static && one.captures.is_empty();
+    let static_files = requests.iter().filter(|one| is_static(one)).count();
+    if args.no_static && static_files > 0 {
+        requests.retain(|one| !is_static(one));
+        imported.left_out.insert("for static files", static_files as u32);
+    }
+    if requests.is_empty() {
+        return Err(TableError::new(
+            "all requests to this server are for static files",
+            "leave out --no-static, or choose another --host",
+        ));
+    }
     if requests.len() > MOST_REQUESTS {
         let message = format!(
             "there are {} requests, and the limit is {MOST_REQUESTS}",
             requests.len()
         );
-        return Err(TableError::new(message, "import a part of the file"));
+        return Err(TableError::new(
+            message,
+            "import a part of the file, or add --no-static",
+        ));
     }
     let text = written::experiment(args, &imported.connection, &requests, *is_har)
         .map_err(|(problem, help)| TableError::new(problem, help))?;
@@ -233,6 +254,7 @@ fn make(args: &Import, Source { text: source, is_har }: &Source) -> Result<Conve
             imported,
             others,
             stale_tokens,
+            static_files,
         }),
         Err(problems) => {
             let entries = problems.into_iter().next();
@@ -292,6 +314,12 @@ fn print(args: &Import, made: &Converted, output: &Output) -> Exit {
         .collect();
     if !reasons.is_empty() {
         output.note(&format!("left out: {}", reasons.join(", ")));
+    }
+    if made.static_files > 0 && !args.no_static {
+        output.note(&format!(
+            "{} request(s) are for static files; --no-static leaves them out",
+            made.static_files
+        ));
     }
     if !made.others.is_empty() {
         let mut others: Vec<_> = made.others.iter().collect();

@@ -115,7 +115,7 @@ fn common_headers<'a>(requests: &[&'a Recorded]) -> Result<Vec<&'a Pair>, Wrong>
 fn too_large() -> Wrong {
     (
         format!("the experiment would be larger than {} MiB", MAX_FILE_BYTES >> 20),
-        "import fewer requests, for example without static files or large bodies".to_owned(),
+        "import fewer requests, for example with --no-static or without large bodies".to_owned(),
     )
 }
 

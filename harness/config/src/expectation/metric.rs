@@ -36,7 +36,7 @@ impl MetricRef {
                 Form::Bytes => Unit::Bytes,
                 Form::Levels | Form::Counter => Unit::Count,
                 Form::Share => Unit::Share,
-                Form::Number => Unit::Number,
+                Form::Number | Form::Numbers => Unit::Number,
             },
         }
     }

@@ -8,8 +8,8 @@ use crate::{MetricRef, Sample, Term};
 
 type Parsed<T> = Result<T, Diagnostic>;
 
-const FUNCTIONS: [&str; 10] = [
-    "p50", "p90", "p95", "p99", "avg", "min", "max", "median", "rate", "count",
+const FUNCTIONS: [&str; 11] = [
+    "p50", "p90", "p95", "p99", "avg", "min", "max", "median", "rate", "count", "sum",
 ];
 
 /// A name without parentheses: one value, or the slowest of the faults or scale-ups.
@@ -18,7 +18,7 @@ pub(crate) fn bare(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Term> {
     let function = match metric.form() {
         Form::Share | Form::Counter | Form::Number | Form::Time => Function::Value,
         Form::Times(DurationOf::Fault | DurationOf::ScaleUp) => Function::Max,
-        Form::Times(DurationOf::Request) | Form::Bytes | Form::Levels => {
+        Form::Times(DurationOf::Request) | Form::Bytes | Form::Levels | Form::Numbers => {
             return Err(Diagnostic::new("F0502", format!("`{name}` has many values"))
                 .at(span)
                 .label("which of them?")
@@ -36,6 +36,15 @@ pub(crate) fn bare(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Term> {
 pub(crate) fn metric(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Metric> {
     if let Some(metric) = metrics.iter().find(|metric| metric.name() == name) {
         return Ok(*metric);
+    }
+    if let Some(own) = metrics
+        .iter()
+        .find(|metric| metric.as_custom().is_some_and(|(own, _)| own == name))
+    {
+        return Err(Diagnostic::new("F0503", format!("unknown metric `{name}`"))
+            .at(span)
+            .label("no such metric")
+            .help(format!("write `{}`", own.name())));
     }
     if let Some((_, instead)) = other_names(metrics).find(|(other, _)| *other == name) {
         return Err(Diagnostic::new("F0506", format!("`{name}` is not a metric"))
@@ -72,6 +81,7 @@ pub(crate) fn function(name: &str, span: Span) -> Parsed<Function> {
         "median" => Function::Median,
         "rate" => Function::Rate,
         "count" => Function::Count,
+        "sum" => Function::Sum,
         _ => return percentile(name, span),
     };
     Ok(function)
@@ -121,6 +131,11 @@ pub(crate) fn fits(metric: MetricRef, span: Span) -> Parsed<()> {
             .help(help))
     };
     match (metric.function, metric.sample) {
+        (_, Sample::One(inner)) if inner.as_custom().is_some() => Ok(()),
+        (Function::Sum, _) => wrong(
+            "only a custom metric has a sum".to_owned(),
+            "write `sum(metric.NAME)`".to_owned(),
+        ),
         (Function::Rate | Function::Count, Sample::One(inner)) if inner.form() != Form::Counter => {
             let text = format!("`{metric}` would count something that is not a counter");
             wrong(text, "write a counter such as `rate(refused)`".to_owned())

@@ -8,6 +8,9 @@ use crate::diagnose::{Diagnostics, Draft, Place, did_you_mean, quoted};
 use crate::document::{Entry, Node, Value, override_value};
 use crate::scheme::{Environment, Scheme};
 
+/// The most keys that the help for an unknown one lists.
+const MAX_LISTED: usize = 8;
+
 /// A table of the file, with the declarations of its keys. Keys are looked up by their documented names, however the file
 /// spells them. Reading an invalid value reports it and returns `None`, so that the caller can go on.
 #[derive(Clone, Debug)]
@@ -183,6 +186,10 @@ impl Reader {
         let near = did_you_mean(&written, self.missing_keys().map(|key| key.name));
         let help = match near.or_else(|| did_you_mean(&written, names())).or_else(by_alias) {
             Some(name) => format!("did you mean `{name}`?"),
+            None if self.keys.len() > MAX_LISTED => {
+                let nearest = quoted(tally_base::nearest(&written, names(), 3), ", ");
+                format!("the nearest keys are {nearest}; `tally explain` lists all")
+            }
             None => format!("{title} has {}", quoted(names(), ", ")),
         };
         let message = format!("unknown key `{key}` in {title}");
@@ -217,6 +224,11 @@ impl Reader {
     /// Whether the file gives the key.
     pub fn has(&self, name: &str) -> bool {
         self.entry(name).is_some()
+    }
+
+    /// Each key as written, with its unparsed value.
+    pub(crate) fn nodes(&self) -> impl Iterator<Item = (&str, &Node)> {
+        self.entries.iter().map(|entry| (entry.key.as_str(), &entry.node))
     }
 
     /// The unparsed value of a key.

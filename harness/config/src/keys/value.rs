@@ -22,7 +22,8 @@ impl<'a> Field<'a> {
 
     /// The documented name of a value of [`Kind::Choice`].
     pub fn choice(&self, diagnostics: &mut Diagnostics) -> Option<&'static str> {
-        let (text, key) = (self.text(diagnostics)?, self.name);
+        let node = self.node.as_text();
+        let (text, key) = (self.element(&node).text(diagnostics)?, self.name);
         let Kind::Choice { of, aliases, instead } = self.kind else {
             return None;
         };
@@ -137,16 +138,19 @@ impl<'a> Field<'a> {
                 (Value::Array(items), Kind::Headers) if !items.is_empty() => items,
                 _ => std::slice::from_ref(&entry.node),
             };
-            pairs.extend(nodes.iter().filter_map(|node| match node.text() {
-                Some(_) => T::from_value(
+            pairs.extend(nodes.iter().map(Node::as_text).filter_map(|node| {
+                if node.text().is_none() && !matches!(self.kind, Kind::Values) {
+                    return node
+                        .wrong_type(format!("the values of `{}` are strings", self.name), diagnostics);
+                }
+                T::from_value(
                     &Field {
                         name: &entry.key,
-                        node,
+                        node: &node,
                         ..*self
                     },
                     diagnostics,
-                ),
-                None => node.wrong_type(format!("the values of `{}` are strings", self.name), diagnostics),
+                )
             }));
         }
         Some(pairs)
@@ -172,10 +176,21 @@ impl<'a> Field<'a> {
 
 impl FromValue for String {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let node = field.node.as_text();
         let text = match field.kind {
             Kind::Choice { .. } => field.choice(diagnostics)?,
+            Kind::Text => field.element(&node).text(diagnostics)?,
             _ => field.text(diagnostics)?,
         };
+        if matches!(field.kind, Kind::Label)
+            && (text.trim().is_empty() || text.chars().count() > 100 || text.contains(char::is_control))
+        {
+            diagnostics
+                .at(&node.place, "F0301", "this is not a name")
+                .label("here")
+                .help("a name has 1 to 100 characters on one line");
+            return None;
+        }
         let is_name = matches!(field.kind, Kind::Name | Kind::Names | Kind::Folder);
         let fits = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
         if is_name && !((1..=40).contains(&text.len()) && text.bytes().all(fits)) {
@@ -324,7 +339,7 @@ impl<T: FromValue> FromValue for Vec<T> {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         let (name, node) = (field.name, field.node);
         let items = match (&node.value, field.kind) {
-            (_, Kind::Pairs | Kind::Headers) => return field.pairs(diagnostics),
+            (_, Kind::Pairs | Kind::Headers | Kind::Values) => return field.pairs(diagnostics),
             (Value::Array(items), Kind::Counts) => {
                 field.check_counts(items, diagnostics).map(|()| &items[..])?
             }
@@ -341,6 +356,9 @@ impl<T: FromValue> FromValue for Vec<T> {
         let read = |item: &Node| match (field.kind, item.text()) {
             (Kind::Tables(_) | Kind::Counts, _) | (_, Some(_)) => {
                 T::from_value(&field.element(item), diagnostics)
+            }
+            (Kind::Texts, _) if item.as_text().text().is_some() => {
+                T::from_value(&field.element(&item.as_text()), diagnostics)
             }
             _ => item.wrong_type(format!("`{name}` is a list of strings"), diagnostics),
         };

@@ -45,6 +45,7 @@ keys! {
     }
     @instead {
         "duration" => "use `phases`: `phases = { measure = \"30s\" }`",
+        "vus" | "users" | "stages" | "iterations" => "`users`, `stages` and `iterations` are keys of a `[[load]]`",
         "scenarios" => "use `[[load]]` tables",
         "thresholds" => "use `[[expect]]` tables",
     }
@@ -140,7 +141,12 @@ pub(super) fn read(
     };
     let faults;
     (faults, places.faults) = fault_tables.iter().filter_map(read_fault).unzip();
-    let expectations = read_expectations(&keys.expect, &keys.fault, format, &mut places, diagnostics);
+    let metrics = [
+        format.metrics(),
+        super::custom_metrics::of(service.as_ref(), &places.loads, diagnostics),
+    ]
+    .concat();
+    let expectations = read_expectations(&keys.expect, &keys.fault, &metrics, &mut places, diagnostics);
     let plugin = format.plugin.filter(|_| service.is_none());
     let compare = keys.compare.map(|table| {
         places.gates = table.place_of("fail_if");
@@ -186,7 +192,7 @@ pub(super) fn read(
 fn read_expectations(
     tables: &[Table<ExpectKeys>],
     faults: &[Reader],
-    format: &Format,
+    metrics: &[crate::Metric],
     places: &mut Places,
     diagnostics: &mut Diagnostics,
 ) -> Vec<expect::Expectation> {
@@ -196,7 +202,7 @@ fn read_expectations(
         .filter_map(|table| table.node("name")?.text())
         .collect();
     let read = |table: &Table<_>| {
-        let expectation = expect::read(table, &names, &format.metrics(), diagnostics)?;
+        let expectation = expect::read(table, &names, metrics, diagnostics)?;
         places.expectations.push(table.place_of("that"));
         places.expectation_tables.push(table.reader.clone());
         Some(expectation)
@@ -228,7 +234,8 @@ fn read_loads(
             None => Some(Extension::default()),
         };
         let spec = if is_service {
-            table.keys.requests.0.to_spec(table, diagnostics)
+            let target = service.as_ref().and_then(|service| service.url.as_ref());
+            table.keys.requests.0.to_spec(table, target, diagnostics)
         } else {
             table.refuse_all(RequestKeys::SECTION, NEEDS_TARGET, diagnostics);
             None
@@ -239,7 +246,12 @@ fn read_loads(
             continue;
         };
         match (&mut service, spec) {
-            (Some(service), Some(spec)) => service.loads.push(RequestSpec { think, ..spec }),
+            (Some(service), Some(spec)) => {
+                service
+                    .checks
+                    .extend(table.keys.requests.0.to_check(&name, &spec, table, diagnostics));
+                service.loads.push(RequestSpec { think, ..spec });
+            }
             (Some(_), None) => continue,
             (None, _) => {}
         }

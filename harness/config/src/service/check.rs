@@ -65,7 +65,7 @@ choices! {
 keys! {
     pub(crate) struct CheckKeys in "[[check]]" {
         /// The name of the check, shown in reports.
-        name: Option<String> = Kind::Name, required;
+        name: Option<String> = Kind::Label, required;
         /// A condition on a response: `status == 201 && json('$.key') == id`.
         that: Option<(String, Node)>, required;
         /// Check only the responses to this load, or to one of its steps: `shopper.read`. Default: all loads.
@@ -87,7 +87,10 @@ keys! {
         /// after: the nodes of a cluster that each write is read back from.
         nodes: Nodes, default "any";
     }
-    @instead { "status" | "expect" => "put the whole condition in `that`: `that = \"status == 200\"`" }
+    @instead {
+        "status" | "expect" => "put the whole condition in `that`: `that = \"status == 200\"`",
+        "tolerate" => "it is a key of the load or of a step, for all their checks together",
+    }
 }
 
 /// Reads the checks of a file; their conditions are about gRPC responses if `is_grpc`.
@@ -107,7 +110,7 @@ pub(crate) fn read_checks(
             .and_then(|(text, node)| condition(text, node, table, is_grpc, diagnostics));
         let content = Content {
             headers: keys.headers.clone(),
-            body: keys.body.clone(),
+            body: keys.body.clone().map(super::structured::Structured),
             ..Content::default()
         };
         let request = content.complete(keys.request.as_ref(), table, diagnostics);

@@ -140,7 +140,7 @@ impl Connection {
 
 keys! {
     pub(crate) struct ClientKeys in "[target]" {
-        /// The protocol of the requests: `http`, `redis` or `postgres`.
+        /// The protocol of the requests: `http`, `grpc`, `redis` or `postgres`.
         /// Default: that of `url`, otherwise `http`.
         protocol: Option<String>;
         /// redis, postgres: the user to log in as. Default: that of `url`, otherwise `default` or `postgres`.
@@ -250,7 +250,11 @@ impl ClientKeys {
         url: Option<&Url>,
         diagnostics: &mut Diagnostics,
     ) {
-        let fits = |name: &str| scheme.map_or(name == "http", |scheme| scheme.names.contains(&name));
+        let is_of_http = |name: &str| {
+            matches!(name, "http" | "grpc")
+                || matches!(name, "https" | "grpcs") && url.is_some_and(|url| url.secure)
+        };
+        let fits = |name: &str| scheme.map_or(is_of_http(name), |scheme| scheme.names.contains(&name));
         let is_http_url = url.is_some_and(|url| url.scheme.is_none());
         if target.has("driver") {
             target.no_effect(
@@ -272,7 +276,7 @@ impl ClientKeys {
             target
                 .invalid("protocol", "F0210", message, diagnostics)
                 .label("here")
-                .help("write `redis` or `postgres`, either here or as the scheme of `url`; other protocols need a `driver`");
+                .help("write `http`, `grpc`, `redis` or `postgres`, either here or as the scheme of `url`; other protocols need a `driver`");
         }
         if scheme.is_some() {
             target.refuse(

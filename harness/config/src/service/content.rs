@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 
 use tally_request::{Part, Request, Template};
 
+use super::structured::Structured;
 use crate::diagnose::Diagnostics;
 use crate::keys;
 use crate::keys::{Kind, Reader, Table};
@@ -17,8 +18,8 @@ keys! {
         /// Request headers, in addition to those of `[target]`. A list repeats a header. An empty `accept`, `user-agent` or
         /// `content-type` is not sent.
         headers: Vec<(String, Template)> = Kind::Headers;
-        /// The request body.
-        body: Option<Template>;
+        /// The request body. A table or a list is sent as JSON.
+        body: Option<Structured>;
         /// A file with the request body, instead of `body`. A text file may contain placeholders; a binary file is sent unchanged.
         body_file: Option<PathBuf>;
         /// The fields of a URL-encoded form, instead of `body`: `{ user = "{{ row.user }}" }`. A list repeats a field.
@@ -83,7 +84,7 @@ impl Content {
             table.not_both([first, second], &message, "leave one of them out", diagnostics);
         }
         request.headers = self.headers.clone();
-        request.body = self.body.clone().or(request.body);
+        request.body = self.body.as_ref().map(|body| body.0.clone()).or(request.body);
         request.body_file = self.body_file.clone();
         request.parts = self
             .multipart
@@ -97,6 +98,20 @@ impl Content {
                 .map(|field| (field.0.clone(), field.1.clone()))
                 .collect();
             request.body = Template::form(&fields).ok();
+        }
+        let is_type = |(name, value): &(String, Template), kind: &str| {
+            name.eq_ignore_ascii_case("content-type") && value.text().starts_with(kind)
+        };
+        if table.has("multipart") {
+            request
+                .headers
+                .retain(|header| !is_type(header, "multipart/form-data"));
+        } else if request
+            .headers
+            .iter()
+            .any(|header| is_type(header, "application/x-www-form-urlencoded"))
+        {
+            return Some(request);
         }
         // An empty type overrides that of `[target]`; the real one has the boundary, and is added with the body.
         for (key, kind) in [("form", "application/x-www-form-urlencoded"), ("multipart", "")] {

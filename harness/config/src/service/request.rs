@@ -8,12 +8,12 @@ use tally_workloads::Fingerprint;
 
 use super::content::Content;
 use super::model::{ModelKeys, ModelSpec};
-use super::scenario::{self, Scenario, ScenarioKeys};
-use super::variables::{OF_MODELS, if_declared, located, require_in_request};
+use super::scenario::{self, Addressed, ResponseKeys, Scenario, ScenarioKeys};
+use super::variables::{OF_MODELS, counters, if_declared, located, require_in_request};
 use crate::diagnose::Diagnostics;
 use crate::document::Value;
 use crate::keys::{Field, Flat, FromValue, Kind, Reader, Table};
-use crate::{Think, choices, keys};
+use crate::{Iterations, ServiceCheck, Think, Url, choices, keys};
 
 /// The requests of a load.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,9 +44,26 @@ pub struct RequestSpec {
     /// A hash of what its files contain; see [`RequestSpec::set_contents`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contents: Option<String>,
+    /// The limits on its iterations.
+    #[serde(default, skip_serializing_if = "Iterations::is_default")]
+    pub iterations: Iterations,
+    /// How many of a million checked responses may fail their checks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tolerate: Option<u32>,
+    /// Whether every exchange is kept in full, for `--once`.
+    #[serde(skip)]
+    pub is_traced: bool,
 }
 
 impl RequestSpec {
+    /// The samples of custom metrics that its steps take.
+    pub fn samples(&self) -> impl Iterator<Item = &scenario::Capture> {
+        self.scenario
+            .iter()
+            .flat_map(|scenario| &scenario.steps)
+            .flat_map(|step| &step.metrics)
+    }
+
     /// The files with request bodies.
     pub fn body_files(&self) -> impl Iterator<Item = &Path> {
         self.requests.iter().flat_map(|request| {
@@ -132,6 +149,9 @@ pub struct Data {
     pub file: PathBuf,
     /// Which row comes next.
     pub order: RowOrder,
+    /// The names of its columns, if the file has no header.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub columns: Vec<String>,
 }
 
 choices! {
@@ -158,15 +178,21 @@ keys! {
     pub(crate) struct RequestKeys in "[[load]]" {
         /// The method and path of the request to your service: `POST /orders`. Placeholders: `{{ id }}`, `{{ n }}`,
         /// `{{ row.COLUMN }}`, `{{ env.VARIABLE }}`.
-        request: Option<Request>;
+        request: Option<Addressed>;
         /// Its headers and body.
         content: Flat<Content>;
+        /// Its checks and metrics.
+        response: Flat<ResponseKeys>;
+        /// The limits on its iterations.
+        iterations: Flat<Iterations>;
         /// Several requests that are sent in rotation, instead of `request`.
         requests: Vec<Table<ListedRequest>>;
         /// A scenario.
         scenario: Flat<ScenarioKeys>;
-        /// A CSV or JSON Lines file that supplies one row per request or iteration, or with `login` one per user. The path is relative to the experiment file.
+        /// A CSV, JSON or JSON Lines file that supplies one row per request or iteration, or with `login` one per user. The path is relative to the experiment file.
         data: Option<PathBuf>;
+        /// The names of the columns of `data`, if it is a CSV file without a header: `["user", "password"]`.
+        columns: Vec<String>;
         /// The order in which the rows of `data` are used.
         rows: RowOrder, default "circular";
         /// Declares that `request` writes a key: `{ key = "{{ row.key }}", value = "{{ id }}" }`. Every value must be unique.
@@ -189,6 +215,7 @@ keys! {
         /// Its headers and body.
         content: Flat<Content>;
     }
+    @instead { "name" | "check" | "weight" | "capture" | "think" => "it is a key of a step: write `steps` instead of `requests`" }
 
     pub(crate) struct Write in "`writes`" {
         /// The key that is written: `{{ row.key }}`.
@@ -206,8 +233,35 @@ keys! {
 }
 
 impl RequestKeys {
-    /// Combines the keys of `load`.
-    pub(crate) fn to_spec(&self, load: &Reader, diagnostics: &mut Diagnostics) -> Option<RequestSpec> {
+    /// The `check` of the load `name`, unless it belongs to the only step of its scenario.
+    pub(crate) fn to_check(
+        &self,
+        name: &str,
+        spec: &RequestSpec,
+        load: &Reader,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<ServiceCheck> {
+        let conditions = self
+            .response
+            .0
+            .check
+            .as_ref()
+            .filter(|_| spec.scenario.is_none() || load.has("steps"))?;
+        Some(ServiceCheck {
+            name: name.to_owned(),
+            that: conditions.to_check(load, spec.requests.iter().any(Request::is_call), diagnostics)?,
+            load: Some(name.to_owned()),
+            after: None,
+        })
+    }
+
+    /// Combines the keys of `load`. `target` is the URL of the service, if the file has it.
+    pub(crate) fn to_spec(
+        &self,
+        load: &Reader,
+        target: Option<&Url>,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<RequestSpec> {
         let model = self.model.0.to_spec(load, Self::SECTION, diagnostics);
         if load.has("model") {
             return model.map(|(model, requests)| RequestSpec {
@@ -216,8 +270,8 @@ impl RequestKeys {
                 ..RequestSpec::default()
             });
         }
-        load.only_with(&["clear_cookies"], "steps", diagnostics);
-        load.only_with(&["rows"], "data", diagnostics);
+        load.only_with(&["clear_cookies", "on_failure"], "steps", diagnostics);
+        load.only_with(&["rows", "columns"], "data", diagnostics);
         if load.scheme.is_some() {
             load.refuse(
                 &["targets"],
@@ -228,25 +282,47 @@ impl RequestKeys {
         let data = self.data.clone().map(|file| Data {
             file,
             order: self.rows,
+            columns: self.columns.clone(),
         });
-        if scenario::KEYS.iter().any(|key| load.has(key)) {
-            let (scenario, requests) = scenario::read(
-                &self.scenario.0,
-                self.request.as_ref(),
-                &self.content.0,
-                load,
-                diagnostics,
-            );
-            return Some(RequestSpec {
+        let is_scenario = scenario::KEYS.iter().any(|key| load.has(key))
+            || !counters(load).is_empty()
+            || self
+                .request
+                .as_ref()
+                .is_some_and(|own| own.other_origin(target).is_some());
+        let spec = if is_scenario {
+            let own = scenario::OwnKeys {
+                scenario: &self.scenario.0,
+                request: self.request.as_ref(),
+                content: &self.content.0,
+                response: &self.response.0,
+            };
+            let (scenario, requests) = scenario::read(&own, target, load, diagnostics);
+            RequestSpec {
                 requests,
                 scenario: Some(scenario),
-                data,
                 ..RequestSpec::default()
-            });
-        }
+            }
+        } else {
+            self.to_plain_spec(load, diagnostics)?
+        };
+        Some(RequestSpec {
+            data,
+            iterations: self.iterations.0,
+            tolerate: self.response.0.tolerate.map(|share| share.0),
+            ..spec
+        })
+    }
+
+    /// A load whose requests are independent of each other.
+    fn to_plain_spec(&self, load: &Reader, diagnostics: &mut Diagnostics) -> Option<RequestSpec> {
         require_in_request(load, &[], diagnostics);
         self.refuse_generated_keys(load, diagnostics);
-        let mut requests = Vec::from_iter(self.content.0.complete(self.request.as_ref(), load, diagnostics));
+        let mut requests = Vec::from_iter(self.content.0.complete(
+            self.request.as_ref().map(|own| &own.request),
+            load,
+            diagnostics,
+        ));
         for table in &self.requests {
             requests.extend(
                 table
@@ -304,7 +380,6 @@ impl RequestKeys {
             register,
             capture: self.capture.clone(),
             targets: self.targets.clone(),
-            data,
             ..RequestSpec::default()
         })
     }
@@ -332,7 +407,7 @@ impl RequestKeys {
 
 impl FromValue for Template {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        let template = Self::parse(field.text(diagnostics)?);
+        let template = Self::parse(field.element(&field.node.as_text()).text(diagnostics)?);
         located(
             if_declared(template, field.parent, Self::unknown_variables),
             field.node,

@@ -1,19 +1,25 @@
 //! A scenario: the steps that each user of a load takes.
 
+mod flow;
 mod keys;
 mod read;
 #[cfg(test)]
 mod tests;
+mod values;
 
-use std::ops::Range;
+use std::ops::{Not, Range};
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_request::{Check, Name, Request, Template};
 
 use crate::choices;
 use crate::think::Think;
+pub use flow::{Block, Branch, Flow, MAX_PASSES, Repeat};
+pub(crate) use keys::ResponseKeys;
 pub(crate) use keys::ScenarioKeys;
-pub(super) use read::{KEYS, read};
+pub(super) use read::{KEYS, OwnKeys, read};
+pub(crate) use values::Addressed;
 
 /// The steps of a load. They have the same indices as its [requests](crate::RequestSpec::requests): setup, login, iteration, teardown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,8 +28,14 @@ pub struct Scenario {
     pub steps: Vec<Step>,
     /// The steps that log a user in; those before them are the setup.
     pub login: Range<usize>,
-    /// An iteration takes one branch of each of these choices, in order. A plain step is a choice with one branch.
-    pub flow: Vec<Vec<Branch>>,
+    /// An iteration.
+    pub flow: Flow,
+    /// The setup, the login and the teardown, unless all three are plain lists of steps.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub other_flows: Option<[Flow; 3]>,
+    /// Those of [`COUNTERS`](crate::COUNTERS) that it uses.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub counters: Vec<String>,
     /// The first step of the teardown.
     pub teardown: usize,
     /// The variables that are set at the start of each iteration.
@@ -37,19 +49,10 @@ pub struct Scenario {
     pub(crate) at_effects: Vec<String>,
 }
 
-/// One way through a choice.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Branch {
-    /// Its share of the choice's iterations, relative to the other branches.
-    pub weight: u32,
-    /// Its steps; may be none.
-    pub steps: Range<usize>,
-}
-
 /// What a step does besides its request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
-    /// Unique in its load.
+    /// Steps of one name are reported together.
     pub name: String,
     /// The variables that are set before the request, in order.
     pub set: Vec<(String, Template)>,
@@ -63,6 +66,21 @@ pub struct Step {
     pub effect: Option<Effect>,
     /// The variables that its `body_file` may use, separated by spaces.
     pub file_variables: String,
+    /// The scheme, host and port of its request, if that names them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Template>,
+    /// The samples of custom metrics that it takes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub metrics: Vec<Capture>,
+    /// How many of a million responses may fail their checks, instead of the load's share.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tolerate: Option<u32>,
+    /// Whether the user goes on if it fails.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub continues: bool,
+    /// Whether a run can pass without reaching it.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub is_optional: bool,
 }
 
 /// A variable that is taken from a response.
@@ -100,29 +118,86 @@ impl Scenario {
         &self.steps[self.login.start..self.teardown]
     }
 
+    /// The flows of the setup, the login and the teardown.
+    pub fn flows_around(&self) -> [Flow; 3] {
+        let ranges = [
+            0..self.login.start,
+            self.login.clone(),
+            self.teardown..self.steps.len(),
+        ];
+        self.other_flows
+            .clone()
+            .unwrap_or_else(|| ranges.map(|steps| vec![vec![Branch::plain(steps)]]))
+    }
+
+    /// Whether it has a setup, with or without requests.
+    pub fn has_setup(&self) -> bool {
+        self.login.start > 0
+            || self
+                .other_flows
+                .as_ref()
+                .is_some_and(|[setup, ..]| !setup.is_empty())
+    }
+
+    /// The variables that `flow` sets or captures.
+    pub fn variables_of(&self, flow: &[Vec<Branch>]) -> Vec<String> {
+        let steps = flow
+            .iter()
+            .flatten()
+            .flat_map(|branch| &self.steps[branch.steps.clone()]);
+        let of_blocks = flow::blocks(flow)
+            .into_iter()
+            .flat_map(|block| block.set.iter().chain(&block.each));
+        steps
+            .flat_map(Step::variables)
+            .chain(of_blocks.map(|(name, _)| name))
+            .cloned()
+            .collect()
+    }
+
+    /// The steps within loops that have `until`.
+    pub fn polled_steps(&self) -> Vec<usize> {
+        let blocks = self
+            .other_flows
+            .iter()
+            .flatten()
+            .chain([&self.flow])
+            .flat_map(|flow| flow::blocks(flow));
+        let branches = blocks
+            .filter(|block| block.until.is_some())
+            .flat_map(|block| block.body.iter().flatten());
+        branches.flat_map(|branch| branch.steps.clone()).collect()
+    }
+
     /// The names of all variables, sorted.
     pub fn variables(&self) -> Vec<String> {
-        let all = self
-            .steps
+        let around = self.flows_around();
+        let mut all: Vec<String> = around
             .iter()
-            .flat_map(Step::variables)
-            .chain(self.set.iter().map(|(name, _)| name));
-        let mut all: Vec<String> = all.cloned().collect();
+            .chain([&self.flow])
+            .flat_map(|flow| self.variables_of(flow))
+            .collect();
+        all.extend(
+            self.set
+                .iter()
+                .map(|(name, _)| name)
+                .chain(&self.counters)
+                .cloned(),
+        );
         all.sort();
         all.dedup();
         all
     }
 
     /// The mean number of requests of an iteration in which none fails.
-    pub(crate) fn requests_per_iteration(&self) -> f64 {
-        let mean = |choice: &Vec<Branch>| {
-            let weighted: f64 = choice
-                .iter()
-                .map(|branch| f64::from(branch.weight) * branch.steps.len() as f64)
-                .sum();
-            weighted / choice.iter().map(|branch| f64::from(branch.weight)).sum::<f64>()
-        };
-        self.flow.iter().map(mean).sum()
+    pub fn requests_per_iteration(&self) -> f64 {
+        flow::mean(&self.flow, &|_| 1.0, 0.0)
+    }
+
+    /// About how long the pauses of an iteration take, if `think` is the load's.
+    pub fn pauses(&self, think: Duration) -> Duration {
+        let step = |index: usize| self.steps[index].think.map_or(think, |own| own.max).as_secs_f64();
+        Duration::try_from_secs_f64(flow::mean(&self.flow, &step, 1.0)).unwrap_or(Duration::MAX)
     }
 
     /// The `request` of a read-back, with the load's headers as far as every write knows their variables.

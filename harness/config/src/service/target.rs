@@ -187,6 +187,12 @@ fn is_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diagnost
     if calls.is_empty() {
         let help = "no request is a gRPC call: write `request = \"GRPC shop.Orders/Create\"`, or remove it";
         target.refuse(&["proto", "import_paths"], help, diagnostics);
+        if matches!(
+            target.node("protocol").and_then(Node::text),
+            Some("grpc" | "grpcs")
+        ) {
+            target.refuse(&["protocol"], help, diagnostics);
+        }
         return false;
     }
     if let Some(other) = others.first() {
@@ -222,7 +228,9 @@ fn requests(file: &Reader) -> Vec<&Node> {
             Value::Table(entries) => {
                 let of = |name: &'static str| entries.iter().filter(move |entry| entry.key == name);
                 found.extend(of("request").chain(of("targets")).map(|entry| &entry.node));
-                let lists = ["requests", "steps", "one_of", "login", "setup", "teardown"];
+                let lists = [
+                    "requests", "steps", "one_of", "else", "login", "setup", "teardown",
+                ];
                 open.extend(lists.into_iter().flat_map(of).map(|entry| &entry.node));
                 for operation in FunctionKeys::SECTION.keys.iter().flat_map(|key| of(key.name)) {
                     match operation.node.text() {

@@ -1,6 +1,6 @@
 //! The variables of a file: which it declares, and whether they are set where templates and checks use them.
 
-use tally_request::{Check, ParseError, Template};
+use tally_request::{Check, Name, ParseError, Template};
 
 use crate::diagnose::Diagnostics;
 use crate::document::{Node, Value};
@@ -9,27 +9,76 @@ use crate::keys::Reader;
 /// The variables of a load with `model`.
 pub(super) const OF_MODELS: [&str; 3] = ["key", "value", "expected"];
 
+/// The variables that Tally sets, unless the load does: the number of the user, of the iteration in the load, and of the iteration of
+/// that user.
+pub const COUNTERS: [&str; 3] = ["vu", "iteration", "vu_iteration"];
+
 /// The variables of all loads.
 pub(crate) fn declared(file: &Reader) -> Vec<String> {
-    let (mut names, mut open): (_, Vec<&Node>) = (Vec::new(), Vec::from_iter(file.node("load")));
-    while let Some(node) = open.pop() {
+    let (declared, used) = names_in(Vec::from_iter(file.node("load").map(|node| ("load", node))));
+    [declared, used].concat()
+}
+
+/// The [`COUNTERS`] that a load uses, and does not set itself.
+pub(super) fn counters(load: &Reader) -> Vec<String> {
+    let (declared, mut used) = names_in(load.nodes().collect());
+    used.retain(|name| !declared.contains(name));
+    used
+}
+
+/// The variables that these keys declare, and the counters that they use.
+fn names_in<'a>(mut open: Vec<(&'a str, &'a Node)>) -> (Vec<String>, Vec<String>) {
+    let (mut declared, mut used) = (Vec::new(), Vec::new());
+    while let Some((key, node)) = open.pop() {
         match &node.value {
-            Value::Array(items) => open.extend(items),
+            Value::Array(items) => open.extend(items.iter().map(|item| (key, item))),
             Value::Table(entries) => {
+                // The keys within these are the user's own.
+                let is_data = matches!(
+                    key,
+                    "capture" | "set" | "each" | "metric" | "body" | "form" | "headers" | ""
+                );
                 for entry in entries {
                     match (entry.key.as_str(), &entry.node.value) {
-                        ("capture" | "set", Value::Table(own)) => {
-                            names.extend(own.iter().map(|entry| entry.key.clone()));
+                        _ if is_data => {}
+                        ("capture" | "set" | "each", Value::Table(own)) => {
+                            declared.extend(own.iter().map(|entry| entry.key.clone()))
                         }
-                        ("model", _) => names.extend(OF_MODELS.map(str::to_owned)),
-                        _ => open.push(&entry.node),
+                        ("model", _) => declared.extend(OF_MODELS.map(str::to_owned)),
+                        _ => {}
                     }
+                    let inner = match key {
+                        "metric" | "capture" => "check",
+                        _ if is_data => "",
+                        _ => &entry.key,
+                    };
+                    if key == "set" && !declared.contains(&entry.key) {
+                        declared.push(entry.key.clone());
+                    }
+                    open.push((inner, &entry.node));
                 }
+            }
+            Value::Text { text, .. } if COUNTERS.iter().any(|name| text.contains(name)) => {
+                used.extend(
+                    match key {
+                        "if" | "while" | "until" | "check" => {
+                            Check::try_from(text.clone()).map(|check| check.names())
+                        }
+                        _ => Template::parse(text).map(|template| template.names().cloned().collect()),
+                    }
+                    .unwrap_or_default(),
+                );
             }
             _ => {}
         }
     }
-    names
+    let counters = COUNTERS.map(str::to_owned).into_iter();
+    (
+        declared,
+        counters
+            .filter(|name| used.contains(&Name::Variable(name.clone())))
+            .collect(),
+    )
 }
 
 /// `parsed`, unless `unknown` finds a variable in it that is not declared in the file of `table`.
@@ -133,7 +182,7 @@ fn report_unset(
                         diagnostics
                             .at(&node.inside(start, end), "F0461", format!("`{name}` is used before it is set"))
                             .label("no value yet")
-                            .help("it is set only later, in a step that may be skipped, or in another load: capture or set it in an earlier step that always runs");
+                            .help("it is set only later, in a step that may be skipped, or in another load: capture or set it in an earlier step that always runs, or test it with `if`");
                     }
                 }
             }

@@ -87,6 +87,21 @@ pub(super) fn check(
         }
     }
     for ((load, spec), table) in loads().zip(&places.loads).filter(|_| is_complete) {
+        let is_own = |check: &ServiceCheck| {
+            check.after.is_none()
+                && check
+                    .load
+                    .as_ref()
+                    .is_none_or(|own| own.split('.').next() == Some(load))
+        };
+        if spec.scenario.is_none() && spec.capture.is_none() && !service.checks.iter().any(is_own) {
+            table.no_effect(
+                &["tolerate"],
+                "without a check",
+                "to allow errors, expect `error_rate < 5%`",
+                diagnostics,
+            );
+        }
         let has_effects = spec.scenario.as_ref().is_some_and(has_effects) && table.has("steps");
         if has_effects && service.checks_of(load, true).next().is_none() {
             table

@@ -43,6 +43,17 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
         };
         let selection = &expectation.selection;
         let nodes = &service.routed_nodes();
+        if selection.load.as_ref().is_some_and(|name| name.contains('.')) && expectation.counts_iterations() {
+            table
+                .invalid(
+                    "load",
+                    "F0210",
+                    "a step has no iterations of its own",
+                    diagnostics,
+                )
+                .label("a step")
+                .help("name its load");
+        }
         must_exist(
             "load or step",
             selection.load.as_deref(),
@@ -151,7 +162,8 @@ fn is_measured_by(key: &str, metric: Metric) -> bool {
         | M::Refused
         | M::Failed => true,
         M::SendLag | M::AnswerGap | M::TimeToFirstWrite => key != "status",
-        M::TimeToRecover | M::TimeToNewLeader => key == "load",
+        M::TimeToRecover | M::TimeToNewLeader | M::Iterations | M::IterationDuration => key == "load",
+        _ if metric.as_custom().is_some() => true,
         _ => metric.is_safety() && key == "load" || metric.is_of_requests() && key != "status",
     }
 }

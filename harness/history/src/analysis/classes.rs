@@ -56,6 +56,7 @@ pub(super) struct Class {
     followed_redirect: bool,
     is_unconfirmed: bool,
     session_expired: bool,
+    pub(super) elsewhere: bool,
     /// Whether it is a write, if the experiment says so.
     is_write: Option<bool>,
 }
@@ -115,6 +116,7 @@ impl Classes {
             followed_redirect: done.redirects > 0,
             is_unconfirmed: done.unconfirmed,
             session_expired: done.session_expired,
+            elsewhere: done.elsewhere,
             is_write: register.or(done.needs_read_back.then_some(true)),
         };
         if op.input.is_some() {
@@ -227,6 +229,10 @@ impl Classes {
             window.counts.resent += u64::from(class.is_resent) * count;
             window.counts.followed_redirect += u64::from(class.followed_redirect) * count;
             window.counts.session_expired += u64::from(class.session_expired) * count;
+            let load = self.contract.loads.get(usize::from(class.load));
+            if class.check != 0 && load.is_some_and(|load| load.tolerance_of(class.step).is_some()) {
+                window.counts.tolerated += count;
+            }
             if let Some(status) = self.status(class) {
                 window.counts.responses += count;
                 *window.statuses.entry(status).or_default() += count;

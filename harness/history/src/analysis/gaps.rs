@@ -10,7 +10,10 @@ impl Analysis {
         let spans = crate::window::merged(spans.iter().copied());
         let (mut arrivals, mut outside) = (Vec::new(), vec![None::<[u64; 2]>; spans.len() + 1]);
         self.rows.scan(&[Window::ALWAYS], |row| {
-            let Some(at) = row.arrival().filter(|_| classes[row.class as usize]) else {
+            let Some(at) = row
+                .arrival()
+                .filter(|_| classes[row.class as usize] && !self.classes.all[row.class as usize].elsewhere)
+            else {
                 return;
             };
             let next = spans.partition_point(|span| span.to < at);

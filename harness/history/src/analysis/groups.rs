@@ -27,7 +27,14 @@ impl Analysis {
             self.divide(|class| {
                 let (load, request) = (classes.load(class)?, classes.request(class));
                 Some(match classes.step(class) {
-                    Some(step) => ((class.load, class.step, ""), format!("{load}.{step}"), request),
+                    Some(step) => {
+                        // Steps of one name count together.
+                        let first = classes.contract.loads[usize::from(class.load)]
+                            .steps
+                            .iter()
+                            .position(|name| name == step);
+                        ((class.load, first, ""), format!("{load}.{step}"), request)
+                    }
                     None => ((class.load, None, request), load.to_owned(), request),
                 })
             }),
@@ -89,7 +96,10 @@ impl Analysis {
                 }
             }
         }
+        let (users, metrics) = self.summarize_users(&window.spans, &loads);
         Some(Breakdown {
+            users,
+            metrics,
             url: classes.contract.url.clone(),
             node_count: classes.contract.nodes.len(),
             loads,

@@ -25,6 +25,8 @@ pub enum Function {
     Rate,
     /// The number of values.
     Count,
+    /// The sum of the values.
+    Sum,
 }
 
 impl Function {
@@ -61,6 +63,7 @@ impl std::fmt::Display for Function {
             Self::Median => "median",
             Self::Rate => "rate",
             Self::Count => "count",
+            Self::Sum => "sum",
         })
     }
 }

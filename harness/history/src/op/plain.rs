@@ -8,6 +8,7 @@ use crate::status::{Code, Status};
 
 const CALL_OK: &[u8] = br#","fate":"ok","status":"OK","grpc":0"#;
 const COMMAND_OK: &[u8] = br#","fate":"ok","status":"OK""#;
+use crate::iteration::{Ending, Iteration};
 
 /// Whether JSON stores this byte of a string as it is.
 fn is_literal(byte: u8) -> bool {
@@ -45,6 +46,14 @@ impl RequestRecord {
             observed: None,
             output: None,
             transcript: None,
+            iteration:
+                None
+                | Some(Iteration {
+                    ending: Ending::Completed,
+                    ..
+                }),
+            ref samples,
+            elsewhere: false,
         } = self.done
         else {
             return false;
@@ -62,7 +71,7 @@ impl RequestRecord {
         else {
             return false;
         };
-        function.bytes().all(is_literal)
+        samples.is_empty() && function.bytes().all(is_literal)
     }
 
     /// Appends the history line of a plain request, without its newline.
@@ -101,6 +110,12 @@ impl RequestRecord {
         }
         if done.bytes_received > 0 {
             field(line, br#","rx":"#, done.bytes_received.into());
+        }
+        if let Some(iteration) = &done.iteration {
+            field(line, br#","iteration":{"user":"#, iteration.user.into());
+            field(line, br#","began":"#, iteration.began);
+            field(line, br#","took":"#, iteration.took);
+            line.push(b'}');
         }
         if done.needs_read_back {
             line.extend_from_slice(br#","owed":true"#);
@@ -148,6 +163,16 @@ impl PlainReader {
         done.attempts = field(rest, br#","attempts":"#)?.try_into().ok()?;
         done.bytes_sent = optional(rest, br#","tx":"#).unwrap_or(0);
         done.bytes_received = optional(rest, br#","rx":"#).unwrap_or(0);
+        done.iteration = None;
+        if let Some(user) = optional(rest, br#","iteration":{"user":"#) {
+            done.iteration = Some(Iteration {
+                user,
+                began: field(rest, br#","began":"#)?,
+                took: field(rest, br#","took":"#)?,
+                ending: Ending::Completed,
+            });
+            *rest = rest.strip_prefix(b"}")?;
+        }
         done.needs_read_back = *rest == br#","owed":true}}"#;
         (done.needs_read_back || *rest == b"}}").then_some(&self.0)
     }
@@ -216,7 +241,7 @@ mod tests {
         let function = prop_oneof!["GET /a?b?", "[ -~\u{e9}\n\x7f]{0,6}"];
         let op = (number(), any::<u16>(), function, number());
         let done = (time(), time(), time(), 0..500_u16, any::<u32>(), any::<bool>());
-        (op, done, 0..30).prop_map(|((id, load, function, intended), done, change)| {
+        (op, done, 0..36).prop_map(|((id, load, function, intended), done, change)| {
             let (sent, first_byte, end, status, attempts, needs_read_back) = done;
             let timing = Timing {
                 sent,
@@ -263,6 +288,21 @@ mod tests {
                     (done.bytes_sent, done.bytes_received) = (attempts, status.into());
                 }
                 22 => done.redirects = 1,
+                25 => done.elsewhere = true,
+                26 => done.samples.push((text(), 1.into())),
+                27..30 => {
+                    let ending = if change == 27 {
+                        Ending::Failed
+                    } else {
+                        Ending::Completed
+                    };
+                    done.iteration = Some(Iteration {
+                        user: attempts,
+                        began: intended,
+                        took: id,
+                        ending,
+                    });
+                }
                 23 => done.status = Some(Status::OK),
                 24 => done.status = Some(Status::Grpc(Code::OK)),
                 _ => {}

@@ -73,6 +73,15 @@ struct Stored<'a> {
     /// It succeeded, but its status acknowledges no write: a redirect, or an error that a check expects.
     #[serde(default, skip_serializing_if = "Not::not")]
     unconfirmed: bool,
+    /// The iteration that ended with it: its `user`, when it `began`, how long it `took`, and its `ending` unless it completed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    iteration: Option<crate::iteration::Iteration>,
+    /// The samples of custom metrics, as pairs of name and value.
+    #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
+    samples: Cow<'a, [(String, serde_json::Number)]>,
+    /// It went to another origin than the target.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    elsewhere: bool,
     /// It is an acknowledged write that must be read back.
     #[serde(default, skip_serializing_if = "Not::not")]
     owed: bool,
@@ -204,6 +213,9 @@ impl Serialize for RequestRecord {
             redirects: done.redirects,
             may_repeat: done.may_repeat,
             unconfirmed: done.unconfirmed,
+            iteration: done.iteration,
+            samples: Cow::from(&done.samples),
+            elsewhere: done.elsewhere,
             owed: done.needs_read_back,
             unmet: done.failed_check.as_ref().map(Cow::from),
             too_slow: done.too_slow,
@@ -277,6 +289,9 @@ impl<'de> Deserialize<'de> for RequestRecord {
                 needs_read_back: stored.owed && !unconfirmed,
                 failed_check: stored.unmet.map(Cow::into_owned),
                 too_slow: stored.too_slow,
+                iteration: stored.iteration,
+                samples: stored.samples.into_owned(),
+                elsewhere: stored.elsewhere,
                 session_expired: stored.session_expired,
                 observed,
                 transcript: stored.transcript.map(Cow::into_owned),

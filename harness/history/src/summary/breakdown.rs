@@ -23,6 +23,44 @@ pub struct Breakdown {
     pub nodes: Vec<Group>,
     /// The failed requests of each second, by cause.
     pub errors: BTreeMap<String, Vec<u64>>,
+    /// The loads that have virtual users.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub users: Vec<UserSummary>,
+    /// The custom metrics.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub metrics: Vec<CustomSummary>,
+}
+
+/// The virtual users of a load, and the iterations that they began in the measure phase.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct UserSummary {
+    /// The name of the load.
+    pub load: String,
+    /// How many users took part.
+    pub users: u64,
+    /// The mean number of active users in each second of the trial; empty if it is constant.
+    pub active_per_second: Vec<u64>,
+    /// The iterations in which every step succeeded.
+    pub completed: u64,
+    /// Those with a failed step.
+    pub failed: u64,
+    /// Those that did not reach their end.
+    pub interrupted: u64,
+    /// The duration of the completed ones, with their pauses.
+    pub duration: Quantiles,
+}
+
+/// The samples of a custom metric in the measure phase.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct CustomSummary {
+    /// Its name, without `metric.`.
+    pub name: String,
+    /// Whether the samples are durations, in nanoseconds.
+    pub is_duration: bool,
+    /// The number of samples.
+    pub count: u64,
+    /// `sum`, `min`, `avg`, `median`, `p95` and `max`, as far as there are samples.
+    pub values: BTreeMap<String, f64>,
 }
 
 /// The requests of one load, endpoint or node. All but the series cover the measure phase.

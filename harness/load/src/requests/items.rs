@@ -13,6 +13,8 @@ use crate::rows::Rows;
 pub(crate) struct Session {
     pub(crate) variables: Vec<Cell>,
     pub(crate) cookies: Arc<CookieJar>,
+    /// The cookies of the other origins, as far as they have set any.
+    pub(crate) other_cookies: Vec<CookieJar>,
     /// `{{ id }}` and `{{ n }}`: those of the iteration, or during a login those of the user.
     pub(crate) id: String,
     pub(crate) n: u64,

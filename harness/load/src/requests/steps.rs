@@ -3,15 +3,17 @@
 use std::sync::OnceLock;
 
 use tally_clients::Options;
-use tally_config::{Plan, Scenario, Service, Step};
+use tally_config::{COUNTERS, Plan, Scenario, Service, Step, Url};
 use tally_request::{
-    BoundCheck, BoundTemplate, Cell, CookieJar, Name, ParseError, Request, Scope, Template, Values, Within,
-    url_decode,
+    BoundCheck, Cell, CellType, CookieJar, ParseError, Request, Scope, Template, Values, url_decode,
 };
 use tally_secrets::{is_credential_field, is_credential_header, with_issued};
 use tally_trial::TrialError;
 
 use super::items::{Items, Session};
+use super::origins;
+use super::program::Program;
+use super::variables::{Assignment, assignments, indices, variable};
 use super::{BoundLoad, ReadBackCheck, RequestPosition, flawed, holds};
 use crate::inputs::Input;
 use crate::protocol::PreparedRequest;
@@ -21,14 +23,65 @@ use crate::rows::Rows;
 pub(crate) struct BoundStep {
     /// Its request and checks, as a load of one request.
     pub(crate) load: BoundLoad,
+    /// The index of its server among the [other origins](origins::urls).
+    pub(crate) origin: Option<usize>,
+    pub(crate) set: Vec<Assignment>,
+    /// Each with the name of its metric.
+    pub(crate) metrics: Vec<(String, BoundCheck)>,
     /// Each with the index of its variable.
-    pub(crate) set: Vec<(usize, BoundTemplate)>,
     pub(crate) captures: Vec<(usize, BoundCheck)>,
     /// Without its response, a read-back does not know where the item is or what it should contain.
     pub(crate) needs_response: bool,
 }
 
 impl BoundStep {
+    /// Binds the step with this `index` of the load `name`. It goes to `origin`, which has an index, or else to `authority`.
+    fn bind(
+        (name, spec): (&str, &Scenario),
+        index: usize,
+        request: &Request,
+        origin: Option<(usize, &Url)>,
+        service: &Service,
+        scope: &Scope,
+        authority: &str,
+    ) -> Result<Self, ParseError> {
+        let step = &spec.steps[index];
+        let full_name = format!("{name}.{}", step.name);
+        let prepared = match origin {
+            Some((_, url)) => PreparedRequest::to_origin(request, scope, url)?,
+            None => PreparedRequest::new(request, service, scope, authority)?,
+        };
+        let checks = checks_of(name, spec, index, service).map(|check| (&check.name, &check.that));
+        let checks = checks.chain(step.check.iter().map(|check| (&full_name, check)));
+        let checks = checks.map(|(name, check)| Ok((name.clone(), check.bind(scope)?)));
+        let captures = step
+            .captures
+            .iter()
+            .map(|capture| Ok((variable(&capture.name, scope), capture.from.bind(scope)?)));
+        let metrics = step
+            .metrics
+            .iter()
+            .map(|metric| Ok((metric.name.clone(), metric.from.bind(scope)?)));
+        let line = match &step.origin {
+            Some(origin) => request.line().replacen(' ', &format!(" {}", origin.text()), 1),
+            None => request.line(),
+        };
+        Ok(Self {
+            load: BoundLoad {
+                requests: vec![prepared],
+                lines: vec![line],
+                has_effect: step.effect.is_some(),
+                checks: checks.collect::<Result<_, ParseError>>()?,
+                ..BoundLoad::default()
+            },
+            origin: origin.map(|(index, _)| index),
+            captures: captures.collect::<Result<_, ParseError>>()?,
+            set: assignments(&step.set, scope)?,
+            metrics: metrics.collect::<Result<_, ParseError>>()?,
+            needs_response: false,
+        })
+    }
+
     pub(crate) fn request(&self) -> &PreparedRequest {
         &self.load.requests[0]
     }
@@ -43,7 +96,14 @@ pub(crate) struct BoundScenario {
     pub(crate) name: String,
     pub(crate) spec: Scenario,
     pub(crate) steps: Vec<BoundStep>,
-    pub(crate) set: Vec<(usize, BoundTemplate)>,
+    pub(crate) set: Vec<Assignment>,
+    pub(crate) program: Program,
+    /// The variables of [`COUNTERS`], as far as they are used.
+    pub(crate) counters: [Option<usize>; 3],
+    /// The variables that outlast an iteration: those of the setup and the login.
+    pub(crate) lasting: Vec<usize>,
+    /// Those that a new login replaces for a read-back.
+    of_login: Vec<usize>,
     /// The variables and the columns that hold credentials.
     pub(crate) secrets: Vec<usize>,
     secret_columns: Vec<usize>,
@@ -54,6 +114,25 @@ pub(crate) struct BoundScenario {
     /// The session that the setup ended with, and how to send further steps outside the load.
     pub(crate) prepared: OnceLock<(Session, Options)>,
     pub(crate) items: Items,
+}
+
+/// The `[[check]]`s on the responses to the step with this `index` of the load `name`.
+pub(super) fn checks_of<'a>(
+    name: &'a str,
+    spec: &'a Scenario,
+    index: usize,
+    service: &'a Service,
+) -> impl Iterator<Item = &'a tally_config::ServiceCheck> {
+    let is_iterated = (spec.login.end..spec.teardown).contains(&index);
+    let full_name = Some(format!("{name}.{}", spec.steps[index].name));
+    let own = service
+        .checks
+        .iter()
+        .filter(move |check| check.after.is_none() && check.load == full_name);
+    service
+        .checks_of(name, false)
+        .filter(move |_| is_iterated)
+        .chain(own)
 }
 
 /// Binds the load `name`, which has a scenario.
@@ -111,43 +190,25 @@ impl BoundScenario {
             key.extend(indices(templates.flat_map(Template::names), scope));
             compared.extend(indices(check.that.names().iter(), scope));
         }
-        let mut steps = Vec::new();
+        let (mut steps, urls) = (Vec::new(), origins::urls(service, scope)?);
         for (index, (step, request)) in spec.steps.iter().zip(requests).enumerate() {
             let full_name = format!("{name}.{}", step.name);
-            let is_iterated = (spec.login.end..spec.teardown).contains(&index);
-            let checks = service.checks_of(name, false).filter(|_| is_iterated);
-            let checks = checks.chain(
-                service
-                    .checks_of(&full_name, false)
-                    .filter(|check| check.load.is_some()),
-            );
-            let checks = checks
-                .map(|check| (&check.name, &check.that))
-                .chain(step.check.iter().map(|check| (&full_name, check)));
-            let bound = PreparedRequest::new(request, service, scope, authority).and_then(|prepared| {
-                let checks = checks.map(|(name, check)| Ok((name.clone(), check.bind(scope)?)));
-                let load = BoundLoad {
-                    requests: vec![prepared],
-                    lines: vec![request.line()],
-                    has_effect: step.effect.is_some(),
-                    checks: checks.collect::<Result<_, ParseError>>()?,
-                    ..BoundLoad::default()
-                };
-                let captures = step
+            let url = step
+                .origin
+                .as_ref()
+                .map(|origin| origins::url(origin, scope))
+                .transpose()?;
+            let origin = urls
+                .iter()
+                .enumerate()
+                .find(|(_, known)| Some(*known) == url.as_ref());
+            let bound = BoundStep::bind((name, spec), index, request, origin, service, scope, authority);
+            let mut bound = bound.map_err(|error| flawed(&format!("the step `{full_name}`"), error))?;
+            bound.needs_response = step.variables().any(|name| key.contains(&variable(name, scope)))
+                || bound
                     .captures
                     .iter()
-                    .map(|capture| Ok((variable(&capture.name, scope), capture.from.bind(scope)?)));
-                let captures: Vec<_> = captures.collect::<Result<_, ParseError>>()?;
-                let needs_response = step.variables().any(|name| key.contains(&variable(name, scope)))
-                    || captures.iter().any(|(variable, _)| compared.contains(variable));
-                Ok(BoundStep {
-                    load,
-                    set: bind_set(&step.set, scope)?,
-                    captures,
-                    needs_response,
-                })
-            });
-            let bound = bound.map_err(|error| flawed(&format!("the step `{full_name}`"), error))?;
+                    .any(|(variable, _)| compared.contains(variable));
             let conditions = bound.load.checks.iter().map(|(_, check)| check);
             for condition in conditions.chain(bound.captures.iter().map(|(_, from)| from)) {
                 holds(&full_name, condition, bound.request().bound.call().into_iter())?;
@@ -164,18 +225,48 @@ impl BoundScenario {
             .map(|(variable, _)| *variable)
             .collect();
         key.retain(|variable| assigned.contains(variable));
+        let set = assignments(&spec.set, scope)
+            .map_err(|error| flawed(&format!("`set` of the load `{name}`"), error))?;
+        let draw = scope.draws.next_seed();
+        let mut program = Program::compile(spec, requests, scope)
+            .map_err(|error| flawed(&format!("the steps of the load `{name}`"), error))?;
+        let [setup, login, _] = spec.flows_around().map(|flow| spec.variables_of(&flow));
+        let lasting: Vec<usize> = setup
+            .iter()
+            .chain(&login)
+            .chain(&spec.counters)
+            .map(|name| variable(name, scope))
+            .collect();
+        let of_steps: Vec<&String> = spec.steps[spec.login.clone()]
+            .iter()
+            .flat_map(Step::variables)
+            .collect();
+        let iterated = spec.variables_of(&spec.flow);
+        program.tested.retain(|variable| !lasting.contains(variable));
         Ok(Self {
             name: name.to_owned(),
             spec: spec.clone(),
             steps,
-            set: bind_set(&spec.set, scope)
-                .map_err(|error| flawed(&format!("`set` of the load `{name}`"), error))?,
+            set,
+            program,
+            lasting,
+            of_login: login
+                .iter()
+                .filter(|name| of_steps.contains(name) || !iterated.contains(name))
+                .map(|name| variable(name, scope))
+                .collect(),
+            counters: COUNTERS.map(|name| {
+                spec.counters
+                    .iter()
+                    .any(|used| used == name)
+                    .then(|| variable(name, scope))
+            }),
             secrets,
             secret_columns: credentials(&scope.columns).collect(),
             key,
             blank: Session {
-                variables: vec![Cell::from(""); scope.variables.len()],
-                draw: scope.draws.next_seed(),
+                variables: vec![Cell::empty(CellType::Unset); scope.variables.len()],
+                draw,
                 ..Session::default()
             },
             prepared: OnceLock::new(),
@@ -191,11 +282,8 @@ impl BoundScenario {
             && let Some(login) = &reader.session
         {
             session.cookies = login.cookies.clone();
-            for step in &self.steps[self.spec.login.clone()] {
-                let set = step.set.iter().map(|(index, _)| *index);
-                for index in set.chain(step.captures.iter().map(|(index, _)| *index)) {
-                    session.variables[index] = login.variables[index].clone();
-                }
+            for index in &self.of_login {
+                session.variables[*index] = login.variables[*index].clone();
             }
         }
         Some(session)
@@ -231,24 +319,6 @@ impl BoundScenario {
         };
         cells.map(Cell::text).chain(cookies).flat_map(forms).collect()
     }
-}
-
-/// The index of a variable; they are sorted.
-fn variable(name: &str, scope: &Scope) -> usize {
-    scope.variables.partition_point(|other| other.as_str() < name)
-}
-
-fn indices<'a>(names: impl Iterator<Item = &'a Name>, scope: &Scope) -> impl Iterator<Item = usize> {
-    names.filter_map(|name| match name {
-        Name::Variable(name) => Some(variable(name, scope)),
-        _ => None,
-    })
-}
-
-fn bind_set(set: &[(String, Template)], scope: &Scope) -> Result<Vec<(usize, BoundTemplate)>, ParseError> {
-    set.iter()
-        .map(|(name, value)| Ok((variable(name, scope), value.bind(scope, Within::Text)?)))
-        .collect()
 }
 
 /// The indices of the names that suggest a credential.

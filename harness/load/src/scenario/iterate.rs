@@ -5,7 +5,7 @@ use tally_clients::Exchange;
 use super::{ScenarioUsers, Steps};
 use crate::recorder::Recorder;
 use crate::requests::{BoundLoads, RequestPosition};
-use crate::users::{Behavior as _, Next, Turn};
+use crate::users::{Behavior as _, Next, Start, Turn};
 
 /// Takes one user through the iteration that begins with request `first`, and records it. `send` gets the number and the bytes of
 /// each request. Returns the next unused number.
@@ -15,7 +15,9 @@ pub fn iterate(
     recorder: &Recorder,
     send: &mut dyn FnMut(u32, &[u8]) -> Exchange,
 ) -> u32 {
-    let Some(mut users) = Steps::of(loads, first.load).map(ScenarioUsers::new) else {
+    let Some(mut users) =
+        Steps::of(loads, first.load).map(|steps| ScenarioUsers::new(steps, tally_config::Think::NONE))
+    else {
         return first.n;
     };
     let mut which = first;
@@ -23,11 +25,15 @@ pub fn iterate(
         let turn = Turn {
             which,
             user: 0,
+            lane: 0,
             global_user: 0,
             due: 0,
             is_first: which == first,
             draw: first.ordinal.into(),
         };
+        if turn.is_first && matches!(users.begin(turn), Start::Never(_)) {
+            return which.n;
+        }
         let mut bytes = Vec::new();
         users.write(turn, &mut bytes);
         let (done, next) = users.complete(turn, &send(which.n, &bytes));

@@ -56,7 +56,7 @@ pub(crate) fn item_variables(loads: &BoundLoads, load: u16, check: &ReadBackChec
         .iter()
         .chain(iterated.iter().flat_map(|step| &step.set));
     let names = scenario.spec.variables();
-    let own = set.map(|(index, _)| *index).chain(scenario.key.iter().copied());
+    let own = set.map(|set| set.variable).chain(scenario.key.iter().copied());
     own.filter(|index| check.item.contains(&Name::Variable(names[*index].clone())))
         .collect()
 }
@@ -219,7 +219,7 @@ pub(crate) fn log_in_again(loads: &BoundLoads, cx: &dyn Context) -> Result<bool,
                 steps.act_as_user(&mut session, *user);
                 session
             });
-            let sessions = untimed::run(steps, scenario.spec.login.clone(), sessions.collect(), options)?;
+            let sessions = untimed::run(steps, scenario.program.login, sessions.collect(), options)?;
             for (user, session) in users.iter().zip(sessions) {
                 scenario.items.lock().readers.entry(*user).or_default().session = session.ok();
             }

@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tally_clients::{Exchange, Response};
-use tally_history::{Cause, Completion, Outcome, Transcript};
-use tally_request::{BoundTemplate, Cell, Random, Values};
+use tally_history::{Cause, Completion, Outcome, Status, Transcript};
+use tally_request::{Cell, CellType, CookieJar, Headers, MAX_BODY, Name, Random, ResponseView, Values};
 use tally_secrets::{mask, with_issued};
 
 use crate::outcome::{completion, describe};
-use crate::requests::{BoundLoad, BoundLoads, BoundScenario, Session};
+use crate::requests::{Assignment, BoundLoad, BoundLoads, BoundScenario, Session};
+use crate::trace::Entry;
 use crate::users::Turn;
 
 /// The most bytes of a captured value.
@@ -55,9 +56,57 @@ impl<'a> Steps<'a> {
         }
     }
 
+    /// The `{{ id }}` of the setup. An id has only letters, digits and `-`, whatever the load is called.
+    pub(super) fn id(self) -> String {
+        let spell = |c: char| {
+            if c.is_ascii_alphanumeric() || c == '-' {
+                c.to_string()
+            } else {
+                format!("{:X}", u32::from(c))
+            }
+        };
+        format!(
+            "{}-{}",
+            self.loads.tag,
+            self.scenario.name.chars().map(spell).collect::<String>()
+        )
+    }
+
+    /// Sets the first of [`COUNTERS`](tally_config::COUNTERS), as far as they are used.
+    pub(super) fn set_counters(self, session: &mut Session, numbers: impl IntoIterator<Item = u32>) {
+        for (variable, number) in self.scenario.counters.iter().zip(numbers) {
+            if let Some(variable) = variable {
+                session.variables[*variable] = Cell::new(number.to_string(), CellType::Json);
+            }
+        }
+    }
+
+    pub(super) fn variable_name(self, variable: usize) -> String {
+        self.scenario.spec.variables().swap_remove(variable)
+    }
+
+    pub(super) fn lacks(self, variable: usize) -> String {
+        format!(
+            "the next step needs `{}`, which has no value",
+            self.variable_name(variable)
+        )
+    }
+
+    /// Adds a line to the trace, if there is one.
+    pub(super) fn note(self, is_failure: bool, text: impl FnOnce() -> String) {
+        if let Some(trace) = &self.loads.trace {
+            trace.add(
+                (&self.scenario.name, usize::MAX),
+                Entry::note(text(), is_failure),
+                Vec::new(),
+            );
+        }
+    }
+
     /// Gives a login the same values each time that this user takes it.
     pub(super) fn act_as_user(self, session: &mut Session, user: u32) {
-        session.id = format!("{}-{}-{user}", self.loads.tag, self.scenario.name);
+        session.id = format!("{}-{user}", self.id());
+        self.set_counters(session, [user + 1]);
         (session.n, session.row) = (user.into(), user.into());
         session.draw = Random::new(self.scenario.blank.draw, user.into()).word();
     }
@@ -76,76 +125,285 @@ impl<'a> Steps<'a> {
         session.values(&self.load.rows)
     }
 
-    pub(super) fn set(self, set: &[(usize, BoundTemplate)], session: &mut Session) {
-        for (variable, value) in set {
-            session.variables[*variable] = value.cell(&self.values(session));
+    /// The values for step `index`, with the cookies of its origin.
+    pub(super) fn values_of(self, index: usize, session: &'a Session) -> Values<'a> {
+        let mut values = self.values(session);
+        if let Some(origin) = self.scenario.steps[index].origin {
+            values.cookies = session.other_cookies.get(origin);
+        }
+        values
+    }
+
+    pub(super) fn set(self, set: &[Assignment], session: &mut Session) {
+        for assignment in set {
+            // A variable that is made of itself could otherwise grow without bound.
+            let value = Some(assignment.value(&self.values(session)))
+                .filter(|value| value.text().len() as u64 <= MAX_BODY);
+            session.variables[assignment.variable] = value.unwrap_or_else(|| Cell::empty(CellType::Unset));
         }
     }
 
-    /// Stores the cookies of a response, and updates those of the request that follows a redirect.
-    pub(super) fn store_cookies(
+    /// Stores the cookies of a response to step `index`, and updates those of the request that follows a redirect.
+    pub(super) fn observe(
         self,
+        index: usize,
         session: &mut Session,
         request: &[u8],
-        response: &Response,
+        response: Option<&Response>,
         next: Option<&mut Vec<u8>>,
     ) {
-        let next = next.map(|next| (next, session.cookies.clone()));
-        for cookie in response.set_cookies() {
-            Arc::make_mut(&mut session.cookies).store(cookie, request, self.loads.is_secure);
+        if let Some(trace) = &self.loads.trace {
+            trace.observe((&self.scenario.name, index), request, response);
+        }
+        let mut cookies = response.into_iter().flat_map(Response::set_cookies).peekable();
+        if next.is_none() && cookies.peek().is_none() {
+            return;
+        }
+        let step = &self.scenario.steps[index];
+        let jar = match step.origin {
+            None => Arc::make_mut(&mut session.cookies),
+            Some(origin) => {
+                session
+                    .other_cookies
+                    .resize_with(self.loads.origins.len(), CookieJar::default);
+                &mut session.other_cookies[origin]
+            }
+        };
+        let next = next.map(|next| (next, jar.clone()));
+        for cookie in cookies {
+            jar.store(cookie, request, step.request().bound.is_secure);
         }
         if let Some((next, before)) = next {
-            session.cookies.refresh(&before, next);
+            jar.refresh(&before, next);
         }
     }
 
-    /// Completes step `index`, and stores its captures. Also returns whether later steps can follow.
+    /// Calls `with` on the response to the `latest` step. Without one, it sees the status 0 and an empty body.
+    pub(super) fn with_response<T>(
+        self,
+        session: &Session,
+        latest: Option<(usize, &Exchange)>,
+        with: impl Fn(&ResponseView<'_>, &Values<'_>) -> T,
+    ) -> Result<T, String> {
+        let took = Duration::from_nanos(latest.map_or(0, |(_, Exchange { sent, .. })| {
+            sent.last_byte_ns.saturating_sub(sent.intended_ns)
+        }));
+        if let Some((
+            index,
+            Exchange {
+                response: Some(response),
+                ..
+            },
+        )) = latest
+        {
+            let values = self.values_of(index, session);
+            return self.scenario.steps[index]
+                .request()
+                .decode(response, took, |view| with(view, &values));
+        }
+        let headers: &Headers<'_> = &|_| None;
+        Ok(with(
+            &ResponseView::new(0, headers, &[], took),
+            &self.values(session),
+        ))
+    }
+
+    /// Completes step `index`, and stores its captures. Also returns whether it succeeded with all of them.
     pub(super) fn complete(
         self,
         index: usize,
         session: &mut Session,
         exchange: &Exchange,
     ) -> (Completion, bool) {
-        let (step, values) = (&self.scenario.steps[index], self.values(session));
-        let (done, captured) = self.evaluate(index, &values, exchange);
-        if done.outcome == Outcome::Ok {
-            let mut is_complete = true;
-            for ((variable, _), value) in step.captures.iter().zip(captured) {
-                match value {
-                    Ok(Some(value)) => session.variables[*variable] = value,
-                    _ => is_complete = false,
-                }
-            }
-            return (done, is_complete);
-        }
-        // Evidence is truncated as it is made, so it is made again once the response's own secrets are known.
-        let (mut secrets, mut has_unknown_secrets) = (
-            self.scenario.secrets(&values),
-            self.scenario.spec.login.contains(&index),
-        );
-        for ((variable, _), value) in step.captures.iter().zip(captured) {
-            if self.scenario.secrets.contains(variable) {
-                has_unknown_secrets = true;
-                secrets.extend(value.ok().flatten().map(|value| value.text().to_owned()));
-            }
-        }
-        with_issued(secrets, || {
-            let (mut done, _) = self.evaluate(index, &values, exchange);
-            let response = if let Some(status) = done
-                .status
-                .filter(|status| has_unknown_secrets && !status.is_error())
-            {
-                format!("{status} (the body is not recorded, because it may contain credentials)")
-            } else {
-                describe(exchange, step.request())
-            };
-            done.reason = done.reason.map(|reason| mask(&reason).into_owned());
-            done.transcript = done.timing.sent.map(|_| Transcript {
-                request: step.request().transcript(&values),
-                response,
+        let (step, values) = (&self.scenario.steps[index], self.values_of(index, session));
+        let (mut done, captured) = self.evaluate(index, &values, exchange);
+        let is_ok = done.outcome == Outcome::Ok;
+        if !is_ok {
+            // Evidence is truncated as it is made, so it is made again once the response's own secrets are known.
+            done = with_issued(self.secrets(index, session, &captured), || {
+                let (mut done, _) = self.evaluate(index, &values, exchange);
+                self.add_evidence(index, &values, exchange, &mut done);
+                done
             });
-            (done, false)
-        })
+        }
+        let traced = self
+            .loads
+            .trace
+            .as_ref()
+            .map(|trace| (trace, Box::new(self.traced(index, session, exchange, &captured))));
+        let (mut is_complete, mut captured) = (is_ok, captured.into_iter());
+        for (variable, _) in &step.captures {
+            let value = captured.next().and_then(Result::ok).flatten();
+            is_complete &= value.is_some();
+            // A step that is repeated after a new login, or that is read back, needs the values that it was sent with.
+            let replaces = || {
+                self.scenario.spec.steps[index].continues
+                    && !self.scenario.lasting.contains(variable)
+                    && !self.may_repeat(&done)
+            };
+            if is_ok && value.is_some() || replaces() {
+                session.variables[*variable] = value.unwrap_or_else(|| Cell::empty(CellType::Unset));
+            }
+        }
+        done.elsewhere = step.origin.is_some();
+        if !step.metrics.is_empty() {
+            is_complete &= self.sample(index, session, exchange, &mut done);
+        }
+        if let Some((trace, entry)) = traced {
+            trace.add((&self.scenario.name, index), entry.0.ended(&done), entry.1);
+        }
+        (done, is_complete)
+    }
+
+    /// Forgets what step `index` should have captured, unless that outlasts the iteration.
+    pub(super) fn forget(self, index: usize, session: &mut Session) {
+        for (variable, _) in &self.scenario.steps[index].captures {
+            if !self.scenario.lasting.contains(variable) {
+                session.variables[*variable] = Cell::empty(CellType::Unset);
+            }
+        }
+    }
+
+    /// Whether a step that ended so may be sent again after a new login.
+    fn may_repeat(self, done: &Completion) -> bool {
+        done.status.is_some_and(Status::is_unauthenticated)
+            && done.outcome == Outcome::Fail
+            && !self.scenario.spec.login.is_empty()
+    }
+
+    /// Takes the samples of step `index`. Returns false if one cannot be evaluated, which leaves the step undecided.
+    fn sample(self, index: usize, session: &Session, exchange: &Exchange, done: &mut Completion) -> bool {
+        if done.timing.sent.is_none() || matches!(done.cause, Some(Cause::Stopped | Cause::Undecided)) {
+            return true;
+        }
+        let (step, has_failed) = (&self.scenario.steps[index], done.outcome != Outcome::Ok);
+        let take = || {
+            self.with_response(session, Some((index, exchange)), |view, values| {
+let mut samples = Vec::new();
+for ((name, from), spec) in step.metrics.iter().zip(&self.scenario.spec.steps[index].metrics) {
+// A failed step has captured nothing, and its variables may be those of an earlier iteration.
+let is_own = |name: &Name| matches!(name, Name::Variable(name) if self.scenario.spec.steps[index].captures.iter().any(|own| own.name == *name));
+let is_stale = has_failed && spec.from.names().iter().any(is_own);
+if is_stale || exchange.response.is_none() && !from.is_condition() && spec.from.asks_response() {
+continue;
+}
+match from.sample(view, values) {
+Ok(value) => samples.extend(value.and_then(serde_json::Number::from_f64).map(|value| (name.clone(), value))),
+Err(_) if has_failed => {}
+Err(why) => return Err(format!("`metric.{name}`: {why}")),
+}
+}
+Ok(samples)
+}).flatten()
+        };
+        match take() {
+            Ok(samples) => done.samples = samples,
+            Err(_) if has_failed => {}
+            Err(_) => {
+                (done.outcome, done.cause, done.unconfirmed) =
+                    (Outcome::Unknown, Some(Cause::Undecided), false);
+                done.reason = with_issued(self.secrets(index, session, &[]), take).err();
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Turns a success of step `index` into a failed check, because its loop ran out.
+    pub(super) fn fail(
+        self,
+        index: usize,
+        session: &Session,
+        exchange: &Exchange,
+        done: &mut Completion,
+        why: String,
+    ) {
+        self.note(true, || why.clone());
+        if done.outcome == Outcome::Ok {
+            (done.outcome, done.cause, done.unconfirmed, done.reason) =
+                (Outcome::Unknown, Some(Cause::Check), false, Some(why));
+            with_issued(self.secrets(index, session, &[]), || {
+                self.add_evidence(index, &self.values_of(index, session), exchange, done)
+            });
+        }
+        if matches!(done.cause, Some(Cause::Check | Cause::Status)) {
+            done.failed_check.get_or_insert_with(|| {
+                format!("{}.{}", self.scenario.name, self.scenario.spec.steps[index].name)
+            });
+        }
+    }
+
+    /// The credentials of a user, with those that step `index` has just `captured`.
+    fn secrets(self, index: usize, session: &Session, captured: &[Captured]) -> Vec<String> {
+        let mut secrets = self.scenario.secrets(&self.values(session));
+        secrets.extend(
+            session
+                .other_cookies
+                .iter()
+                .flat_map(CookieJar::values)
+                .map(str::to_owned),
+        );
+        for ((variable, _), value) in self.scenario.steps[index].captures.iter().zip(captured) {
+            if let (true, Ok(Some(value))) = (self.scenario.secrets.contains(variable), value) {
+                secrets.push(value.text().to_owned());
+            }
+        }
+        secrets
+    }
+
+    /// Whether a response to step `index` may have credentials that nothing captures.
+    fn issues_secrets(self, index: usize) -> bool {
+        let mut captures = self.scenario.steps[index].captures.iter();
+        self.scenario.spec.login.contains(&index)
+            || captures.any(|(variable, _)| self.scenario.secrets.contains(variable))
+    }
+
+    fn add_evidence(self, index: usize, values: &Values<'_>, exchange: &Exchange, done: &mut Completion) {
+        let request = self.scenario.steps[index].request();
+        let response = if let Some(status) = done
+            .status
+            .filter(|status| self.issues_secrets(index) && !status.is_error())
+        {
+            format!("{status} (the body is not recorded, because it may contain credentials)")
+        } else {
+            describe(exchange, request)
+        };
+        done.reason = done.reason.take().map(|reason| mask(&reason).into_owned());
+        done.transcript = done.timing.sent.map(|_| Transcript {
+            request: request.transcript(values),
+            response,
+        });
+    }
+
+    /// Step `index` for the trace, and the credentials in it.
+    fn traced(
+        self,
+        index: usize,
+        session: &Session,
+        exchange: &Exchange,
+        captured: &[Captured],
+    ) -> (Entry, Vec<String>) {
+        let (step, spec) = (&self.scenario.steps[index], &self.scenario.spec.steps[index]);
+        let secrets = self.secrets(index, session, captured);
+        let mut entry = with_issued(secrets.clone(), || {
+            Entry::of(
+                step.request(),
+                &step.load.checks,
+                &self.values_of(index, session),
+                exchange,
+            )
+        });
+        (entry.step, entry.issues_secrets) = (Some(spec.name.clone()), self.issues_secrets(index));
+        for ((capture, (variable, _)), value) in spec.captures.iter().zip(&step.captures).zip(captured) {
+            let shown = match value {
+                Ok(Some(value)) if value.kind() == CellType::Null => "null",
+                Ok(Some(_)) if self.scenario.secrets.contains(variable) => "***",
+                Ok(Some(value)) => value.text(),
+                _ => "(nothing)",
+            };
+            entry.captures.push((capture.name.clone(), shown.to_owned()));
+        }
+        (entry, secrets)
     }
 
     /// The outcome of a step, and its captures. A missing one fails it, unless a check expects the response's error status.

@@ -1,19 +1,28 @@
 //! The steps outside the load, which are neither measured nor recorded: setup, teardown, and logins for the read-back.
 
-use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use tally_clients::{Control, Exchange, LoadError, Loop, Options, Response, RetryPolicy, Script};
+use tally_core::Context;
 use tally_trial::TrialError;
 
+use super::cursor::{Cursor, Latest, Pauses, Stop};
 use super::step::Steps;
 use crate::requests::{BoundLoads, Session};
 
 /// How long one response may take, if the load has a shorter timeout.
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// For how many nanoseconds these steps may wait in a loop without a bound. No phase ends it.
+const MAX_WAIT: u64 = 60_000_000_000;
+
 /// Runs the setup of every scenario. If one fails, those before it are torn down.
-pub(crate) fn set_up(loads: &BoundLoads, options: &Options, timeout: Duration) -> Result<(), TrialError> {
+pub(crate) fn set_up(
+    loads: &BoundLoads,
+    options: &Options,
+    timeout: Duration,
+    cx: &dyn Context,
+) -> Result<(), TrialError> {
     let options = Options {
         deadline: Duration::from_hours(24),
         retry: RetryPolicy {
@@ -26,10 +35,14 @@ pub(crate) fn set_up(loads: &BoundLoads, options: &Options, timeout: Duration) -
     for steps in Steps::all(loads) {
         let scenario = steps.scenario;
         let session = Session {
-            id: format!("{}-{}", loads.tag, scenario.name),
+            id: steps.id(),
             ..scenario.blank.clone()
         };
-        match run(steps, 0..scenario.spec.login.start, vec![session], &options)?.remove(0) {
+        match run_until(steps, scenario.program.setup, vec![session], &options, &|| {
+            cx.is_cancelled()
+        })?
+        .remove(0)
+        {
             Ok(session) => drop(scenario.prepared.set((session, options.clone()))),
             Err(why) => {
                 return Err(TrialError::Setup(
@@ -46,12 +59,7 @@ pub(crate) fn tear_down(loads: &BoundLoads) -> Vec<String> {
     let failures = Steps::all(loads).rev().filter_map(|steps| {
         let scenario = steps.scenario;
         let (session, options) = scenario.prepared.get()?;
-        match run(
-            steps,
-            scenario.spec.teardown..scenario.steps.len(),
-            vec![session.clone()],
-            options,
-        ) {
+        match run(steps, scenario.program.teardown, vec![session.clone()], options) {
             Ok(mut ended) => ended.pop()?.err(),
             Err(error) => Some(error.to_string()),
         }
@@ -59,92 +67,169 @@ pub(crate) fn tear_down(loads: &BoundLoads) -> Vec<String> {
     failures.collect()
 }
 
-/// Takes all `sessions` through the steps `range` at once. Returns each as it ended, or why a step failed.
+/// Takes all `sessions` at once through the part of the program that begins at `start`. Returns each as it ended, or why it failed.
 pub(super) fn run(
     steps: Steps<'_>,
-    range: Range<usize>,
+    start: usize,
     sessions: Vec<Session>,
     options: &Options,
 ) -> Result<Vec<Result<Session, String>>, LoadError> {
+    run_until(steps, start, sessions, options, &|| false)
+}
+
+fn run_until(
+    steps: Steps<'_>,
+    start: usize,
+    sessions: Vec<Session>,
+    options: &Options,
+    is_cancelled: &(dyn Fn() -> bool + Sync),
+) -> Result<Vec<Result<Session, String>>, LoadError> {
     let users = sessions.len() as u32;
+    let walker = |session: Session| Walker {
+        cursor: Cursor::new(start, session.draw),
+        session,
+        steps: 0..0,
+        failure: None,
+    };
     let mut script = Sequence {
         steps,
-        ready: (0..users).map(|user| (0, user)).collect(),
-        users: sessions
-            .into_iter()
-            .map(|session| (Ok(session), range.clone()))
-            .collect(),
+        is_cancelled,
+        ready: Vec::new(),
+        end: 0,
+        users: sessions.into_iter().map(walker).collect(),
     };
-    if !range.is_empty() {
+    for user in 0..users {
+        script.advance(user, None, 0);
+    }
+    let start = Instant::now();
+    if !script.ready.is_empty() {
         let options = Options {
             mode: Loop::Closed {
                 users,
                 wait_for_result: false,
             },
-            start: Instant::now(),
+            start,
             ..options.clone()
         };
         tally_clients::run_script(&options, &mut script, &Control::new(1)?)?;
     }
-    Ok(script.users.into_iter().map(|(session, _)| session).collect())
+    tally_core::sleep_until(start + Duration::from_nanos(script.end), is_cancelled);
+    Ok(script
+        .users
+        .into_iter()
+        .map(|user| user.failure.map_or(Ok(user.session), Err))
+        .collect())
+}
+
+struct Walker {
+    session: Session,
+    cursor: Cursor,
+    /// The current step, and those that a timed user would send beside it.
+    steps: std::ops::Range<usize>,
+    failure: Option<String>,
 }
 
 struct Sequence<'a> {
     steps: Steps<'a>,
-    /// Each with its remaining steps.
-    users: Vec<(Result<Session, String>, Range<usize>)>,
-    /// The due times of the users without a request in flight.
+    is_cancelled: &'a (dyn Fn() -> bool + Sync),
+    users: Vec<Walker>,
+    /// The due times of the users without a request in flight, the earliest last.
     ready: Vec<(u64, u32)>,
+    /// When the last pause is over.
+    end: u64,
+}
+
+impl Sequence<'_> {
+    /// Schedules the next request of `user`, at `now` or after the pauses before it.
+    fn advance(&mut self, user: u32, latest: Latest<'_>, now: u64) {
+        let (steps, walker, mut pauses) = (self.steps, &mut self.users[user as usize], Pauses::at(now));
+        let stop = match walker.cursor.open_loop(steps) {
+            Some(condition) if now > MAX_WAIT => Stop::Stuck(format!(
+                "the loop on `{condition}` had not ended after a minute; `repeat` sets another limit"
+            )),
+            _ if walker.steps.is_empty() => {
+                walker
+                    .cursor
+                    .advance(steps, &mut walker.session, latest, &mut pauses)
+            }
+            _ => Stop::Send(walker.steps.clone()),
+        };
+        let why = match stop {
+            Stop::Send(next) => {
+                walker.steps = next;
+                self.ready.push((pauses.end(), user));
+                return self.ready.sort_unstable_by(|a, b| b.cmp(a));
+            }
+            Stop::End => {
+                self.end = self.end.max(pauses.end());
+                return;
+            }
+            Stop::Unset(variable) => steps.lacks(variable),
+            Stop::Exhausted(why) | Stop::Stuck(why) => why,
+        };
+        walker.failure = Some(format!("in the load `{}`, {why}", steps.scenario.name));
+    }
 }
 
 impl Script for Sequence<'_> {
     fn peek(&self) -> Option<(u64, u32)> {
-        self.ready.last().copied()
+        self.ready.last().copied().filter(|_| !(self.is_cancelled)())
+    }
+
+    fn origin(&self, user: u32) -> Option<usize> {
+        self.steps.scenario.steps[self.users[user as usize].steps.start].origin
     }
 
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64 {
-        if let Some((Ok(session), left)) = self.ready.pop().map(|(_, user)| &mut self.users[user as usize]) {
-            let step = &self.steps.scenario.steps[left.start];
+        if let Some(Walker { session, steps, .. }) =
+            self.ready.pop().map(|(_, user)| &mut self.users[user as usize])
+        {
+            let step = &self.steps.scenario.steps[steps.start];
             self.steps.set(&step.set, session);
-            step.request().write(&self.steps.values(session), bytes);
+            step.request()
+                .write(&self.steps.values_of(steps.start, session), bytes);
         }
         0
     }
 
     fn on_redirect(&mut self, user: u32, request: &[u8], response: &Response, next: &mut Vec<u8>) {
-        if let (Ok(session), _) = &mut self.users[user as usize] {
-            self.steps.store_cookies(session, request, response, Some(next));
-        }
+        let Walker { session, steps, .. } = &mut self.users[user as usize];
+        self.steps
+            .observe(steps.start, session, request, Some(response), Some(next));
     }
 
     fn on_resolved(&mut self, user: u32, request: &[u8], exchange: Exchange) {
-        let (state, left) = &mut self.users[user as usize];
-        let (Ok(session), Some(step)) = (&mut *state, left.next()) else {
-            return;
-        };
-        if let Some(response) = &exchange.response {
-            self.steps.store_cookies(session, request, response, None);
+        let (walker, scenario) = (&mut self.users[user as usize], self.steps.scenario);
+        let Some(step) = walker.steps.next() else { return };
+        self.steps.observe(
+            step,
+            &mut walker.session,
+            request,
+            exchange.response.as_ref(),
+            None,
+        );
+        let (done, is_complete) = self.steps.complete(step, &mut walker.session, &exchange);
+        let spec = &scenario.spec.steps[step];
+        if is_complete || spec.continues {
+            // A login for the read-back imitates nobody, and pauses only to wait for something.
+            let is_hurried = scenario.spec.login.contains(&step) && scenario.spec.other_flows.is_none();
+            let pause = spec
+                .think
+                .filter(|_| !is_hurried)
+                .map_or(0, |think| tally_base::nanos((think.min + think.max) / 2));
+            return self.advance(user, Some((step, &exchange)), exchange.sent.last_byte_ns + pause);
         }
-        match self.steps.complete(step, session, &exchange) {
-            (_, true) => self
-                .ready
-                .extend((left.start < left.end).then_some((exchange.sent.last_byte_ns, user))),
-            (done, false) => {
-                let (load, name) = (
-                    &self.steps.scenario.name,
-                    &self.steps.scenario.spec.steps[step].name,
-                );
-                let why = done
-                    .reason
-                    .unwrap_or_else(|| "the response has nothing to capture".to_owned());
-                let evidence = done
-                    .transcript
-                    .map(|seen| format!(" ({} -> {})", seen.request, seen.response));
-                *state = Err(format!(
-                    "the step `{load}.{name}` failed: {why}{}",
-                    evidence.unwrap_or_default()
-                ));
-            }
-        }
+        let why = done
+            .reason
+            .unwrap_or_else(|| "the response has nothing to capture".to_owned());
+        let evidence = done
+            .transcript
+            .map(|seen| format!(" ({} -> {})", seen.request, seen.response));
+        walker.failure = Some(format!(
+            "the step `{}.{}` failed: {why}{}",
+            scenario.name,
+            spec.name,
+            evidence.unwrap_or_default()
+        ));
     }
 }

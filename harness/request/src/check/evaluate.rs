@@ -1,12 +1,14 @@
 //! Evaluates a condition on a response in three-valued (Kleene) logic, and gives the reason if it does not hold.
 
+mod functions;
+
 use std::cmp::Ordering;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 use super::value::Value;
-use super::{CheckOutcome, Node, Operator};
+use super::{CheckOutcome, Function, Node, Operator};
 use crate::Status;
 use crate::cell::{Cell, CellType};
 use crate::json::{Json, Kind};
@@ -60,27 +62,46 @@ pub(super) fn capture(
     view: &ResponseView<'_>,
     values: &Values<'_>,
 ) -> Result<Option<Cell>, String> {
-    if matches!(root, Node::Json(_)) && view.raw_json().is_err_and(|why| why == Unreadable::NotJson) {
-        return Ok(None);
+    let context = Context {
+        not_json_is_missing: view.status().is_gone(),
+        ..Context::new(view, values)
+    };
+    match context.extracted(root) {
+        Ok(value) if value.is_absent() && !matches!(root, Node::Apply(Function::Optional, _)) => Ok(None),
+        Ok(value) => Ok(Some(functions::cell(root, &value))),
+        Err(Unreadable::NotJson) if matches!(root, Node::Json(_) | Node::Apply(..)) => Ok(None),
+        Err(unreadable) => Err(describe(unreadable, view)),
     }
-    if let Node::Matches { left, pattern } = root {
-        return Ok(
-            extract(left, view, values)?.and_then(|value| group(pattern, &value.text()).map(Cell::from))
-        );
+}
+
+pub(super) fn sample(
+    root: &Node<Bound>,
+    view: &ResponseView<'_>,
+    values: &Values<'_>,
+) -> Result<Option<f64>, String> {
+    let context = Context {
+        not_json_is_missing: root.is_condition(),
+        ..Context::new(view, values)
+    };
+    match context.single(root) {
+        Err(Unreadable::Undecided(why)) => Err(why),
+        Ok(Value::Missing | Value::Null) | Err(Unreadable::NotJson) => Ok(None),
+        Ok(Value::Cell(text)) if text.is_empty() => Ok(None),
+        Ok(Value::Time(seconds)) => Ok(Some((seconds * 1e9).round())),
+        Ok(value) => match (value.number().map(|number| number.to_f64()), &*value.text()) {
+            (Some(number), _) if number.is_finite() => Ok(Some(number)),
+            (_, word @ ("true" | "false")) => Ok(Some(f64::from(word == "true"))),
+            _ => Err(format!("{} is not a number", value.shown())),
+        },
     }
-    Ok(extract(root, view, values)?.map(|value| {
-        let kind = match (root, &value) {
-            (Node::Json(_), Value::Text(_)) => CellType::String,
-            (Node::Json(_), _) => CellType::Json,
-            _ => CellType::Untyped,
-        };
-        Cell::new(value.text().into_owned(), kind)
-    }))
 }
 
 /// The first group of the first match; the whole match if no group takes part.
 fn group<'t>(pattern: &regex::Regex, text: &'t str) -> Option<&'t str> {
-    let groups = pattern.captures(text)?;
+    first_group(&pattern.captures(text)?)
+}
+
+fn first_group<'t>(groups: &regex::Captures<'t>) -> Option<&'t str> {
     let found = groups.iter().skip(1).flatten().next().or_else(|| groups.get(0));
     found.map(|found| found.as_str())
 }
@@ -168,7 +189,15 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 }))
             }
             _ => {
-                let value = self.value(node)?;
+                let value = match node {
+                    // A variable that holds `false`, 0 or an empty list is false, as it was in its response.
+                    Node::Name {
+                        name: name @ Bound::Variable(_),
+                        ..
+                    } if name.kind(self.values) != CellType::String => self.parsed(node).map(Value::of),
+                    _ => None,
+                };
+                let value = value.map_or_else(|| self.value(node), Ok)?;
                 Ok((!value.is_true()).then(|| Why {
                     text: format!("{} is {}", message(node), value.shown()),
                     gone: value.is_absent(),
@@ -197,7 +226,10 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
 
     fn compare(&self, left: &'a Node<Bound>, operator: Operator, right: &'a Node<Bound>) -> Truth {
         let a = match operator {
-            Operator::Contains => self.value(left)?,
+            Operator::Contains => match self.parsed(left) {
+                Some(list) if list.kind() == Kind::Array && is_given(right) => Value::Json(list),
+                _ => self.value(left)?,
+            },
             _ => self.single(left)?,
         };
         let b = self.single(right)?;
@@ -330,6 +362,15 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 Value::Missing => Value::Missing,
                 value => Value::Text(STANDARD.encode(value.text().as_bytes()).into()),
             },
+            Node::Apply(function, inner) => self.apply(function, inner)?,
+            Node::Url => {
+                let url = self
+                    .answer
+                    .source
+                    .and_then(|(request, redirected)| request.url(self.values, redirected));
+                url.map_or(Value::Missing, |url| Value::Text(url.into()))
+            }
+            Node::Name { .. } if self.is_unset(node) => Value::Missing,
             Node::Text(text) => Value::Text(text.as_str().into()),
             Node::Number(number) => Value::Number(number.clone()),
             Node::Duration(duration) => Value::Time(duration.as_secs_f64()),
@@ -363,7 +404,7 @@ pub(super) fn is_given(node: &Node<Bound>) -> bool {
         | Node::Flag(_)
         | Node::Null
         | Node::Name { .. } => true,
-        Node::Base64(inner) => is_given(inner),
+        Node::Base64(inner) | Node::Apply(_, inner) => is_given(inner),
         _ => false,
     }
 }
@@ -374,6 +415,9 @@ fn message(node: &Node<Bound>) -> String {
         Node::Status => "the status".into(),
         Node::Body => "the body".into(),
         Node::Size => "the size".into(),
+        Node::Url => "the URL".into(),
+        Node::Apply(Function::Count, inner) => format!("the count of {}", message(inner)),
+        Node::Apply(_, inner) => message(inner),
         Node::Took => "the duration".into(),
         Node::Header(name) => format!("header `{name}`"),
         Node::Json(path) => format!("`{}`", path.text()),

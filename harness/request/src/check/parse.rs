@@ -4,7 +4,7 @@ use regex::RegexBuilder;
 use tally_base::Span;
 use tally_condition::{Comparator, Expr, Kind, Quantity};
 
-use super::{Node, Operator};
+use super::{Function, Node, Operator};
 use crate::error::{ParseError, suggest};
 use crate::number::Number;
 use crate::path::Path;
@@ -16,6 +16,15 @@ const MAX_PATTERN: usize = 1 << 20;
 pub(super) const FUNCTIONS: [&str; 7] = ["header", "json", "jsonpath", "count", "base64", "cookie", "regex"];
 pub(super) const NAMES: [&str; 10] = [
     "status", "body", "size", "duration", "id", "n", "row", "env", "contains", "matches",
+];
+
+/// Functions whose names are free for variables.
+const UNRESERVED: [(&str, Function); 5] = [
+    ("pick", Function::Pick(0)),
+    ("all", Function::All),
+    ("optional", Function::Optional),
+    ("urldecode", Function::UrlDecode),
+    ("htmldecode", Function::HtmlDecode),
 ];
 
 type Parsed = Result<Node<Name>, ParseError>;
@@ -108,6 +117,21 @@ fn name(word: &str, Span { start, end }: Span) -> Parsed {
         "body" => Node::Body,
         "size" => Node::Size,
         "duration" => Node::Took,
+        "response.url" => Node::Url,
+        _ if let (variable, Some(path)) = Name::split_field(word) => {
+            if is_keyword(variable) {
+                return Err(ParseError::new(
+                    start,
+                    end,
+                    format!("`{variable}` has no fields"),
+                    "write `json('$.key')`, or `size` for the length of the body",
+                ));
+            }
+            Node::Apply(
+                Function::Field(path.to_owned()),
+                Box::new(name(variable, Span::new(start, start + variable.len()))?),
+            )
+        }
         "true" => Node::Flag(true),
         "false" => Node::Flag(false),
         "null" => Node::Null,
@@ -148,6 +172,7 @@ fn call(function: &str, span: Span, argument: &Expr<'_>) -> Parsed {
         ("header", _) => Node::Header(string(argument, "header", "header('content-type')")?.to_owned()),
         ("json" | "jsonpath", _) => Node::Json(path(argument)?),
         ("count", Kind::Call("json" | "jsonpath", inner)) => Node::Count(path(inner)?),
+        ("count", Kind::Call(..) | Kind::Name(_)) => Node::Apply(Function::Count, Box::new(node(argument)?)),
         ("count", _) => Node::Count(path(argument)?),
         ("regex", _) => Node::Regex(pattern(argument, "regex")?),
         ("cookie", _) => Node::Name {
@@ -156,11 +181,25 @@ fn call(function: &str, span: Span, argument: &Expr<'_>) -> Parsed {
             end: span.end,
         },
         ("base64", _) => Node::Base64(Box::new(node(argument)?)),
+        _ if let Some((_, known)) = UNRESERVED.into_iter().find(|(name, _)| *name == function) => {
+            if matches!(argument.kind, Kind::Text(_)) {
+                return Err(invalid(
+                    argument.span,
+                    format!("`{function}` needs a value, not a string"),
+                    format!("write `{function}(json('$.items'))`"),
+                ));
+            }
+            Node::Apply(known, Box::new(node(argument)?))
+        }
         _ => {
             return Err(invalid(
                 span,
                 format!("unknown function `{function}`"),
-                suggest(function, &FUNCTIONS, ""),
+                suggest(
+                    function,
+                    &[&FUNCTIONS[..], &UNRESERVED.map(|(name, _)| name)].concat(),
+                    "",
+                ),
             ));
         }
     })

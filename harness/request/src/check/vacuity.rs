@@ -28,6 +28,12 @@ pub(super) fn check(root: &Node<Name>, text: &str, statuses: Statuses) -> Result
             "use `status`, `body` or `json('$.x')`",
         );
     }
+    if statuses != Statuses::Http && root.any(&mut |node| matches!(node, Node::Url)) {
+        return whole(
+            "only an HTTP response has a URL",
+            "use `status`, `body` or `json('$.x')`",
+        );
+    }
     if let Some((message, help)) = impossible(root, statuses) {
         return whole(&message, &help);
     }
@@ -39,12 +45,16 @@ fn is_of_the_answer(node: &Node<Name>) -> bool {
         Node::And(left, right) | Node::Or(left, right) | Node::Compare { left, right, .. } => {
             is_of_the_answer(left) || is_of_the_answer(right)
         }
-        Node::Not(inner) | Node::Base64(inner) | Node::Matches { left: inner, .. } => is_of_the_answer(inner),
+        Node::Not(inner)
+        | Node::Base64(inner)
+        | Node::Apply(_, inner)
+        | Node::Matches { left: inner, .. } => is_of_the_answer(inner),
         Node::Status
         | Node::Body
         | Node::Size
         | Node::Took
         | Node::Header(_)
+        | Node::Url
         | Node::Json(_)
         | Node::Regex(_)
         | Node::Name {

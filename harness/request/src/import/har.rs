@@ -178,6 +178,11 @@ impl Entry<'_> {
 }
 
 impl Response<'_> {
+    fn media_type(&self) -> Option<String> {
+        let content: format::MediaType = serde_json::from_str(self.content?.get()).ok()?;
+        Some(content.name.0)
+    }
+
     /// Notes what it issued.
     fn search(&self, issued: &mut Issued) {
         let pairs = |raw: Option<&RawValue>| {
@@ -276,6 +281,12 @@ fn taken(entry: &Entry<'_>, has_sizes: bool, secrets: &mut Secrets) -> Result<Re
     let took = entry.time.integer().unwrap_or(0).max(0);
     Ok(Recorded {
         statuses: entry.statuses(),
+        is_static: match entry.response.as_ref().and_then(Response::media_type) {
+            Some(kind) if STATIC.iter().any(|part| kind.contains(part)) => sent.method == "GET",
+            // A page about a file, such as `/src/main.js` of a code host.
+            Some(kind) if kind.contains("html") => false,
+            _ => recorded.is_static,
+        },
         span: entry.start().map(|start| (start, start.saturating_add(took))),
         ..recorded
     })

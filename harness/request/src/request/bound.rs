@@ -6,7 +6,7 @@ use crate::check::BoundCheck;
 use crate::error::ParseError;
 use crate::location::resolve;
 use crate::schema::Call;
-use crate::scope::{Bound, Values};
+use crate::scope::Values;
 use crate::template::BoundTemplate;
 
 /// A request with everything resolved except the per-request values.
@@ -16,7 +16,7 @@ pub struct BoundRequest {
     pub(super) path: BoundTemplate,
     pub(super) commands: Vec<Vec<BoundTemplate>>,
     /// A captured value that is followed as a URL, and what is appended to it; then `path` is not used.
-    pub(super) reference: Option<(Bound, BoundTemplate)>,
+    pub(super) reference: Option<(BoundTemplate, BoundTemplate)>,
     /// The names of the server: that of its URL, and a `Host` header of the user's.
     pub(super) authorities: Vec<String>,
     /// The paths of the load's requests, which a relative captured URL is resolved against.
@@ -33,6 +33,8 @@ pub struct BoundRequest {
     /// For a gRPC call: the protobuf message that the body describes.
     pub(super) message: Option<Message>,
     pub(super) has_length: bool,
+    /// Whether it is sent over TLS.
+    pub is_secure: bool,
 }
 
 /// The message of a call.
@@ -66,6 +68,18 @@ impl Message {
 
 /// Help text for a body that does not match the message type.
 const FITTING: &str = "write the message as JSON, with the fields of its type";
+
+impl crate::response::HasUrl for BoundRequest {
+    fn url(&self, values: &Values<'_>, redirected: Option<&str>) -> Option<String> {
+        let scheme = if self.is_secure { "https" } else { "http" };
+        let mut url = format!("{scheme}://{}", self.authorities.first()?);
+        match redirected {
+            Some(target) => url.push_str(target),
+            None => self.write_target(values, &mut url).ok()?,
+        }
+        Some(url)
+    }
+}
 
 impl BoundRequest {
     /// What it calls, if it is a gRPC call.

@@ -4,7 +4,7 @@ use tally_checkers::CheckReport;
 use tally_config::{
     Evaluation, Expectation, Experiment, Function, Metric, MetricRef, Plan, Sample, Unit, When,
 };
-use tally_history::{Analysis, Form, InvalidReason, Summary, TrialValidity, Window, WindowSummary};
+use tally_history::{Analysis, Custom, Form, InvalidReason, Summary, TrialValidity, Window, WindowSummary};
 
 use tally_reports::ExpectationLine;
 
@@ -56,7 +56,12 @@ impl Evaluator<'_> {
         for (expectation, judged) in failed.filter(|(_, judged)| judged.held == Some(false)) {
             let window = self.selected(expectation, plan);
             let without_latency = |metric: &MetricRef| match metric.sample {
-                Sample::One(Metric::Latency | Metric::FirstByte) => None,
+                Sample::One(Metric::Latency | Metric::FirstByte | Metric::IterationDuration) => None,
+                Sample::One(what)
+                    if matches!(what.as_custom(), Some((_, Custom::Timed | Custom::Durations))) =>
+                {
+                    None
+                }
                 _ => self.lookup(metric, expectation, &window),
             };
             if expectation.evaluate(&without_latency).held != Some(false) {
@@ -70,8 +75,10 @@ impl Evaluator<'_> {
         let mut window = self.selected(expectation, plan);
         // Sessions of a correct service expire, so the default counts only the repetition of such a request.
         let expired = window.counts.session_expired;
+        // `tolerate` has its own limit for these.
+        let tolerated = window.counts.tolerated;
         if expectation.is_default {
-            window.counts.sent -= expired;
+            window.counts.sent -= expired + tolerated;
         }
         let evaluate = |window| expectation.evaluate(&|metric| self.lookup(metric, expectation, window));
         let mut verdict = evaluate(&window);
@@ -113,6 +120,11 @@ impl Evaluator<'_> {
             && metrics.any(|sample| sample == Sample::One(Metric::Latency))
         {
             format!("{} (without {unanswered} unanswered)", verdict.shown)
+        } else if expectation.is_default && tolerated > 0 {
+            format!(
+                "{} (default expectation, without {tolerated} failed checks under `tolerate`)",
+                verdict.shown
+            )
         } else if expectation.is_default && expired > 0 {
             format!(
                 "{} (default expectation, without {expired} expired sessions)",
@@ -238,7 +250,10 @@ impl Evaluator<'_> {
             return share_or_count(function, count, offered).filter(|_| !vacuous);
         }
         // A generator that fell behind affects every number except how many requests were due, and how many a shutdown dropped.
-        let is_untimed = what.is_of_requests() || matches!(what.form(), Form::Share | Form::Bytes);
+        let is_untimed = what.is_of_requests()
+            || matches!(what.form(), Form::Share | Form::Bytes)
+            || what == Metric::Iterations
+            || matches!(what.as_custom(), Some((_, Custom::Numbers)));
         let known = self.validity.counts()
             || (self.is_slightly_late && is_untimed)
             || matches!(what, Metric::Offered | Metric::DroppedInFlight);

@@ -55,20 +55,22 @@ fn every_name_is_explained() {
 /// The explained functions and windows are those that files can use.
 #[test]
 fn documented_functions_and_windows_parse() {
+    let mut metrics = format().metrics();
+    metrics.push(tally_config::Metric::custom(
+        "items",
+        tally_config::Custom::Numbers,
+    ));
     for function in names("Functions of metrics") {
-        let metric = if matches!(function, "rate" | "count") {
-            "lost"
-        } else {
-            "latency"
+        let metric = match function {
+            "rate" | "count" => "lost",
+            "sum" => "metric.items",
+            _ => "latency",
         };
         let condition = format!(
             "{function}({metric}) < 1{}",
             if metric == "latency" { "s" } else { "" }
         );
-        assert!(
-            parse_condition(&condition, &format().metrics()).is_ok(),
-            "{condition}"
-        );
+        assert!(parse_condition(&condition, &metrics).is_ok(), "{condition}");
     }
     for time in names("Parts of a trial") {
         let chaos = format()

@@ -1,14 +1,33 @@
 //! The keys of a scenario.
 
-use tally_request::{Check, Request, Template};
+use tally_request::Check;
 
-use super::Effect;
+use super::values::{Addressed, Conditions, Millionths};
+use super::{Effect, Repeat};
 use crate::diagnose::Diagnostics;
-use crate::document::{Node, Value};
-use crate::keys;
+use crate::document::Node;
 use crate::keys::{CustomKind, Field, Flat, FromValue, Kind, Table};
 use crate::service::content::Content;
+use crate::service::structured::Structured;
 use crate::think::Think;
+use crate::{choices, keys};
+
+/// Steps within a step. A declaration cannot contain itself, so they are read when their turn comes.
+const NESTED: Kind = Kind::Custom(&CustomKind {
+    example: "[{ request = \"GET /\" }]",
+    words: &[],
+    tables: &[],
+    schema: |_| serde_json::json!({ "$ref": "#/properties/load/items/properties/login" }),
+});
+
+choices! {
+    pub(crate) enum OnFailure {
+        /// The iteration ends.
+        Stop = "stop",
+        /// The user goes on, up to a step that needs a value which the failed one did not capture.
+        Continue = "continue",
+    }
+}
 
 keys! {
     pub(crate) struct ScenarioKeys in "[[load]]" {
@@ -23,45 +42,80 @@ keys! {
         /// Begin each iteration without cookies, as a new visitor. Not with `login`.
         clear_cookies: bool, default false;
         /// Variables that are set at the start of each iteration: `set.sku = "{{ uuid }}"`.
-        set: Vec<Variable<Template>> = Kind::Pairs;
+        set: Vec<Variable<Structured>> = Kind::Values;
+        /// What follows a failed step. Default: `stop`.
+        on_failure: Option<OnFailure>;
     }
 
     pub(crate) struct EntryKeys in "[[load.steps]]" {
-        /// A single step.
+        /// Its name in reports, and in `load = "LOAD.STEP"` of checks and expectations. Steps of one name count together, and a group
+        /// names those of its steps that have no name. Default: `step-1` and so on.
+        name: Option<String> = Kind::Label;
+        /// Its request.
         step: Flat<StepKeys>;
-        /// The probability that an iteration takes this step. Default: always.
-        chance: Option<f64> = Kind::number(0.000_001, 1.0);
-        /// A weighted choice, instead of `request`: each iteration takes one of these.
-        one_of: Vec<Table<BranchKeys>>;
-    }
-    @instead { "weight" => "list the alternatives in `one_of = [{ weight = 3, request = \"...\" }, ...]`" }
-
-    pub(crate) struct BranchKeys in "`one_of`" {
-        /// How often this branch is taken, relative to the others.
+        /// Variables that are set before the request: `set.title = "{{ text(12) }}"`.
+        set: Vec<Variable<Structured>> = Kind::Values;
+        /// The pause after it, instead of the load's `think`.
+        think: Option<Think>;
+        /// A group of steps, instead of `request`.
+        steps: Option<Node> = NESTED;
+        /// Send the requests of `steps` at once, six at a time.
+        parallel: bool, default false;
+        /// A weighted choice, instead of `request`: the user takes one of these steps.
+        one_of: Option<Node> = NESTED;
+        /// In `one_of`: how often this step is taken, relative to the others.
         weight: u32 = Kind::integer(1, 1_000_000), default 1;
-        /// A single step.
-        step: Flat<StepKeys>;
-        /// Several steps, instead of `request`.
-        steps: Vec<Table<StepKeys>>;
+        /// The probability that it is taken. Default: always.
+        chance: Option<Millionths>;
+        /// Take it only under this condition on variables and on the latest response: `status == 200 && item`.
+        condition as "if": Option<(String, Node)>;
+        /// The step or steps to take if `if` is false.
+        otherwise as "else": Option<Node> = NESTED;
+        /// Take it `10` times, `"2..5"` times, or for `"30s"`.
+        repeat: Option<Repeat>;
+        /// Take it for each value of a range or a list: `each.page = "1..5"`, `each.item = "{{ items }}"`.
+        each: Vec<Variable<Structured>> = Kind::Values;
+        /// Repeat it as long as this condition holds before it.
+        as_long_as as "while": Option<(String, Node)>;
+        /// Repeat it until this condition holds after it. If `repeat` runs out first, that is a failed check.
+        until: Option<(String, Node)>;
+        /// What follows if it fails. Default: as in its group or load.
+        on_failure: Option<OnFailure>;
+        /// The run can pass even if no user reaches it.
+        optional: bool, default false;
+    }
+    @instead {
+        "url" | "path" | "method" | "get" | "post" => "put the method and path in `request`: `request = \"POST /orders\"`",
+        "json" => "use `body`: `body = { key = \"{{ id }}\" }`",
+        "query" | "params" | "qs" => "put the query in `request`: `GET /search?q={{ row.word }}`",
+        "sleep" | "pause" | "wait" => "use `think`",
+        "loop" | "count" | "times" | "during" => "use `repeat`",
+        "for" | "foreach" | "for_each" | "over" => "use `each.NAME`",
+        "when" | "ifTrue" => "use `if`",
+        "expect" | "assert" | "status" => "use `check`: `check = \"status == 200\"`",
+        "batch" | "resources" => "use `parallel = true` with `steps`",
     }
 
-    pub(crate) struct StepKeys in "a step" {
-        /// Its name in reports, and in `load = "LOAD.STEP"` of checks and expectations. Default: `step-1` and so on.
-        name: Option<String> = Kind::Name;
-        /// The request: `GET /items/{{ item }}`.
-        request: Option<Request>;
+    pub(crate) struct StepKeys in "[[load.steps]]" {
+        /// The request: `GET /items/{{ item }}`. A whole URL sends it to another server.
+        request: Option<Addressed>;
         /// Its headers and body.
         content: Flat<Content>;
-        /// Variables that are set before the request: `set.title = "{{ text(12) }}"`.
-        set: Vec<Variable<Template>> = Kind::Pairs;
-        /// A condition on the response: `status == 201`.
-        check: Option<(String, Node)>;
+        /// Its checks and metrics.
+        response: Flat<ResponseKeys>;
         /// Variables that are taken from the response: `capture.item = "json('$.id')"`, or `header(...)`, `cookie(...)`, `regex(...)`.
         capture: Vec<Variable<Check>> = Kind::Pairs;
-        /// The pause after this step, instead of the load's `think`.
-        think: Option<Think>;
         /// What the step does to the item that checks with `when = "after"` read back.
         effect: Option<Effect>;
+    }
+
+    pub(crate) struct ResponseKeys in "a request" {
+        /// A condition on each response, or a list of them: `status == 201`.
+        check: Option<Conditions>;
+        /// The share of the checked responses that may fail their checks. Default: none.
+        tolerate: Option<Millionths>;
+        /// Custom metrics, each a number, `duration` or a condition: `metric.hits = "count('$.results')"`. A list takes several samples.
+        metric: Vec<Sampled> = Kind::Headers;
     }
 }
 
@@ -90,22 +144,43 @@ impl<T: FromValue> FromValue for Variable<T> {
     }
 }
 
+/// The name of a custom metric, and the expression of a sample.
+pub(crate) struct Sampled(pub(super) String, pub(super) (String, Node));
+
+impl FromValue for Sampled {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        if !(1..=100).contains(&field.name.len())
+            || !field
+                .name
+                .chars()
+                .all(|c| c.is_alphanumeric() || "_-".contains(c))
+        {
+            let message = format!("`{}` cannot name a metric", field.name.escape_debug());
+            diagnostics
+                .at(&field.node.place, "F0301", message)
+                .label("its name")
+                .help("use up to 100 letters, digits, `_` and `-`");
+        }
+        Some(Self(
+            field.name.to_owned(),
+            FromValue::from_value(field, diagnostics)?,
+        ))
+    }
+}
+
 /// One step, or a list of them.
-pub(crate) struct Steps(pub(super) Vec<Table<StepKeys>>);
+pub(crate) struct Steps(pub(super) Vec<Table<EntryKeys>>);
 
 impl FromValue for Steps {
     const KIND: Kind = Kind::Custom(&CustomKind {
         example: "{ request = \"POST /token\" }",
         words: &[],
-        tables: &[StepKeys::SECTION],
+        tables: &[EntryKeys::SECTION],
         schema: |tables| serde_json::json!({ "oneOf": [tables[0], { "type": "array", "items": tables[0] }] }),
     });
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        let nodes = match &field.node.value {
-            Value::Array(items) => items,
-            _ => std::slice::from_ref(field.node),
-        };
+        let nodes = field.node.elements();
         Some(Self(
             nodes
                 .iter()

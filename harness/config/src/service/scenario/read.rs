@@ -1,32 +1,46 @@
 //! Reads a scenario, and checks that every variable is set on every way to its use.
 
+mod entry;
+
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use tally_request::{Name, Request, Template};
+use tally_request::{Check, Name, Request, Template};
 
-use super::keys::{EntryKeys, ScenarioKeys, StepKeys, Steps, Variable};
-use super::{Branch, Capture, Effect, Scenario, Step};
+use super::keys::{EntryKeys, OnFailure, ResponseKeys, Sampled, ScenarioKeys, Steps, Variable};
+use super::{Addressed, Branch, Capture, Effect, Flow, Scenario, Step, flow};
 use crate::diagnose::Diagnostics;
+use crate::document::Node;
 use crate::keys::{Reader, Table};
+use crate::service::Url;
 use crate::service::content::{BODIES, Content};
-use crate::service::variables::{condition, require_in_conditions, require_in_request, require_in_templates};
+use crate::service::structured::Structured;
+use crate::service::variables::{
+    condition, counters, if_declared, located, require_in_conditions, require_in_request,
+    require_in_templates,
+};
 
 /// The keys that make a load a scenario.
-pub(crate) const KEYS: [&str; 5] = ["steps", "login", "setup", "teardown", "set"];
+pub(crate) const KEYS: [&str; 6] = ["steps", "login", "setup", "teardown", "set", "metric"];
 /// The most steps of a scenario.
 const MAX_STEPS: usize = 2_000;
-/// The sum of the weights of taking and of skipping a step with `chance`.
-const CERTAIN: u32 = 1_000_000;
 
-/// Reads the scenario of `load`, and its requests. The load's own `request` and `content` are its only step if it has no `steps`.
+/// The keys of the load itself.
+pub(crate) struct OwnKeys<'a> {
+    pub(crate) scenario: &'a ScenarioKeys,
+    pub(crate) request: Option<&'a Addressed>,
+    pub(crate) content: &'a Content,
+    pub(crate) response: &'a ResponseKeys,
+}
+
+/// Reads the scenario of `load`, and its requests. The load's own `request` is its only step if it has no `steps`.
 pub(crate) fn read(
-    keys: &ScenarioKeys,
-    request: Option<&Request>,
-    content: &Content,
+    own: &OwnKeys<'_>,
+    target: Option<&Url>,
     load: &Reader,
     diagnostics: &mut Diagnostics,
 ) -> (Scenario, Vec<Request>) {
+    let (keys, content) = (own.scenario, own.content);
     let help = "a scenario has `steps`, each with `request`, `capture.NAME` and `effect`";
     load.no_effect(
         &["requests", "targets", "reads", "writes", "capture"],
@@ -54,51 +68,44 @@ pub(crate) fn read(
         requests: Vec::new(),
         known: Vec::new(),
         usable: BTreeSet::new(),
+        has_sent: false,
+        around: Around::default(),
+        target,
         load,
         diagnostics,
     };
-    builder.list("setup", keys.setup.as_ref());
+    builder.scenario.counters = counters(load);
+    let (setup, _) = builder.list("setup", keys.setup.as_ref());
     let after_setup = builder.known.clone();
-    builder.scenario.login = builder.list("login", keys.login.as_ref());
+    builder.known.extend(builder.scenario.counters.clone());
+    let (login, steps) = builder.list("login", keys.login.as_ref());
+    builder.scenario.login = steps;
     builder.scenario.set = builder.set(&keys.set);
-    if load.has("steps") {
-        load.no_effect(
-            &[&["request"][..], &BODIES].concat(),
-            "beside `steps`",
-            "move it into a step",
-            builder.diagnostics,
-        );
-        builder.scenario.flow = keys.steps.iter().map(|entry| builder.choice(entry)).collect();
-        if keys
-            .steps
-            .iter()
-            .all(|entry| entry.keys.chance.is_some_and(|chance| chance < 1.0))
-        {
-            let draft = load.invalid(
-                "steps",
-                "F0205",
-                "an iteration could be without a request",
-                builder.diagnostics,
-            );
-            draft.label("here").help("add a step without `chance`");
-        }
-    } else {
-        let step = Step {
-            name: "request".to_owned(),
-            effect: Some(Effect::Write),
-            ..Step::default()
-        };
-        let steps = builder.range(|builder| builder.add(step, request, content, load));
-        builder.scenario.flow.push(vec![Branch { weight: 1, steps }]);
-    }
+    builder.iteration(own);
     builder.known = after_setup;
-    builder.scenario.teardown = builder.list("teardown", keys.teardown.as_ref()).start;
+    let (teardown, steps) = builder.list("teardown", keys.teardown.as_ref());
+    builder.scenario.teardown = steps.start;
+    builder.scenario.other_flows =
+        Some([setup, login, teardown]).filter(|all| !all.iter().all(|one| flow::is_plain(one)));
     if load.has("steps") {
         builder.usable.extend(builder.scenario.at_effects.iter().cloned());
         let usable = Vec::from_iter(builder.usable);
         require_in_templates(load.node("headers"), load, &usable, builder.diagnostics);
     }
     (builder.scenario, builder.requests)
+}
+
+/// What a step inherits from the groups around it.
+#[derive(Clone, Default)]
+struct Around {
+    /// `setup`, `login` or `teardown`; none in an iteration.
+    part: Option<&'static str>,
+    name: Option<String>,
+    depth: usize,
+    continues: bool,
+    is_optional: bool,
+    /// In a loop, or beside other requests.
+    is_unordered: bool,
 }
 
 struct Builder<'a> {
@@ -108,134 +115,192 @@ struct Builder<'a> {
     known: Vec<String>,
     /// The variables of the load's headers that at least one request knows. A header with any other would never be sent.
     usable: BTreeSet<String>,
+    /// Whether a request has certainly been sent by this point.
+    has_sent: bool,
+    around: Around,
+    target: Option<&'a Url>,
     load: &'a Reader,
     diagnostics: &'a mut Diagnostics,
 }
 
 impl Builder<'_> {
-    /// The steps that `add` adds.
-    fn range(&mut self, add: impl FnOnce(&mut Self)) -> Range<usize> {
-        let start = self.requests.len();
-        add(self);
-        start..self.requests.len()
-    }
-
     /// Adds the steps of `setup`, `login` or `teardown`.
-    fn list(&mut self, key: &str, steps: Option<&Steps>) -> Range<usize> {
-        let tables = steps.map_or(&[][..], |steps| &steps.0);
-        self.range(|builder| {
-            for (number, table) in (1..).zip(tables) {
-                let unused: &[&str] = if key == "login" {
-                    &["effect"]
-                } else {
-                    &["effect", "think"]
-                };
-                table.no_effect(unused, &format!("in `{key}`"), "remove it", builder.diagnostics);
-                let name = if tables.len() == 1 {
-                    key.to_owned()
-                } else {
-                    format!("{key}-{number}")
-                };
-                builder.step(&table.keys, table, Some(name));
-            }
-        })
-    }
-
-    /// Adds an entry of `steps`. Afterwards only the variables that all its branches set are known.
-    fn choice(&mut self, entry: &Table<EntryKeys>) -> Vec<Branch> {
-        let before = self.known.clone();
-        if !entry.has("one_of") {
-            let steps = self.range(|builder| builder.step(&entry.keys.step.0, entry, None));
-            let Some(chance) = entry.keys.chance.filter(|chance| *chance < 1.0) else {
-                return vec![Branch { weight: 1, steps }];
+    fn list(&mut self, key: &'static str, steps: Option<&Steps>) -> (Flow, Range<usize>) {
+        let (tables, start) = (steps.map_or(&[][..], |steps| &steps.0), self.requests.len());
+        self.has_sent = false;
+        let flow = (1..).zip(tables).map(|(number, table)| {
+            let name = if tables.len() == 1 {
+                key.to_owned()
+            } else {
+                format!("{key}-{number}")
             };
-            self.known = before;
-            let weight = (chance * f64::from(CERTAIN)).round() as u32;
-            return vec![
-                Branch { weight, steps },
-                Branch {
-                    weight: CERTAIN - weight,
-                    steps: 0..0,
-                },
-            ];
-        }
-        entry.refuse_all(
-            StepKeys::SECTION,
-            "move it into a branch of `one_of`",
-            self.diagnostics,
-        );
-        entry.refuse(
-            &["chance"],
-            "the branches of `one_of` have a `weight`",
-            self.diagnostics,
-        );
-        if entry.keys.one_of.is_empty() {
-            entry.lacks(
-                "`one_of` has no branch",
-                "add `{ weight = 3, request = \"GET /\" }`",
-                self.diagnostics,
-            );
-        }
-        let (mut branches, mut common) = (Vec::new(), self.load.variables.to_vec());
-        for branch in &entry.keys.one_of {
-            self.known = before.clone();
-            let steps = self.range(|builder| {
-                if branch.keys.steps.is_empty() {
-                    return builder.step(&branch.keys.step.0, branch, None);
-                }
-                branch.refuse_all(
-                    StepKeys::SECTION,
-                    "move it into one of the `steps`",
-                    builder.diagnostics,
-                );
-                for table in &branch.keys.steps {
-                    builder.step(&table.keys, table, None);
-                }
-            });
-            common.retain(|name| self.known.contains(name));
-            branches.push(Branch {
-                weight: branch.keys.weight,
-                steps,
-            });
-        }
-        self.known = common;
-        branches
+            self.around = Around {
+                part: Some(key),
+                name: Some(name),
+                ..Around::default()
+            };
+            self.entry(table)
+        });
+        (flow.collect(), start..self.requests.len())
     }
 
-    fn set(&mut self, variables: &[Variable<Template>]) -> Vec<(String, Template)> {
-        let set = |Variable { name, value, node }: &Variable<Template>| {
+    /// Adds the steps of an iteration.
+    fn iteration(&mut self, own: &OwnKeys<'_>) {
+        let (keys, load, start) = (own.scenario, self.load, self.requests.len());
+        self.around = Around {
+            continues: keys.on_failure == Some(OnFailure::Continue),
+            ..Around::default()
+        };
+        self.has_sent = false;
+        if !load.has("steps") {
+            let step = Step {
+                name: "request".to_owned(),
+                effect: Some(Effect::Write),
+                tolerate: None,
+                ..self.judged(own.response, own.request, load)
+            };
+            self.add(step, own.request, own.content, load);
+            return self
+                .scenario
+                .flow
+                .push(vec![Branch::plain(start..self.requests.len())]);
+        }
+        load.no_effect(
+            &[&["request"][..], &BODIES].concat(),
+            "beside `steps`",
+            "move it into a step",
+            self.diagnostics,
+        );
+        require_in_conditions(&["check", "metric"], load, &self.known, self.diagnostics);
+        let before = self.diagnostics.count();
+        self.scenario.flow = keys.steps.iter().map(|entry| self.entry(entry)).collect();
+        let metrics = self.metrics(own.response, self.is_grpc(), load);
+        for step in &mut self.scenario.steps[start..] {
+            step.metrics.extend(metrics.clone());
+        }
+        // The history records an iteration with its last request, so one that is scheduled or counted needs a request.
+        let has_users = |stages: &Node| stages.elements().iter().any(|stage| stage.get("users").is_some());
+        let is_closed = load.has("users") || load.node("stages").is_some_and(has_users);
+        let may_idle = is_closed
+            && !load.has("iterations")
+            && !load.has("iterations_per_user")
+            && self.requests.len() > start;
+        if !self.has_sent && !may_idle && self.diagnostics.count() == before {
+            load.invalid(
+                "steps",
+                "F0205",
+                "an iteration could be without a request",
+                self.diagnostics,
+            )
+            .label("here")
+            .help("add a step that always sends one, or run `users` for a time");
+        }
+        let steps = &self.scenario.steps;
+        if steps.iter().any(|step| step.continues) && steps.iter().any(|step| step.effect.is_some()) {
+            load.invalid(
+                "on_failure",
+                "F0210",
+                "after a failed step, a read-back would not know what to expect",
+                self.diagnostics,
+            )
+            .label("here")
+            .help("use either `on_failure = \"continue\"` or `effect` in one load");
+        }
+    }
+
+    fn is_grpc(&self) -> bool {
+        self.requests.last().is_some_and(Request::is_call)
+    }
+
+    fn set(&mut self, variables: &[Variable<Structured>]) -> Vec<(String, Template)> {
+        let set = |Variable { name, value, node }: &Variable<Structured>| {
             require_in_templates(Some(node), self.load, &self.known, self.diagnostics);
             self.known.push(name.clone());
-            (name.clone(), value.clone())
+            (name.clone(), value.0.clone())
         };
         variables.iter().map(set).collect()
     }
 
-    fn step(&mut self, keys: &StepKeys, table: &Reader, default_name: Option<String>) {
-        let is_grpc = keys.request.as_ref().is_some_and(Request::is_call);
+    /// Reads a condition or a value that need not depend on a response.
+    fn expression(&mut self, (text, node): &(String, Node), is_grpc: bool, table: &Reader) -> Option<Check> {
+        let parsed = if_declared(Check::try_from(text.clone()), table, Check::unknown_variables);
+        let check = located(parsed, node, self.diagnostics)?;
+        if check.asks_response() {
+            condition(text, node, table, is_grpc, self.diagnostics)
+        } else {
+            Some(check)
+        }
+    }
+
+    fn metrics(&mut self, keys: &ResponseKeys, is_grpc: bool, table: &Reader) -> Vec<Capture> {
+        let read = |Sampled(name, text): &Sampled| {
+            Some(Capture {
+                name: name.clone(),
+                from: self.expression(text, is_grpc, table)?,
+            })
+        };
+        keys.metric.iter().filter_map(read).collect()
+    }
+
+    /// A step with the checks and metrics of `keys`.
+    fn judged(&mut self, keys: &ResponseKeys, request: Option<&Addressed>, table: &Reader) -> Step {
+        let is_grpc = request.is_some_and(|own| own.request.is_call());
+        require_in_conditions(&["check", "capture"], table, &self.known, self.diagnostics);
+        Step {
+            check: keys
+                .check
+                .as_ref()
+                .and_then(|all| all.to_check(table, is_grpc, self.diagnostics)),
+            metrics: self.metrics(keys, is_grpc, table),
+            tolerate: keys.tolerate.map(|share| share.0),
+            ..Step::default()
+        }
+    }
+
+    /// Adds an entry that has a request.
+    fn step(&mut self, table: &Table<EntryKeys>) {
+        let keys = &table.keys.step.0;
         let numbered = || format!("step-{}", self.requests.len() + 1 - self.scenario.login.end);
         let captures = keys.capture.iter().map(|capture| Capture {
             name: capture.name.clone(),
             from: capture.value.clone(),
         });
         let step = Step {
-            name: keys.name.clone().or(default_name).unwrap_or_else(numbered),
-            set: self.set(&keys.set),
-            check: keys
-                .check
-                .as_ref()
-                .and_then(|(text, node)| condition(text, node, table, is_grpc, self.diagnostics)),
+            name: self.around.name.clone().unwrap_or_else(numbered),
+            set: self.set(&table.keys.set),
             captures: captures.collect(),
-            think: keys.think,
+            think: table.keys.think,
             effect: keys.effect,
-            ..Step::default()
+            continues: self.around.continues,
+            is_optional: self.around.is_optional,
+            ..self.judged(&keys.response.0, keys.request.as_ref(), table)
         };
-        require_in_conditions(&["check", "capture"], table, &self.known, self.diagnostics);
+        if self.around.is_unordered {
+            let help = "an iteration has one item, which its steps change one after another";
+            table.no_effect(
+                &["effect"],
+                "in a loop or with `parallel`",
+                help,
+                self.diagnostics,
+            );
+        }
         self.add(step, keys.request.as_ref(), &keys.content.0, table);
+        require_in_conditions(&["metric"], table, &self.known, self.diagnostics);
     }
 
-    fn add(&mut self, mut step: Step, request: Option<&Request>, content: &Content, table: &Reader) {
+    fn add(&mut self, mut step: Step, request: Option<&Addressed>, content: &Content, table: &Reader) {
         let (scenario, diagnostics) = (&mut self.scenario, &mut *self.diagnostics);
+        self.has_sent = true;
+        step.origin = request.and_then(|own| own.other_origin(self.target)).cloned();
+        if step.origin.is_some() {
+            table.no_effect(
+                &["effect"],
+                "on another server",
+                "only the target is read back",
+                diagnostics,
+            );
+            step.effect = None;
+        }
         if !table.has("request") {
             return table.lacks(
                 "`request` is missing",
@@ -250,14 +315,7 @@ impl Builder<'_> {
                 .label("one too many")
                 .help("split it into several loads");
         }
-        if scenario
-            .steps
-            .iter()
-            .take(MAX_STEPS)
-            .any(|other| other.name == step.name)
-        {
-            diagnostics.same_name(&table.place_of("name"), "step", &step.name);
-        }
+
         if content.body_file.is_some() {
             step.file_variables = self.known.join(" ");
         }
@@ -269,9 +327,12 @@ impl Builder<'_> {
                 self.usable.insert(name.clone());
             }
         }
-        let request = content
-            .complete(request, table, diagnostics)
-            .map(|request| scenario.with_headers(&request, &self.known));
+        let request = content.complete(request.map(|own| &own.request), table, diagnostics);
+        // The load's headers may hold the target's credentials.
+        let request = request.map(|request| match step.origin {
+            Some(_) => request,
+            None => scenario.with_headers(&request, &self.known),
+        });
         self.known
             .extend(step.captures.iter().map(|capture| capture.name.clone()));
         if step.effect.is_some() {

@@ -14,7 +14,22 @@ const MISTAKES: &[(&str, &str, &str)] = &[
     ("users = 1\nheaders.b = '{{ a }}'\nsteps = [{ request = '/', chance = 0.5, capture.a = 'body' }, { request = '/' }]", "F0461", "a"),
     ("users = 1\nteardown.request = '/{{ a }}'\nsteps = [{ request = '/', capture.a = 'body' }]", "F0461", "a"),
     ("users = 1\nsteps = [{ request = '/', capture.id = 'body' }]", "F0301", "'body'"),
-    ("users = 1\nsteps = [{ name = 'a', request = '/' }, { name = 'a', request = '/' }]", "F0302", "'a'"),
+    ("users = 1\nsteps = [{ request = '/', repeat = 1000001 }]", "F0205", "1000001"),
+    ("users = 1\nsteps = [{ request = '/', each.a = '0..1000000' }]", "F0205", "each"),
+    ("users = 1\nsteps = [{ request = '/', while = 'status == 202' }]", "F0461", "'status == 202'"),
+    ("users = 1\nsteps = [{ request = '/', repeat = '0..2', set.a = 1 }, { request = '/{{ vu | plus(a) }}' }]", "F0461", "a"),
+    ("users = 1\nsteps = [{ request = '/', chance = 0.5, set.a = 1 }, { if = '!a', request = '/{{ a.b }}' }]", "F0461", "a"),
+    ("users = 1\nsteps = [{ parallel = true, steps = [{ request = '/', capture.a = 'body' }, { request = '/{{ a }}' }] }]", "F0461", "a"),
+    ("users = 1\nsteps = [{ request = '/', repeat = 2, effect = 'write' }]", "F0210", "effect"),
+    ("users = 1\nsteps = [{ request = 'http://127.0.0.1:2/', effect = 'write' }]", "F0210", "effect"),
+    ("users = 1\nsteps = [{ request = 'GET http://{{ a }}/', set.a = 1 }]", "F0204", "http://{{ a }}"),
+    ("users = 1\nrequest = 'GET http://127.0.0.1:2/{{ item }}'", "F0460", "item"),
+    ("iterations = 5\nsteps = [{ request = '/', chance = 0.5 }]", "F0205", "[{ request = '/', chance = 0.5 }]"),
+    ("users = 1\nrequest = '/'\ncheck = 'body'\ntolerate = 5", "F0205", "5"),
+    ("users = 1\nrequest = '/'\ntolerate = '5%'", "F0210", "tolerate"),
+    ("users = 1\nrequest = '/'\nmetric.a = ['size', 'duration']", "F0504", "'shop'"),
+    ("rate = '1/s'\nrequest = '/'\npace = '1s'", "F0210", "pace"),
+    ("rate = '100/s'\nsteps = [{ request = '/', repeat = 201 }]", "F0901", "'shop'"),
     ("users = 1\nsteps = [{ name = 'a' }]", "F0202", "{ name = 'a' }"),
     ("users = 1\nsteps = []", "F0205", "[]"),
     ("users = 1\nsteps = [{ one_of = [] }]", "F0202", "{ one_of = [] }"),
@@ -100,5 +115,22 @@ fn a_header_of_the_load_goes_with_the_requests_that_know_its_variable() {
             .headers
             .len(),
         2
+    );
+}
+
+#[test]
+fn steps_nest_sixteen_deep() {
+    let nested = |depth| {
+        let steps = format!(
+            "users = 1\n{} request = '/' {}",
+            "steps = [{ repeat = 1000000, ".repeat(depth),
+            "}]".repeat(depth)
+        );
+        parse(&file(&steps), &Format::default())
+    };
+    assert!(nested(16).is_ok());
+    assert_eq!(
+        nested(17).unwrap_err()[0].message,
+        "steps are nested at most 16 deep"
     );
 }

@@ -98,6 +98,13 @@ pub(super) struct Body {
     pub(super) encoding: Scalar,
 }
 
+/// A body without its text.
+#[derive(Deserialize)]
+pub(super) struct MediaType {
+    #[serde(rename = "mimeType")]
+    pub(super) name: Scalar,
+}
+
 /// A string, number or boolean as text; empty for anything else.
 #[derive(Default)]
 pub(super) struct Scalar(pub(super) String);

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use tally_config::{Expectation, Experiment, Function, Metric, MetricRef, Plan, Sample, Unit};
-use tally_history::{DurationOf, Form, WindowSummary};
+use tally_history::{Custom, DurationOf, Form, WindowSummary};
 use tally_reports::ExpectationLine;
 
 use super::Evaluator;
@@ -43,11 +43,16 @@ impl Evaluator<'_> {
             .map_or(plan.phases.drain, |service| service.connection.timeout);
         let is_explained = |expectation: &Expectation| {
             let window = best_counts(self.selected(expectation, plan), disturbance, patience);
-            let best = |metric: &MetricRef| match disturbance {
-                Disturbance::BusyHost(busy) => self.best_timing(metric, expectation, &window, busy),
+            let best = |metric: &MetricRef, sign: f64| match disturbance {
+                Disturbance::BusyHost(busy) => {
+                    let leeway = leeway(metric, &window) * delayed_share(busy, window.length);
+                    Some(self.best_timing(metric, expectation, &window, busy)? + sign * leeway)
+                }
                 Disturbance::LateRequests(_) => self.lookup(metric, expectation, &window),
             };
-            expectation.evaluate(&best).held == Some(true)
+            [1.0, -1.0]
+                .into_iter()
+                .any(|sign| expectation.evaluate(&|metric| best(metric, sign)).held == Some(true))
         };
         let all = experiment.expectations.iter().zip(judged).enumerate();
         all.filter(|(_, (expectation, line))| line.held == Some(false) && is_explained(expectation))
@@ -95,6 +100,19 @@ impl Evaluator<'_> {
             0.0
         };
         Some(floor.max(value - seconds))
+    }
+}
+
+/// By how much a custom metric of conditions on `duration` would change, in either direction, if every request were delayed.
+fn leeway(metric: &MetricRef, window: &WindowSummary) -> f64 {
+    let is_timed = metric
+        .metrics()
+        .iter()
+        .any(|what| matches!(what.as_custom(), Some((_, Custom::Timed))));
+    match metric.function {
+        Function::Sum if is_timed => window.counts.offered as f64,
+        Function::Rate | Function::Avg if is_timed => 1.0,
+        _ => 0.0,
     }
 }
 

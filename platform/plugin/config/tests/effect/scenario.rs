@@ -22,6 +22,16 @@ const STEP: &[(&str, &str, &str)] = &[
     ("check", "check = 'size > 1'", "check = 'size > 2'"),
     ("capture", "capture.a = 'body'", "capture.a = 'size'"),
     ("think", "think = '1s'", "think = '1s..2s'"),
+    ("tolerate", "check = 'body'", "check = 'body', tolerate = 0.1"),
+    ("metric", "metric.a = 'size'", "metric.a = 'duration'"),
+    ("repeat", "repeat = 2", "repeat = '2s'"),
+    ("each", "each.a = '1..2'", "each.a = [1]"),
+    ("if", "if = 'vu == 1'", "if = 'vu == 2'"),
+    ("else", "if = 'vu == 1'", "if = 'vu == 1', else.think = '1s'"),
+    ("while", "while = 'vu == 1'", "while = 'vu == 2'"),
+    ("until", "until = 'size > 1'", "until = 'size > 2'"),
+    ("on_failure", "on_failure = 'stop'", "on_failure = 'continue'"),
+    ("optional", "optional = true", "optional = false"),
     ("effect", "effect = 'write'", "effect = 'delete'"),
 ];
 
@@ -33,7 +43,15 @@ const LOAD: &[(&str, &str)] = &[
     ("teardown", "users = 1, request = '/', teardown = [{ request = '/#' }]"),
     ("set", "users = 1, request = '/', set.a = '#'"),
     ("steps.chance", "users = 1, steps = [{ request = '/' }, { request = '/', chance = 0.# }]"),
-    ("steps.one_of.weight", "users = 1, steps = [{ one_of = [{ request = '/', weight = # }] }]"),
+    ("check", "users = 1, request = '/', check = 'size > #'"),
+    ("tolerate", "users = 1, request = '/', check = 'body', tolerate = '#%'"),
+    ("metric", "users = 1, request = '/', metric.a = #"),
+    ("iterations", "request = '/', iterations = #"),
+    ("iterations_per_user", "users = 1, request = '/', iterations_per_user = #"),
+    ("pace", "users = 1, request = '/', pace = '#s'"),
+    ("columns", "users = 1, request = '/', data = 'a.csv', columns = ['c#']"),
+    ("steps.steps", "users = 1, steps = [{ steps = [{ request = '/#' }] }]"),
+    ("steps.weight", "users = 1, steps = [{ one_of = [{ request = '/', weight = # }, { request = '/b' }] }]"),
     ("stages", "request = '/', stages = [{ for = '1s', users = 1 }, { for = '1s', users = # }]"),
     ("stages.for", "request = '/', stages = [{ for = '#s', users = 1 }]"),
     ("stages.users", "request = '/', stages = [{ for = '1s', users = # }]"),
@@ -50,12 +68,27 @@ fn file(load: &str) -> String {
 
 /// Each key with two files that differ in it alone.
 pub(super) fn rows() -> Vec<(String, String, String)> {
-    let clearing = |flag| {
-        file(&format!(
-            "users = 1, steps = [{{ request = '/' }}], clear_cookies = {flag}"
-        ))
-    };
-    let mut rows = vec![("load.clear_cookies".to_owned(), clearing(true), clearing(false))];
+    let mut rows = Vec::new();
+    for (key, load, values) in [
+        (
+            "clear_cookies",
+            "steps = [{ request = '/' }], clear_cookies = #",
+            ["true", "false"],
+        ),
+        (
+            "on_failure",
+            "steps = [{ request = '/' }], on_failure = '#'",
+            ["stop", "continue"],
+        ),
+        (
+            "steps.parallel",
+            "steps = [{ parallel = #, steps = [{ request = '/' }] }]",
+            ["true", "false"],
+        ),
+    ] {
+        let [one, other] = values.map(|value| file(&format!("users = 1, {}", load.replace('#', value))));
+        rows.push((format!("load.{key}"), one, other));
+    }
     for (key, load) in LOAD {
         rows.push((
             format!("load.{key}"),

@@ -1,0 +1,94 @@
+//! Requires that the users did what the experiment says: all their iterations, and each to its end.
+
+use tally_history::{CheckResult, Coverage, Doubt, Ending, Line, RequestRecord, Result};
+
+use crate::checker::{Checker, Trial};
+use crate::finding::Finding;
+use crate::report::CheckReport;
+
+#[derive(Debug, Default)]
+pub(crate) struct Iterations {
+    /// By load: those that reached their end.
+    ended: Vec<u64>,
+    stuck: Finding,
+    /// When the last of their requests ended.
+    last: u64,
+}
+
+impl Iterations {
+    fn doubt(&self, trial: &Trial<'_>) -> Option<Doubt> {
+        let doubt = |cause, remedy: &str| {
+            Some(Doubt {
+                cause,
+                remedy: remedy.to_owned(),
+            })
+        };
+        if let Some(first) = self.stuck.examples.first() {
+            let cause = format!(
+                "{} iteration(s) could not be finished: {}",
+                self.stuck.count, first.detail
+            );
+            return doubt(
+                cause,
+                "`tally run --once` shows one iteration; `repeat` bounds a loop",
+            );
+        }
+        let loads = &trial.contract.loads;
+        for (index, load) in loads.iter().enumerate() {
+            let ended = self.ended.get(index).copied().unwrap_or(0);
+            if let Some(planned) = load.iterations.filter(|planned| ended < *planned) {
+                let cause = format!(
+                    "the load `{}` finished only {ended} of its {planned} iterations",
+                    load.name
+                );
+                return doubt(cause, "lengthen `phases.measure`, which is their time limit");
+            }
+        }
+        let is_fixed = !loads.is_empty() && loads.iter().all(|load| load.iterations.is_some());
+        // A read-back tests a fault without any load.
+        let needs_load = is_fixed && loads.iter().all(|load| load.read_backs.is_empty());
+        let missed = trial
+            .faults
+            .iter()
+            .find(|fault| needs_load && fault.planned > self.last)?;
+        let cause = format!(
+            "all iterations were done before the fault `{}` began",
+            missed.name
+        );
+        doubt(cause, "raise `iterations`, or start the fault earlier")
+    }
+}
+
+impl Checker for Iterations {
+    fn observe(&mut self, line: Line<'_>) {
+        let Line::Request(RequestRecord { op, done }) = line else {
+            return;
+        };
+        let Some(iteration) = done.iteration else { return };
+        let load = usize::from(op.load);
+        self.ended.resize(self.ended.len().max(load + 1), 0);
+        self.last = self
+            .last
+            .max(done.timing.done.or(done.timing.gave_up).unwrap_or(0));
+        match iteration.ending {
+            Ending::Completed | Ending::Failed => self.ended[load] += 1,
+            Ending::Stuck => self.stuck.note(op.id, || done.reason.clone().unwrap_or_default()),
+            Ending::Interrupted => {}
+        }
+    }
+
+    fn finish(self: Box<Self>, trial: &Trial<'_>, _: &mut CheckReport) -> Result<Option<CheckResult>> {
+        let planned: u64 = trial
+            .contract
+            .loads
+            .iter()
+            .filter_map(|load| load.iterations)
+            .sum();
+        let coverage =
+            Vec::from_iter((planned > 0).then(|| Coverage::optional("planned iterations", planned)));
+        let doubt = self.doubt(trial);
+        Ok((planned > 0 || doubt.is_some()).then(|| {
+            CheckResult::new("iterations", &[], self.ended.iter().sum(), false, doubt).covering(coverage)
+        }))
+    }
+}

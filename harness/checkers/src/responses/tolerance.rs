@@ -1,0 +1,75 @@
+//! Failed checks that are a violation only beyond a share of their responses.
+
+use std::collections::BTreeMap;
+
+use tally_history::{Coverage, LoadContract, Op};
+
+use crate::finding::Finding;
+
+/// Some responses that were held against their checks.
+#[derive(Debug, Default)]
+pub(super) struct Checked {
+    pub(super) examined: u64,
+    pub(super) unmet: Finding,
+    /// Of those: only because of their duration.
+    pub(super) too_slow: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Tolerances {
+    loads: Vec<LoadContract>,
+    /// By load and tolerance.
+    tolerant: BTreeMap<(usize, usize), Checked>,
+    strict: Checked,
+}
+
+impl Tolerances {
+    pub(super) fn new(loads: &[LoadContract]) -> Self {
+        Self {
+            loads: loads.to_vec(),
+            ..Self::default()
+        }
+    }
+
+    /// Where the response to `op` counts.
+    pub(super) fn of(&mut self, op: &Op) -> &mut Checked {
+        let load = usize::from(op.load);
+        match self.loads.get(load).and_then(|load| load.tolerance_of(op.step)) {
+            Some(tolerance) => self.tolerant.entry((load, tolerance)).or_default(),
+            None => &mut self.strict,
+        }
+    }
+
+    /// Returns the violations, and adds each share to `coverage`.
+    pub(super) fn judge(mut self, coverage: &mut Vec<Coverage>) -> Checked {
+        for (
+            (load, index),
+            Checked {
+                examined,
+                unmet,
+                too_slow,
+            },
+        ) in self.tolerant
+        {
+            let tolerance = &self.loads[load].tolerances[index];
+            let exceeds = |count: u64| count * 1_000_000 > examined * u64::from(tolerance.millionths);
+            let situation = format!(
+                "failed checks in {examined} responses of `{}`, {} the tolerated {} %",
+                tolerance.name,
+                if exceeds(unmet.count) { "beyond" } else { "within" },
+                f64::from(tolerance.millionths) / 1e4
+            );
+            coverage.push(Coverage::optional(situation, unmet.count));
+            if exceeds(unmet.count) {
+                // If only the slow responses make it too many, the whole violation rests on timing.
+                self.strict.too_slow += if exceeds(unmet.count - too_slow) {
+                    too_slow
+                } else {
+                    unmet.count
+                };
+                self.strict.unmet.absorb(unmet);
+            }
+        }
+        self.strict
+    }
+}

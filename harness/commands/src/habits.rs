@@ -1,0 +1,88 @@
+//! Pointers for those who bring the habits of other load generators.
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use tally_config::Experiment;
+use tally_output::Output;
+use tally_request::{Request, Template, url_decode};
+
+/// The flags of k6, Locust, Artillery, hey and wrk, and what Tally has instead.
+#[rustfmt::skip]
+const FLAGS: &[(&[&str], &str)] = &[
+    (&["--vus", "-u", "--users", "-c", "--concurrency"], "use `tally load URL --users 10`, or `tally run FILE --set load.0.users=10`"),
+    (&["--duration", "-d", "--run-time", "-t", "-z", "--for"], "use `tally load URL --for 30s`, or `tally run FILE --set phases.measure=30s`"),
+    (&["--rps", "--qps", "-R", "--rate"], "use `tally load URL --rate 50/s`, or `tally run FILE --set load.0.rate=50/s`"),
+    (&["--iterations", "-i", "-n", "--count"], "use `iterations` in a [[load]]: `tally run FILE --set load.0.iterations=100`"),
+    (&["--stage", "-s", "--spawn-rate", "-r"], "use `stages` in a [[load]]: `stages = [{ for = \"30s\", users = 50 }]`"),
+    (&["--env", "-e"], "set the variable in the environment, and write `{{ env.NAME }}`"),
+    (&["--http-debug", "--debug", "--solo", "--once"], "`tally run FILE --once` prints one iteration; `tally load --out FILE` writes a file"),
+    (&["--host"], "give the URL to `tally load`, or use `tally run FILE --set target.url=URL`"),
+    (&["--threshold", "--thresholds"], "use `tally load URL --expect 'p95(latency) < 200ms'`, or [[expect]] in a file"),
+    (&["--out", "-o", "--output", "--summary-export"], "every run is stored: use --json, or `tally report latest`"),
+];
+
+/// Adds a tip to the error about a flag that `tally run` or `tally load` does not have.
+pub(crate) fn with_pointer(mut error: clap::Error) -> clap::Error {
+    let [flag, usage] = [ContextKind::InvalidArg, ContextKind::Usage]
+        .map(|kind| error.get(kind).map(ToString::to_string).unwrap_or_default());
+    let sends_load = matches!(usage.split_whitespace().nth(2), Some("run" | "load"));
+    if error.kind() == ErrorKind::UnknownArgument
+        && sends_load
+        && let Some((_, tip)) = FLAGS.iter().find(|(flags, _)| flags.contains(&flag.as_str()))
+    {
+        error.remove(ContextKind::SuggestedArg);
+        error.insert(
+            ContextKind::Suggested,
+            ContextValue::StyledStrs(vec![(*tip).into()]),
+        );
+    }
+    error
+}
+
+/// Warns of `${item}` and `#{item}`. They are valid text, so they are not refused.
+pub(crate) fn warn_of_placeholders(experiment: &Experiment, output: &Output) {
+    let Some(service) = experiment.service() else {
+        return;
+    };
+    let read_backs = service
+        .checks
+        .iter()
+        .flat_map(|check| &check.after)
+        .map(|after| &after.request);
+    let requests = service
+        .loads
+        .iter()
+        .flat_map(|spec| &spec.requests)
+        .chain(read_backs);
+    let scenarios = service.loads.iter().flat_map(|spec| &spec.scenario);
+    let set = scenarios.flat_map(|scenario| {
+        scenario
+            .steps
+            .iter()
+            .flat_map(|step| &step.set)
+            .chain(&scenario.set)
+    });
+    let templates = requests
+        .flat_map(Request::templates)
+        .chain(set.chain(&service.headers).map(|(_, value)| value));
+    // Forms and URLs are percent-encoded by now.
+    for text in templates.map(Template::text).map(url_decode) {
+        if let Some(written) = foreign_placeholder(&text) {
+            let name = match &written[2..written.len() - 1] {
+                "__VU" => "vu".to_owned(),
+                "__ITER" => "vu_iteration".to_owned(),
+                name => name.replace("__ENV.", "env."),
+            };
+            output.note_once(&format!(
+                "warning: `{written}` is not a placeholder, so no value replaces it: write `{{{{ {name} }}}}`"
+            ));
+        }
+    }
+}
+
+fn foreign_placeholder(text: &str) -> Option<&str> {
+    text.match_indices(['$', '#']).find_map(|(start, _)| {
+        let rest = text[start + 1..].strip_prefix('{')?;
+        let length = rest.find(|c: char| !c.is_ascii_alphanumeric() && !"_.()".contains(c))?;
+        (length > 0 && rest[length..].starts_with('}')).then(|| &text[start..start + length + 3])
+    })
+}

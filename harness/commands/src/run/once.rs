@@ -1,0 +1,228 @@
+//! `tally run --once`: sends one iteration of each load, and prints all that was sent and received.
+
+use std::time::Duration;
+
+use serde_json::json;
+use tally_config::{Experiment, Iterations, Think};
+use tally_history::RunReader;
+use tally_load::trace::{self, Entry, Message};
+use tally_output::{Exit, Output};
+use tally_reports::unit;
+use tally_runner::run::{Interrupt, Settings, execute};
+use tally_workloads::Pattern;
+
+/// The most lines that are printed of a body.
+const BODY_LINES: usize = 20;
+
+pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settings, output: &Output) -> Exit {
+    let Some(once) = reduce(experiment, output) else {
+        output.error(
+            "--once needs a load of requests or steps on your own service",
+            Some("for a model or the platform, shorten the run with --set phases.measure=2s"),
+        );
+        return Exit::BadInput;
+    };
+    // It is no result, so it must not become the latest run.
+    let runs_dir = settings.runs_dir.join(format!(".once-{}", std::process::id()));
+    let settings = &Settings {
+        runs_dir,
+        ..settings.clone()
+    };
+    let finished = execute(
+        source,
+        &once,
+        settings,
+        Interrupt::listen(),
+        &output.without_steps(),
+    );
+    let mut entries = read(&settings.runs_dir).unwrap_or_default();
+    entries.sort_by_key(|entry| {
+        once.loads
+            .iter()
+            .position(|load| load.name == entry.load)
+            .unwrap_or(usize::MAX)
+    });
+    for entry in entries.iter().filter(|_| !output.is_quiet()) {
+        output.line(&describe(entry, &once));
+    }
+    let requests = entries.iter().filter(|entry| !entry.exchanges.is_empty()).count();
+    let failed = entries
+        .iter()
+        .filter(|entry| entry.succeeded == Some(false))
+        .count();
+    let exit = match finished.exit {
+        Exit::Pass | Exit::Inconclusive if failed > 0 => Exit::Fail,
+        exit => exit,
+    };
+    if let Some(report) = &finished.report
+        && !report.trials.is_empty()
+    {
+        let result = match (failed, exit) {
+            (0, Exit::Pass) => format!("{} succeeded", unit::plural(requests, "request")),
+            (0, Exit::Inconclusive) if requests == 0 => "no step was taken; try another --seed".to_owned(),
+            (0, _) => report.sentence.clone(),
+            _ => format!("{failed} of {} failed", unit::plural(requests, "request")),
+        };
+        output.line(&format!(
+            "{}  one iteration, without faults and expectations: {result}",
+            exit.word().to_uppercase()
+        ));
+    }
+    let has_logs = once
+        .service()
+        .is_some_and(|service| !service.programs.is_empty() || service.has_driver());
+    match &finished.directory {
+        Some(directory) if has_logs && (exit != Exit::Pass || settings.keep_data) => {
+            output.note(&format!("the programs' logs are in {}", directory.display()))
+        }
+        _ => drop(std::fs::remove_dir_all(&settings.runs_dir)),
+    }
+    output.document(&json!({ "exit_code": exit.code(), "verdict": exit.word(), "trace": entries }));
+    exit
+}
+
+fn read(runs_dir: &std::path::Path) -> Option<Vec<Entry>> {
+    let run = RunReader::open(runs_dir, "latest").ok()?;
+    run.trials().ok()?.first()?.document(trace::FILE).ok()?
+}
+
+/// The experiment with one user and one iteration for each load, and nothing that judges a whole run. None if no load is left.
+fn reduce(experiment: &Experiment, output: &Output) -> Option<Experiment> {
+    let mut once = Experiment {
+        trials: 1,
+        faults: Vec::new(),
+        expectations: Vec::new(),
+        compare: None,
+        ..experiment.clone()
+    };
+    let (service, mut loads) = (once.service_mut()?, Vec::new());
+    let mut time = experiment.phases.warmup + experiment.phases.measure;
+    if service.checks.iter().any(|check| check.after.is_some())
+        || service.loads.iter().any(|spec| spec.model.is_some())
+    {
+        output.note("--once leaves out read-backs and models");
+    }
+    service.checks.retain(|check| check.after.is_none());
+    for (mut load, mut spec) in experiment
+        .loads
+        .iter()
+        .cloned()
+        .zip(std::mem::take(&mut service.loads))
+    {
+        if spec.model.is_some() {
+            continue;
+        }
+        if let Pattern::Closed { think, .. } = load.pattern {
+            spec.think.get_or_insert(Think::fixed(think));
+        }
+        load.pattern = Pattern::Closed {
+            users: 1,
+            think: Duration::ZERO,
+        };
+        let mut count = spec.requests.len().max(1) as u32;
+        match &mut spec.scenario {
+            Some(scenario) => {
+                count = 1;
+                time = time.max(
+                    scenario
+                        .pauses(spec.think.unwrap_or(Think::NONE).max)
+                        .min(Duration::from_hours(24)),
+                );
+                for step in &mut scenario.steps {
+                    step.is_optional = true;
+                }
+            }
+            None => spec.think = None,
+        }
+        spec.iterations = Iterations {
+            total: Some(count),
+            ..Iterations::default()
+        };
+        (spec.is_traced, spec.register) = (true, None);
+        service.loads.push(spec);
+        loads.push(load);
+    }
+    (once.phases.warmup, once.phases.measure, once.loads) = (Duration::ZERO, time, loads);
+    (!once.loads.is_empty()).then_some(once)
+}
+
+fn describe(entry: &Entry, experiment: &Experiment) -> String {
+    let mark = match entry.succeeded {
+        Some(true) => '\u{2713}',
+        Some(false) => '\u{2717}',
+        None => '?',
+    };
+    let remark = entry.remark.as_deref().unwrap_or_default();
+    if entry.exchanges.is_empty() {
+        return format!(
+            "{} {remark}\n",
+            if entry.succeeded == Some(true) { '-' } else { mark }
+        );
+    }
+    let step = entry
+        .step
+        .as_ref()
+        .map(|step| format!(".{step}"))
+        .unwrap_or_default();
+    let mut lines = vec![format!(
+        "{mark} {}{step}  {}",
+        entry.load,
+        unit::nanos(entry.duration)
+    )];
+    for (request, response) in &entry.exchanges {
+        lines.extend(message('>', request));
+        lines.extend(response.iter().flat_map(|response| message('<', response)));
+    }
+    lines.extend(entry.checks.iter().map(|(condition, why)| match why {
+        None => format!("  check \u{2713} {condition}"),
+        Some(why) => format!("  check \u{2717} {condition}: {why}"),
+    }));
+    lines.extend(
+        entry
+            .captures
+            .iter()
+            .map(|(name, value)| format!("  capture {name} = {}", value.replace('\n', "\\n"))),
+    );
+    for (name, value) in &entry.samples {
+        let mut samples = experiment
+            .service()
+            .into_iter()
+            .flat_map(|service| &service.loads)
+            .flat_map(|spec| spec.samples());
+        let value = value.as_f64().unwrap_or_default();
+        let is_duration = samples.any(|sample| sample.name == *name && sample.from.is_duration());
+        lines.push(format!(
+            "  metric {name} = {}",
+            if is_duration {
+                unit::nanos(value as u64)
+            } else {
+                value.to_string()
+            }
+        ));
+    }
+    if entry.succeeded != Some(true) {
+        lines.push(format!(
+            "  {}: {remark}",
+            entry.succeeded.map_or("cannot tell", |_| "failed")
+        ));
+    }
+    lines.join("\n") + "\n"
+}
+
+/// As `curl -v` shows it.
+fn message(arrow: char, message: &Message) -> impl Iterator<Item = String> {
+    let mut lines = vec![message.line.clone()];
+    lines.extend(
+        message
+            .headers
+            .iter()
+            .map(|(name, value)| format!("{name}: {value}")),
+    );
+    let mut body = message.body.lines().filter(|line| !line.trim().is_empty());
+    lines.extend((!message.headers.is_empty() && !message.body.is_empty()).then(String::new));
+    lines.extend(body.by_ref().take(BODY_LINES).map(str::to_owned));
+    lines.extend(body.next().map(|_| "...".to_owned()));
+    lines
+        .into_iter()
+        .map(move |line| format!("  {arrow} {line}").trim_end().to_owned())
+}

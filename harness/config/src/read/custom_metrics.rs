@@ -1,0 +1,55 @@
+//! Collects the metrics that the steps of a file define.
+
+use std::collections::BTreeMap;
+
+use tally_history::{Custom, Metric};
+
+use crate::diagnose::Diagnostics;
+use crate::keys::Reader;
+use crate::{Capture, Service};
+
+/// The most custom metrics of a file.
+const MAX_METRICS: usize = 200;
+
+/// `tables` are those of the service's loads.
+pub(super) fn of(service: Option<&Service>, tables: &[Reader], diagnostics: &mut Diagnostics) -> Vec<Metric> {
+    let mut kinds = BTreeMap::new();
+    for (spec, table) in service.iter().flat_map(|service| &service.loads).zip(tables) {
+        for Capture { name, from } in spec.samples() {
+            let kind = match (from.is_duration(), from.asks_duration()) {
+                (true, _) => Custom::Durations,
+                (_, true) => Custom::Timed,
+                _ => Custom::Numbers,
+            };
+            let known = kinds.entry(name).or_insert(kind);
+            if (*known == Custom::Durations) != from.is_duration() {
+                table
+                    .invalid(
+                        "name",
+                        "F0504",
+                        format!("`metric.{name}` has both durations and numbers"),
+                        diagnostics,
+                    )
+                    .label("in this load")
+                    .help("use two metrics");
+            }
+            *known = kind.max(*known);
+            if kinds.len() > MAX_METRICS {
+                table
+                    .invalid(
+                        "name",
+                        "F0205",
+                        format!("a file has at most {MAX_METRICS} custom metrics"),
+                        diagnostics,
+                    )
+                    .label("in this load")
+                    .help("each step has its own latency and errors already");
+                return Vec::new();
+            }
+        }
+    }
+    kinds
+        .into_iter()
+        .map(|(name, kind)| Metric::custom(name, kind))
+        .collect()
+}

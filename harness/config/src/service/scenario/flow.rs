@@ -1,0 +1,134 @@
+//! The order of a scenario's steps: choices, conditions and loops.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tally_request::{Cell, Check, Template};
+
+use crate::think::Think;
+
+/// The most passes of a loop that is not limited by time.
+pub const MAX_PASSES: u64 = 1_000_000;
+
+/// A user takes one branch of each of these choices, in order. A plain step is a choice with one branch.
+pub type Flow = Vec<Vec<Branch>>;
+
+/// One way through a choice.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Branch {
+    /// Its share of the choice's iterations, relative to the other branches.
+    pub weight: u32,
+    /// Its steps; may be none.
+    pub steps: Range<usize>,
+    /// How they are taken, unless that is each once, in order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub block: Option<Box<Block>>,
+}
+
+/// Steps under a condition or in a loop, with what precedes and follows them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Block {
+    /// Tested once, first.
+    pub condition: Option<Check>,
+    /// Taken instead if that is false.
+    pub otherwise: Flow,
+    /// How often the rest is taken at most.
+    pub repeat: Option<Repeat>,
+    /// A variable, and the list or range that gives it a value for each pass.
+    pub each: Option<(String, Template)>,
+    /// Tested before each pass.
+    pub as_long_as: Option<Check>,
+    /// Tested after each pass.
+    pub until: Option<Check>,
+    /// The variables that are set at the start of each pass.
+    pub set: Vec<(String, Template)>,
+    /// The steps of a pass.
+    pub body: Flow,
+    /// The steps of the body, if they are sent at once.
+    pub parallel: Option<Range<usize>>,
+    /// The pause after each pass.
+    pub think: Option<Think>,
+}
+
+/// The bound of a loop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Repeat {
+    /// A number of passes, drawn from this inclusive range.
+    Times(u64, u64),
+    /// No pass begins after this long.
+    For(Duration),
+}
+
+impl Branch {
+    /// These steps in order.
+    pub const fn plain(steps: Range<usize>) -> Self {
+        Self {
+            weight: 1,
+            steps,
+            block: None,
+        }
+    }
+}
+
+impl Block {
+    /// Whether it may have several passes.
+    pub const fn is_loop(&self) -> bool {
+        self.repeat.is_some() || self.each.is_some() || self.as_long_as.is_some() || self.until.is_some()
+    }
+
+    /// The number of values of `each`, if the file spells them out.
+    pub(super) fn listed(&self) -> Option<u64> {
+        let list = Cell::from(self.each.as_ref()?.1.text());
+        match list.range() {
+            Some(range) => Some(range.size_hint().0 as u64),
+            None => Some(list.elements()?.len() as u64),
+        }
+    }
+
+    /// The mean number of passes; one if it depends on the service.
+    fn passes(&self) -> f64 {
+        match self.repeat {
+            _ if self.until.is_some() || self.as_long_as.is_some() => 1.0,
+            Some(Repeat::Times(least, most)) => (least + most) as f64 / 2.0,
+            _ => self.listed().unwrap_or(1) as f64,
+        }
+    }
+}
+
+/// Whether `flow` takes each of its steps once, in order.
+pub(super) fn is_plain(flow: &[Vec<Branch>]) -> bool {
+    flow.iter()
+        .all(|choice| matches!(&choice[..], [Branch { block: None, .. }]))
+}
+
+/// All blocks of `flow`, however deep.
+pub(super) fn blocks(flow: &[Vec<Branch>]) -> Vec<&Block> {
+    let own = flow.iter().flatten().filter_map(|branch| branch.block.as_deref());
+    own.flat_map(|block| [vec![block], blocks(&block.body), blocks(&block.otherwise)].concat())
+        .collect()
+}
+
+/// The mean cost of a way through `flow` on which every condition holds, from the cost of a step and of a second's pause.
+pub(super) fn mean(flow: &[Vec<Branch>], step: &dyn Fn(usize) -> f64, second: f64) -> f64 {
+    let cost = |branch: &Branch| match &branch.block {
+        None => branch.steps.clone().map(step).sum(),
+        Some(block) => {
+            let pass = mean(&block.body, step, second)
+                + block.think.map_or(0.0, |think| think.max.as_secs_f64()) * second;
+            match block.repeat {
+                Some(Repeat::For(time)) if block.until.is_none() => pass.max(time.as_secs_f64() * second),
+                _ => pass * block.passes(),
+            }
+        }
+    };
+    let of_choice = |choice: &Vec<Branch>| {
+        let weighted: f64 = choice
+            .iter()
+            .map(|branch| f64::from(branch.weight) * cost(branch))
+            .sum();
+        weighted / choice.iter().map(|branch| f64::from(branch.weight)).sum::<f64>()
+    };
+    flow.iter().map(of_choice).sum()
+}

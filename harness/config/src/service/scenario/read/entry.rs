@@ -1,0 +1,288 @@
+//! Reads one entry of `steps`: its chance, its condition and its loop, around a request, a group or a choice.
+
+use std::ops::Range;
+
+use tally_request::Check;
+
+use super::{Around, Builder};
+use crate::document::Node;
+use crate::keys::{Field, FromValue as _, Table};
+use crate::service::scenario::keys::{EntryKeys, OnFailure, StepKeys, Steps};
+use crate::service::scenario::values::CERTAIN;
+use crate::service::scenario::{Block, Branch, Flow, MAX_PASSES, Repeat, flow};
+
+/// How many levels of steps there may be.
+const MAX_DEPTH: usize = 16;
+
+type Entry = Table<EntryKeys>;
+/// What is certain at some point: the variables that are set, and whether a request was sent.
+type Certain = (Vec<String>, bool);
+
+impl Builder<'_> {
+    fn certain(&self) -> Certain {
+        (self.known.clone(), self.has_sent)
+    }
+
+    /// Goes back to an earlier point, and returns what was certain here.
+    fn rewind(&mut self, to: &Certain) -> Certain {
+        let here = self.certain();
+        (self.known, self.has_sent) = to.clone();
+        here
+    }
+
+    /// Adds an entry of a list of steps, as a choice.
+    pub(super) fn entry(&mut self, entry: &Entry) -> Vec<Branch> {
+        let help = "list the alternatives in `one_of = [{ weight = 3, request = \"...\" }, ...]`";
+        entry.refuse(&["weight"], help, self.diagnostics);
+        let (before, start) = (self.certain(), self.requests.len());
+        let choice = self.choice(entry);
+        let Some(weight) = entry
+            .keys
+            .chance
+            .map(|chance| chance.0)
+            .filter(|chance| *chance < CERTAIN)
+        else {
+            return choice;
+        };
+        if weight == 0 {
+            entry
+                .invalid("chance", "F0205", "this step is never taken", self.diagnostics)
+                .label("here")
+                .help("write at least 0.000001");
+        }
+        self.rewind(&before);
+        vec![
+            branch(weight, choice, start..self.requests.len()),
+            Branch {
+                weight: CERTAIN - weight,
+                ..Branch::plain(0..0)
+            },
+        ]
+    }
+
+    /// An entry without its `chance` and `weight`.
+    fn choice(&mut self, entry: &Entry) -> Vec<Branch> {
+        let (keys, outer, start) = (&entry.keys, self.around.clone(), self.requests.len());
+        if let Some(part) = outer.part {
+            let unused: &[&str] = if part == "login" {
+                &["effect"]
+            } else {
+                &["effect", "parallel", "metric", "tolerate", "optional"]
+            };
+            entry.no_effect(unused, &format!("in `{part}`"), "remove it", self.diagnostics);
+        }
+        entry.only_with(&["else"], "if", self.diagnostics);
+        entry.only_with(&["parallel"], "steps", self.diagnostics);
+        self.around = Around {
+            name: keys.name.clone().or_else(|| outer.name.clone()),
+            depth: outer.depth + 1,
+            continues: keys
+                .on_failure
+                .map_or(outer.continues, |then| then == OnFailure::Continue),
+            is_optional: outer.is_optional || keys.optional,
+            ..outer
+        };
+        let before = self.certain();
+        let condition = self.guard(keys.condition.as_ref(), entry);
+        let mut block = Block {
+            condition,
+            ..self.passes(entry)
+        };
+        if entry.has("if") {
+            let (known, has_sent) = self.rewind(&before);
+            self.around.name.clone_from(&outer.name);
+            self.around.is_unordered = outer.is_unordered;
+            block.otherwise = self
+                .nested("else", keys.otherwise.as_ref(), entry)
+                .iter()
+                .map(|entry| self.entry(entry))
+                .collect();
+            self.known.retain(|name| known.contains(name));
+            self.has_sent &= has_sent;
+        }
+        self.around = outer;
+        let (steps, mut body) = (start..self.requests.len(), std::mem::take(&mut block.body));
+        match block == Block::default() {
+            true if flow::is_plain(&body) => vec![Branch::plain(steps)],
+            true if body.len() == 1 => body.remove(0),
+            _ => vec![Branch {
+                block: Some(Box::new(Block { body, ..block })),
+                ..Branch::plain(steps)
+            }],
+        }
+    }
+
+    /// Reads a condition of the flow.
+    fn test(&mut self, written: Option<&(String, Node)>, entry: &Entry) -> Option<Check> {
+        let (check, place) = (
+            self.expression(written?, self.is_grpc(), entry)?,
+            &written?.1.place,
+        );
+        if check.asks_response() && !self.has_sent {
+            self.diagnostics
+                .at(place, "F0461", "there may be no response yet")
+                .label("tested before the request")
+                .help("put a step before it, or use `until`, which is tested after the request");
+        }
+        Some(check)
+    }
+
+    /// Like [`Self::test`], for a condition that holds for the steps that follow.
+    fn guard(&mut self, written: Option<&(String, Node)>, entry: &Entry) -> Option<Check> {
+        let check = self.test(written, entry)?;
+        self.known.extend(check.required_variables());
+        Some(check)
+    }
+
+    /// The loop of an entry, with its body.
+    fn passes(&mut self, entry: &Entry) -> Block {
+        let (keys, before, start) = (&entry.keys, self.certain(), self.requests.len());
+        entry.not_both(
+            ["each", "repeat"],
+            "a loop has `each` or `repeat`, not both",
+            "nest one in the `steps` of the other",
+            self.diagnostics,
+        );
+        let mut block = Block {
+            repeat: keys.repeat,
+            each: self.set(&keys.each).pop(),
+            as_long_as: self.guard(keys.as_long_as.as_ref(), entry),
+            ..Block::default()
+        };
+        let is_fixed = block
+            .each
+            .as_ref()
+            .is_some_and(|(_, list)| list.names().next().is_none());
+        if keys.each.len() > 1 || is_fixed && !matches!(block.listed(), Some(1..=MAX_PASSES)) {
+            let help =
+                r#"write `each.page = "1..5"`, `each.size = ["S", "M"]` or `each.item = "{{ items }}"`"#;
+            self.diagnostics
+                .at(
+                    &entry.key_place("each"),
+                    "F0205",
+                    format!("`each` gives one variable 1 to {MAX_PASSES} values"),
+                )
+                .label("here")
+                .help(help);
+        }
+        self.around.is_unordered |= block.is_loop() || entry.has("until") || keys.parallel;
+        let is_bare = (entry.has("set") || entry.has("think"))
+            && !StepKeys::SECTION
+                .all_keys(&[])
+                .iter()
+                .any(|key| entry.has(key.name));
+        if entry.has("steps") || entry.has("one_of") || is_bare {
+            entry.refuse_all(
+                StepKeys::SECTION,
+                "move it into one of the steps",
+                self.diagnostics,
+            );
+            (block.set, block.think) = (self.set(&keys.set), keys.think);
+            block.body = self.group(entry);
+            block.parallel = keys.parallel.then_some(start..self.requests.len());
+        } else {
+            self.step(entry);
+            block.body = vec![vec![Branch::plain(start..self.requests.len())]];
+        }
+        block.until = self.test(keys.until.as_ref(), entry);
+        if entry.has("while")
+            || matches!(block.repeat, Some(Repeat::Times(0, _)))
+            || block.each.is_some() && block.listed().is_none()
+        {
+            self.rewind(&before);
+        }
+        block
+    }
+
+    /// The `steps` or the `one_of` of an entry.
+    fn group(&mut self, entry: &Entry) -> Flow {
+        entry.not_both(
+            ["steps", "one_of"],
+            "a step has `steps` or `one_of`, not both",
+            "nest one in the other",
+            self.diagnostics,
+        );
+        let (keys, before) = (&entry.keys, self.certain());
+        if entry.has("one_of") {
+            let (mut branches, mut common) = (Vec::new(), (self.load.variables.to_vec(), true));
+            for table in &self.nested("one_of", keys.one_of.as_ref(), entry) {
+                table.refuse(
+                    &["chance"],
+                    "the branches of `one_of` have a `weight`",
+                    self.diagnostics,
+                );
+                let (start, choice) = (self.requests.len(), self.choice(table));
+                branches.push(branch(table.keys.weight, choice, start..self.requests.len()));
+                let (known, has_sent) = self.rewind(&before);
+                common.0.retain(|name| known.contains(name));
+                common.1 &= has_sent;
+            }
+            self.rewind(&common);
+            return vec![branches];
+        }
+        let (mut body, mut captured) = (Vec::new(), Vec::new());
+        for table in &self.nested("steps", keys.steps.as_ref(), entry) {
+            body.push(self.entry(table));
+            if keys.parallel {
+                // None of these requests can use the response to another.
+                captured.extend(self.known.drain(before.0.len().min(self.known.len())..));
+                if !flow::is_plain(&body[body.len() - 1..]) || !table.has("request") || table.has("think") {
+                    self.diagnostics
+                        .at(&table.place, "F0210", "parallel steps are single requests")
+                        .label("in this step")
+                        .help("move conditions, loops and pauses to the group");
+                }
+            }
+        }
+        self.known.extend(captured);
+        body
+    }
+
+    /// The entries under `key`.
+    fn nested(&mut self, key: &str, node: Option<&Node>, entry: &Entry) -> Vec<Entry> {
+        let Some(node) = node else { return Vec::new() };
+        if self.around.depth == MAX_DEPTH {
+            self.diagnostics
+                .at(
+                    &entry.key_place(key),
+                    "F0205",
+                    format!("steps are nested at most {MAX_DEPTH} deep"),
+                )
+                .label("too deep")
+                .help("join conditions with `&&`");
+            return Vec::new();
+        }
+        if node.elements().is_empty() {
+            entry.lacks(
+                format!("`{key}` is empty"),
+                "add `{ request = \"GET /\" }`",
+                self.diagnostics,
+            );
+        }
+        let field = Field {
+            parent: entry,
+            name: key,
+            kind: Steps::KIND,
+            node,
+        };
+        Steps::from_value(&field, self.diagnostics).map_or_else(Vec::new, |steps| steps.0)
+    }
+}
+
+/// A `choice` among `steps` as one branch of another.
+fn branch(weight: u32, mut choice: Vec<Branch>, steps: Range<usize>) -> Branch {
+    if choice.len() == 1 {
+        return Branch {
+            weight,
+            ..choice.remove(0)
+        };
+    }
+    Branch {
+        weight,
+        steps,
+        block: Some(Box::new(Block {
+            body: vec![choice],
+            ..Block::default()
+        })),
+    }
+}

@@ -1,0 +1,191 @@
+//! The types of value that only scenarios have.
+
+use serde_json::json;
+use tally_condition::Quantity;
+use tally_request::{Check, Name, Request, Template};
+
+use super::{MAX_PASSES, Repeat};
+use crate::diagnose::Diagnostics;
+use crate::document::{Node, Value};
+use crate::keys::{CustomKind, DAY, Field, FromValue, Kind, Reader};
+use crate::service::Url;
+use crate::service::variables::{condition, located};
+
+/// A share of one, in millionths.
+pub(super) const CERTAIN: u32 = 1_000_000;
+
+/// A share, written `0.05` or `"5%"`.
+#[derive(Clone, Copy)]
+pub(crate) struct Millionths(pub(crate) u32);
+
+impl FromValue for Millionths {
+    const KIND: Kind = Kind::Custom(&CustomKind {
+        example: "\"5%\"",
+        words: &[],
+        tables: &[],
+        schema: |_| json!({ "type": ["number", "string"], "minimum": 0, "maximum": 1, "pattern": "^[0-9.]+ ?%$" }),
+    });
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let share = match field
+            .node
+            .text()
+            .map(|text| Quantity::parse(&text.replace(' ', "")))
+        {
+            None => f64::from_value(field, diagnostics)?,
+            Some(Some(Quantity::Share(share) | Quantity::Number(share))) => share,
+            Some(_) => f64::NAN,
+        };
+        if !(0.0..=1.0).contains(&share) {
+            return field.out_of_bounds(
+                "a number from 0 to 1, or a percentage such as \"5%\"",
+                diagnostics,
+            );
+        }
+        Some(Self((share * f64::from(CERTAIN)).round() as u32))
+    }
+}
+
+impl FromValue for Repeat {
+    const KIND: Kind = Kind::Custom(&CustomKind {
+        example: "10",
+        words: &[],
+        tables: &[],
+        schema: |_| json!({ "type": ["integer", "string"], "minimum": 1, "maximum": MAX_PASSES }),
+    });
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let node = field.node.as_text();
+        let text = node.text().unwrap_or_default();
+        let (least, most) = text.split_once("..").unwrap_or((text, text));
+        match (
+            least.trim().parse(),
+            most.trim().parse(),
+            crate::units::duration(text),
+        ) {
+            (Ok(least), Ok(most @ 1..=MAX_PASSES), _) if least <= most => Some(Self::Times(least, most)),
+            (.., Some(time)) if (1..=DAY.into()).contains(&time.as_millis()) => Some(Self::For(time)),
+            _ => {
+                let bounds = "a count from 1 to 1000000, a range such as \"2..5\", or a duration of at most 24h; `each` takes a variable";
+                field.out_of_bounds(bounds, diagnostics)
+            }
+        }
+    }
+}
+
+/// A request, which may have a whole URL in place of its path.
+pub(crate) struct Addressed {
+    pub(crate) origin: Option<Template>,
+    pub(crate) request: Request,
+}
+
+impl Addressed {
+    /// Its origin, unless that is the `target`'s.
+    pub(crate) fn other_origin(&self, target: Option<&Url>) -> Option<&Template> {
+        let parts = |url: &Url| (url.secure, url.host.to_lowercase(), url.port);
+        self.origin.as_ref().filter(|origin| {
+            !Url::parse(origin.text()).is_ok_and(|own| Some(parts(&own)) == target.map(parts))
+        })
+    }
+}
+
+impl FromValue for Addressed {
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let text = field.text(diagnostics)?.trim_end();
+        let is_method = |start: &usize| text[..*start].trim().chars().all(|c| c.is_ascii_alphabetic());
+        let start = ["http://", "https://"]
+            .iter()
+            .find_map(|scheme| text.find(scheme).filter(is_method));
+        let Some(start) = start.filter(|_| field.parent.scheme.is_none()) else {
+            return Some(Self {
+                origin: None,
+                request: Request::from_value(field, diagnostics)?,
+            });
+        };
+        let host = text.find("://")? + 3;
+        let end = text[host..]
+            .find(['/', '?'])
+            .map_or(text.len(), |length| host + length);
+        let origin = located(Template::parse(&text[start..end]), field.node, diagnostics)?;
+        let problem = if origin
+            .names()
+            .any(|name| !matches!(name, Name::Environment(_) | Name::Port(_)))
+        {
+            Some((
+                "the host and port must be the same for all requests".to_owned(),
+                "their only placeholders are `env.VARIABLE` and `port.NAME`".to_owned(),
+            ))
+        } else {
+            Url::parse(origin.text())
+                .err()
+                .filter(|_| origin.names().next().is_none())
+        };
+        if let Some((message, help)) = problem {
+            diagnostics
+                .at(&field.node.inside(start, end), "F0204", message)
+                .label("here")
+                .help(help);
+        }
+        // Blanks in place of the origin keep the positions of mistakes in the path.
+        let path = text[end..].strip_prefix('/').unwrap_or(&text[end..]);
+        let line = format!(
+            "{}{}/{path}",
+            &text[..start],
+            " ".repeat(text.len() - path.len() - start - 1)
+        );
+        let mut node = field.node.clone();
+        if let Value::Text { text, .. } = &mut node.value {
+            *text = line;
+        }
+        let request = Request::from_value(&field.element(&node), diagnostics)?;
+        if request.is_call() {
+            diagnostics
+                .at(&node.place, "F0210", "a gRPC call cannot go to another server")
+                .label("here")
+                .help("name only the method");
+        }
+        Some(Self {
+            origin: Some(origin),
+            request,
+        })
+    }
+}
+
+/// One condition, or a list of them that must all hold.
+pub(crate) struct Conditions(Vec<(String, Node)>);
+
+impl FromValue for Conditions {
+    const KIND: Kind = Kind::Custom(&CustomKind {
+        example: "\"status == 200\"",
+        words: &[],
+        tables: &[],
+        schema: |_| json!({ "oneOf": [{ "type": "string" }, { "type": "array", "items": { "type": "string" } }] }),
+    });
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let read = |node| FromValue::from_value(&field.element(node), diagnostics);
+        Some(Self(field.node.elements().iter().filter_map(read).collect()))
+    }
+}
+
+impl Conditions {
+    /// All of them as one condition.
+    pub(crate) fn to_check(
+        &self,
+        table: &Reader,
+        is_grpc: bool,
+        diagnostics: &mut Diagnostics,
+    ) -> Option<Check> {
+        let read = |(text, node): &(String, Node)| condition(text, node, table, is_grpc, diagnostics);
+        let mut all: Vec<Check> = self.0.iter().filter_map(read).collect();
+        if all.len() < 2 {
+            return all.pop();
+        }
+        let parts: Vec<String> = all.iter().map(|check| format!("({})", check.text())).collect();
+        located(
+            Check::try_from(parts.join(" && ")),
+            table.node("check")?,
+            diagnostics,
+        )
+    }
+}

@@ -1,0 +1,62 @@
+//! A template that may be written as a TOML table or list, which stands for the same in JSON.
+
+use tally_request::Template;
+
+use super::variables::located;
+use crate::diagnose::Diagnostics;
+use crate::document::{Node, Value};
+use crate::keys::{CustomKind, Field, FromValue, Kind};
+
+pub(crate) struct Structured(pub(super) Template);
+
+impl FromValue for Structured {
+    const KIND: Kind = Kind::Custom(&CustomKind {
+        example: "\"...\"",
+        words: &[],
+        tables: &[],
+        schema: |_| serde_json::json!({ "type": ["string", "object", "array", "number", "boolean"] }),
+    });
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        if !matches!(field.node.value, Value::Table(_) | Value::Array(_)) {
+            return Template::from_value(field, diagnostics).map(Self);
+        }
+        let text = json(field, field.node, diagnostics)?;
+        located(Template::structured(&text), field.node, diagnostics).map(Self)
+    }
+}
+
+/// The TOML parser limits the depth to 80 levels.
+fn json(field: &Field<'_>, node: &Node, diagnostics: &mut Diagnostics) -> Option<String> {
+    Some(match &node.value {
+        Value::Array(items) => {
+            let items = items.iter().map(|item| json(field, item, diagnostics));
+            format!("[{}]", items.collect::<Option<Vec<_>>>()?.join(","))
+        }
+        Value::Table(entries) => {
+            let members = entries.iter().map(|entry| {
+                Some(format!(
+                    "{}:{}",
+                    string(&entry.key),
+                    json(field, &entry.node, diagnostics)?
+                ))
+            });
+            format!("{{{}}}", members.collect::<Option<Vec<_>>>()?.join(","))
+        }
+        Value::Text { .. } => string(Template::from_value(&field.element(node), diagnostics)?.text()),
+        _ => field.element(&node.as_text()).text(diagnostics)?.to_owned(),
+    })
+}
+
+/// A JSON string, with its placeholders as they are.
+fn string(mut rest: &str) -> String {
+    let mut out = String::from('"');
+    while !rest.is_empty() {
+        let (text, after) = rest.split_at(rest.find("{{").unwrap_or(rest.len()));
+        let (placeholder, after) = after.split_at(after.find("}}").map_or(after.len(), |end| end + 2));
+        let quoted = serde_json::Value::from(text).to_string();
+        out.extend([&quoted[1..quoted.len() - 1], placeholder]);
+        rest = after;
+    }
+    out + "\""
+}

@@ -1,0 +1,213 @@
+//! What virtual users record besides their requests: iterations, and the samples of custom metrics.
+
+use std::path::Path;
+
+use super::rows::Rows;
+use super::values::Values;
+use super::{Analysis, LAST_SECOND, SECOND};
+use crate::contract::Contract;
+use crate::iteration::{Ending, Iteration};
+use crate::metric::{Function, Metric};
+use crate::op::RequestRecord;
+use crate::row::{End, Row};
+use crate::selection::Selection;
+use crate::summary::{CustomSummary, Group, Quantiles, UserSummary, growing_histogram};
+use crate::window::Window;
+
+/// The tag of an iteration's row. That of a sample is the index of its metric.
+const ITERATION: u8 = u8::MAX;
+/// More users than all agents together can have; it bounds the memory for a damaged history.
+const MAX_USER: usize = 1 << 22;
+
+#[derive(Debug, Default)]
+pub(super) struct Users {
+    pub(super) rows: Rows,
+    /// The custom metrics of all loads, sorted.
+    metrics: Vec<(String, bool)>,
+    loads: Vec<Activity>,
+    /// When the last iteration ended.
+    pub(super) end: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Activity {
+    /// By user.
+    took_part: Vec<bool>,
+    /// For each second, the nanoseconds of all iterations within it.
+    busy: Vec<u64>,
+}
+
+impl Activity {
+    fn add(&mut self, user: u32, span: Window) {
+        let (user, last) = ((user as usize).min(MAX_USER), (span.to / SECOND).min(LAST_SECOND));
+        self.took_part.resize(self.took_part.len().max(user + 1), false);
+        self.took_part[user] = true;
+        self.busy.resize(self.busy.len().max(last as usize + 1), 0);
+        for second in span.from / SECOND..=last {
+            self.busy[second as usize] += span
+                .intersect(Window {
+                    from: second * SECOND,
+                    to: (second + 1) * SECOND,
+                })
+                .length();
+        }
+    }
+}
+
+impl Users {
+    pub(super) fn new(directory: &Path, contract: &Contract) -> Self {
+        let mut metrics: Vec<_> = contract
+            .loads
+            .iter()
+            .flat_map(|load| load.metrics.clone())
+            .collect();
+        metrics.sort();
+        metrics.dedup();
+        metrics.truncate(ITERATION.into());
+        Self {
+            rows: Rows::new(directory),
+            metrics,
+            loads: vec![Activity::default(); contract.loads.len()],
+            end: 0,
+        }
+    }
+
+    fn tag(&self, name: &str) -> Option<u8> {
+        self.metrics
+            .iter()
+            .position(|(known, _)| known == name)?
+            .try_into()
+            .ok()
+    }
+
+    pub(super) fn add(&mut self, RequestRecord { op, done }: &RequestRecord, class: u32) {
+        for (name, value) in &done.samples {
+            if let Some((tag, value)) = self.tag(name).zip(value.as_f64()) {
+                self.rows
+                    .push(Row::sample(op.intended, class, tag, End::Answered, value));
+            }
+        }
+        if let Some(Iteration {
+            user,
+            began,
+            took,
+            ending,
+        }) = done.iteration
+            && let Some(load) = self.loads.get_mut(usize::from(op.load))
+        {
+            let end = match ending {
+                Ending::Completed => End::Answered,
+                Ending::Failed => End::Failed,
+                Ending::Interrupted | Ending::Stuck => End::Stopped,
+            };
+            let to = began.saturating_add(took);
+            load.add(user, Window { from: began, to });
+            self.end = self.end.max(to);
+            self.rows
+                .push(Row::sample(began, class, ITERATION, end, took as f64));
+        }
+    }
+}
+
+impl Analysis {
+    /// A function of `iterations`, of `iteration_duration` or of a custom metric.
+    pub(super) fn of_users(
+        &self,
+        selection: &Selection,
+        function: Function,
+        metric: Metric,
+        spans: &[Window],
+    ) -> Option<f64> {
+        let tag = metric
+            .as_custom()
+            .map_or(Some(ITERATION), |(name, _)| self.users.tag(name))?;
+        let (selected, mut values) = (self.classes.select(selection), Values::default());
+        let is_count = metric == Metric::Iterations;
+        self.users.rows.scan(spans, |row| {
+            if row.tag == tag
+                && selected[row.class as usize] == Some(true)
+                && (row.end == End::Answered || is_count && row.end == End::Failed)
+            {
+                values.add(row.value());
+            }
+        });
+        values.get(function)
+    }
+
+    /// The users and the custom metrics in `spans`. `groups` are the results of the loads.
+    pub(super) fn summarize_users(
+        &self,
+        spans: &[Window],
+        groups: &[Group],
+    ) -> (Vec<UserSummary>, Vec<CustomSummary>) {
+        let mut loads = vec![(UserSummary::default(), growing_histogram()); self.users.loads.len()];
+        let mut metrics = vec![Values::default(); self.users.metrics.len()];
+        self.users.rows.scan(spans, |row| {
+            if row.tag != ITERATION {
+                return metrics[usize::from(row.tag)].add(row.value());
+            }
+            let (load, durations) = &mut loads[usize::from(self.classes.all[row.class as usize].load)];
+            match row.end {
+                End::Answered => _ = durations.record(row.value() as u64),
+                End::Failed => load.failed += 1,
+                _ => load.interrupted += 1,
+            }
+        });
+        let seconds = (self.rows.last_due / SECOND) as usize + 1;
+        let loads = loads
+            .into_iter()
+            .zip(&self.users.loads)
+            .zip(&self.classes.contract.loads);
+        let loads = loads.filter_map(|(((summary, durations), activity), contract)| {
+            let load = contract.name.clone();
+            if activity.took_part.is_empty() {
+                // Each iteration of a plain closed load is one request, and has no record of its own.
+                let counts = &groups
+                    .iter()
+                    .find(|group| group.name == load && contract.steps.is_empty())?
+                    .counts;
+                return Some(UserSummary {
+                    load,
+                    users: contract.users?.into(),
+                    completed: counts.answered,
+                    failed: counts.sent.saturating_sub(counts.answered),
+                    ..summary
+                });
+            }
+            Some(UserSummary {
+                load,
+                users: activity.took_part.iter().filter(|is_so| **is_so).count() as u64,
+                active_per_second: activity
+                    .busy
+                    .iter()
+                    .take(seconds)
+                    .map(|busy| busy.div_ceil(SECOND))
+                    .collect(),
+                completed: durations.len(),
+                duration: Quantiles::of(&durations),
+                ..summary
+            })
+        });
+        let functions = [
+            Function::Sum,
+            Function::Min,
+            Function::Avg,
+            Function::Median,
+            Function::P95,
+            Function::Max,
+        ];
+        let metrics = metrics
+            .iter()
+            .zip(&self.users.metrics)
+            .map(|(values, (name, is_duration))| CustomSummary {
+                name: name.clone(),
+                is_duration: *is_duration,
+                count: values.count,
+                values: functions
+                    .iter()
+                    .filter_map(|function| Some((function.to_string(), values.get(*function)?)))
+                    .collect(),
+            });
+        (loads.collect(), metrics.collect())
+    }
+}

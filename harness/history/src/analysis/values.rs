@@ -1,0 +1,80 @@
+//! A distribution of any numbers, negative and fractional ones too, in bounded memory.
+
+use std::collections::BTreeMap;
+
+use crate::metric::Function;
+
+/// A bucket ignores these low bits of a float. The ten that remain of its mantissa are three decimal digits.
+const IGNORED_BITS: u32 = 42;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Values {
+    /// The count and the largest value of each bucket, in ascending order.
+    buckets: BTreeMap<i64, (u64, f64)>,
+    pub(super) count: u64,
+    nonzero: u64,
+    sum: f64,
+    min: Option<f64>,
+}
+
+impl Values {
+    pub(super) fn add(&mut self, value: f64) {
+        let size = (value.abs().to_bits() >> IGNORED_BITS).cast_signed();
+        let bucket = self
+            .buckets
+            .entry(if value < 0.0 { -size } else { size })
+            .or_insert((0, value));
+        *bucket = (bucket.0 + 1, bucket.1.max(value));
+        self.count += 1;
+        self.nonzero += u64::from(value != 0.0);
+        self.sum = (self.sum + value).clamp(f64::MIN, f64::MAX);
+        self.min = Some(self.min.map_or(value, |min| min.min(value)));
+    }
+
+    /// Without values, only `count` has a result.
+    pub(super) fn get(&self, function: Function) -> Option<f64> {
+        let count = self.count as f64;
+        Some(match function {
+            Function::Count => count,
+            _ if self.count == 0 => return None,
+            Function::Sum => self.sum,
+            Function::Avg => self.sum / count,
+            Function::Rate => self.nonzero as f64 / count,
+            Function::Min => self.min?,
+            Function::Max => self.buckets.values().next_back()?.1,
+            _ => {
+                let (rank, mut seen) = ((function.share()? * count).ceil() as u64, 0);
+                let found = self.buckets.values().find(|(count, _)| {
+                    seen += count;
+                    seen >= rank
+                });
+                found?.1
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn negative_and_fractional_values_keep_their_order() {
+        let mut values = Values::default();
+        assert_eq!(values.get(Function::Sum), None);
+        for value in [3.0, -0.25, 0.0, -700.0, -2.0] {
+            values.add(value);
+        }
+        let functions = [
+            Function::Min,
+            Function::Median,
+            Function::P95,
+            Function::Sum,
+            Function::Rate,
+        ];
+        assert_eq!(
+            functions.map(|function| values.get(function)),
+            [-700.0, -0.25, 3.0, -699.25, 0.8].map(Some)
+        );
+    }
+}

@@ -1,0 +1,32 @@
+//! The iterations of virtual users, as the history records them.
+
+use serde::{Deserialize, Serialize};
+
+/// An iteration. The record of its last request has it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Iteration {
+    /// The number of its user in the load, from 0.
+    pub user: u32,
+    /// When it began, in nanoseconds since the start of the trial.
+    pub began: u64,
+    /// For how many nanoseconds it occupied its user, with all pauses.
+    pub took: u64,
+    /// How it ended.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub ending: Ending,
+}
+
+/// How an iteration ended.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Ending {
+    /// All its steps succeeded.
+    #[default]
+    Completed,
+    /// A step failed.
+    Failed,
+    /// The trial ended first.
+    Interrupted,
+    /// Tally could not tell how it goes on, or a loop did not end; the record's reason says which.
+    Stuck,
+}

@@ -1,0 +1,51 @@
+//! The variables of a scenario, by their indices.
+
+use tally_request::{BoundTemplate, Cell, CellType, Name, ParseError, Scope, Template, Values, Within};
+
+/// A variable, and how its value is made.
+#[derive(Debug)]
+pub(crate) struct Assignment {
+    pub(crate) variable: usize,
+    template: BoundTemplate,
+    /// Whether it is a JSON list or object, in whose strings values are escaped.
+    is_json: bool,
+}
+
+impl Assignment {
+    pub(crate) fn value(&self, values: &Values<'_>) -> Cell {
+        if !self.is_json {
+            return self.template.cell(values);
+        }
+        let mut text = String::new();
+        self.template.write(values, &mut text);
+        Cell::new(text, CellType::Json)
+    }
+}
+
+pub(super) fn assignments(set: &[(String, Template)], scope: &Scope) -> Result<Vec<Assignment>, ParseError> {
+    let bind = |(name, value): &(String, Template)| {
+        let is_json = value.is_structured();
+        let template = value.bind(scope, if is_json { Within::Json } else { Within::Text })?;
+        Ok(Assignment {
+            variable: variable(name, scope),
+            template,
+            is_json,
+        })
+    };
+    set.iter().map(bind).collect()
+}
+
+/// The index of a variable; they are sorted.
+pub(super) fn variable(name: &str, scope: &Scope) -> usize {
+    scope.variables.partition_point(|other| other.as_str() < name)
+}
+
+pub(super) fn indices<'a>(
+    names: impl Iterator<Item = &'a Name>,
+    scope: &Scope,
+) -> impl Iterator<Item = usize> {
+    names.filter_map(|name| match name {
+        Name::Variable(name) => Some(variable(name, scope)),
+        _ => None,
+    })
+}

@@ -1,0 +1,284 @@
+//! A user's place in the program of its scenario, and the way from one request to the next.
+
+use std::ops::{Range, RangeInclusive};
+
+use tally_base::nanos;
+use tally_clients::Exchange;
+use tally_config::{MAX_PASSES, Repeat};
+use tally_request::{BoundCheck, Cell, CellType, CheckOutcome, Random};
+
+use super::step::Steps;
+use crate::requests::Session;
+use crate::requests::program::{Instruction, Loop};
+
+/// The most passes between two requests. They run on the sending thread, which they must not occupy.
+const MAX_IDLE_PASSES: u32 = 10_000;
+
+/// The index of the latest step, and its exchange.
+pub(super) type Latest<'a> = Option<(usize, &'a Exchange)>;
+
+/// Where a cursor comes to rest.
+#[derive(Debug)]
+pub(super) enum Stop {
+    /// At these steps, which are sent at once.
+    Send(Range<usize>),
+    End,
+    /// Behind a loop whose `until` never held, as the text says.
+    Exhausted(String),
+    /// At a step that needs this variable, which has no value.
+    Unset(usize),
+    /// Tally cannot tell how to go on, for this reason.
+    Stuck(String),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Cursor {
+    at: usize,
+    /// Selects the choices and the generated values; each pass of a loop has its own.
+    pub(super) draw: u64,
+    /// The loops that it is in, the innermost last.
+    frames: Vec<Frame>,
+}
+
+#[derive(Debug)]
+struct Frame {
+    index: usize,
+    passes: u64,
+    bound: Bound,
+}
+
+/// What ends a loop, apart from its conditions.
+#[derive(Debug)]
+enum Bound {
+    Nothing,
+    Passes(u64),
+    Time(u64),
+    Range(RangeInclusive<i64>),
+    List(std::vec::IntoIter<Cell>),
+}
+
+/// The pauses on the way to the next request, in nanoseconds.
+#[derive(Debug)]
+pub(super) struct Pauses {
+    /// When they begin.
+    pub(super) from: u64,
+    /// Their sum, if there is any.
+    pub(super) passed: Option<u64>,
+    /// The pause that applies if there is none.
+    pub(super) default: u64,
+}
+
+impl Pauses {
+    pub(super) const fn at(from: u64) -> Self {
+        Self {
+            from,
+            passed: None,
+            default: 0,
+        }
+    }
+
+    pub(super) fn end(&self) -> u64 {
+        self.from.saturating_add(self.passed.unwrap_or(self.default))
+    }
+}
+
+impl Cursor {
+    pub(super) const fn new(at: usize, draw: u64) -> Self {
+        Self {
+            at,
+            draw,
+            frames: Vec::new(),
+        }
+    }
+
+    /// The condition of a loop that it is in, and that nothing else ends.
+    pub(super) fn open_loop<'a>(&self, steps: Steps<'a>) -> Option<&'a str> {
+        let frame = self
+            .frames
+            .iter()
+            .rfind(|frame| matches!(frame.bound, Bound::Nothing))?;
+        let Loop {
+            as_long_as, until, ..
+        } = &steps.scenario.program.loops[frame.index];
+        until.as_ref().or(as_long_as.as_ref()).map(BoundCheck::text)
+    }
+
+    /// The random numbers of the current instruction.
+    const fn random(&self) -> Random {
+        Random::new(!self.draw, self.at as u64)
+    }
+
+    /// Runs up to the next request.
+    pub(super) fn advance(
+        &mut self,
+        steps: Steps<'_>,
+        session: &mut Session,
+        latest: Latest<'_>,
+        pauses: &mut Pauses,
+    ) -> Stop {
+        let (program, mut passes) = (&steps.scenario.program, 0);
+        loop {
+            self.at += 1;
+            match &program.instructions[self.at - 1] {
+                Instruction::Send(range) => return Stop::Send(range.clone()),
+                Instruction::End => return Stop::End,
+                Instruction::Require(needed) => {
+                    if let Some(unset) = needed
+                        .iter()
+                        .find(|index| session.variables[**index].kind() == CellType::Unset)
+                    {
+                        return Stop::Unset(*unset);
+                    }
+                }
+                Instruction::Set(set) => steps.set(set, session),
+                Instruction::Pause(think) => {
+                    let pause =
+                        nanos(think.min) + self.random().up_to(nanos(think.max.saturating_sub(think.min)));
+                    pauses.passed = Some(pauses.passed.unwrap_or(0).saturating_add(pause));
+                }
+                Instruction::Choose { salt, targets } => {
+                    let drawn = Random::new(self.draw, *salt).up_to(targets[targets.len() - 1].0 - 1);
+                    self.at = targets[targets.partition_point(|(sum, _)| *sum <= drawn)].1;
+                }
+                Instruction::Jump(target) => self.at = *target,
+                Instruction::JumpUnless(condition, target) => {
+                    match holds("if", condition, steps, session, latest) {
+                        Ok(true) => {}
+                        Ok(false) => self.at = *target,
+                        Err(stop) => return stop,
+                    }
+                }
+                Instruction::Enter(index) => {
+                    match self.bound(&program.loops[*index], steps, session, pauses.end()) {
+                        Ok(bound) => self.frames.push(Frame {
+                            index: *index,
+                            passes: 0,
+                            bound,
+                        }),
+                        Err(stop) => return stop,
+                    }
+                }
+                Instruction::Pass(_) if passes > MAX_IDLE_PASSES => {
+                    return Stop::Stuck(format!("a loop made {MAX_IDLE_PASSES} passes without a request"));
+                }
+                Instruction::Pass(exit) => {
+                    passes += 1;
+                    let goes_on = self.pass(steps, session, latest, pauses.end());
+                    if !matches!(goes_on, Ok(true)) {
+                        self.frames.pop();
+                        self.at = *exit;
+                    }
+                    if let Err(stop) = goes_on {
+                        return stop;
+                    }
+                }
+            }
+        }
+    }
+
+    fn bound(&self, spec: &Loop, steps: Steps<'_>, session: &Session, now: u64) -> Result<Bound, Stop> {
+        let Some(each) = &spec.each else {
+            return Ok(match spec.repeat {
+                None => Bound::Nothing,
+                Some(Repeat::Times(least, most)) => Bound::Passes(least + self.random().up_to(most - least)),
+                Some(Repeat::For(time)) => Bound::Time(now.saturating_add(nanos(time))),
+            });
+        };
+        let value = each.value(&steps.values(session));
+        let range = value
+            .range()
+            .map(|range| (range.size_hint().0, Bound::Range(range)));
+        match range.or_else(|| {
+            value
+                .elements()
+                .map(|all| (all.len(), Bound::List(all.into_iter())))
+        }) {
+            Some((count, bound)) if count as u64 <= MAX_PASSES => Ok(bound),
+            _ => Err(Stop::Stuck(format!(
+                "`each.{}` is not a list or a range of at most {MAX_PASSES} values",
+                steps.variable_name(each.variable)
+            ))),
+        }
+    }
+
+    /// Begins the next pass of the innermost loop, if it has one.
+    fn pass(
+        &mut self,
+        steps: Steps<'_>,
+        session: &mut Session,
+        latest: Latest<'_>,
+        now: u64,
+    ) -> Result<bool, Stop> {
+        let Some(Frame { index, passes, bound }) = self.frames.last_mut() else {
+            return Ok(false);
+        };
+        let spec = &steps.scenario.program.loops[*index];
+        let until = spec.until.as_ref().filter(|_| *passes > 0);
+        if let Some(until) = until
+            && holds("until", until, steps, session, latest)?
+        {
+            return Ok(false);
+        }
+        let (is_spent, value) = match bound {
+            Bound::Nothing if *passes == MAX_PASSES => {
+                return Err(Stop::Stuck(format!(
+                    "a loop had not ended after {MAX_PASSES} passes"
+                )));
+            }
+            Bound::Nothing => (false, None),
+            Bound::Passes(most) => (passes == most, None),
+            Bound::Time(end) => (now >= *end, None),
+            Bound::Range(range) => (
+                false,
+                range
+                    .next()
+                    .map(|number| Cell::new(number.to_string(), CellType::Json)),
+            ),
+            Bound::List(list) => (false, list.next()),
+        };
+        if is_spent {
+            return until.map_or(Ok(false), |until| {
+                Err(Stop::Exhausted(format!(
+                    "`{}` was still false after {passes} passes",
+                    until.text()
+                )))
+            });
+        }
+        match (&spec.each, value) {
+            (Some(each), Some(value)) => session.variables[each.variable] = value,
+            (Some(_), None) => return Ok(false),
+            (None, _) => {}
+        }
+        if let Some(condition) = &spec.as_long_as
+            && !holds("while", condition, steps, session, latest)?
+        {
+            return Ok(false);
+        }
+        *passes += 1;
+        self.draw = self.random().word();
+        session.draw = self.draw;
+        Ok(true)
+    }
+}
+
+/// Tests the condition of `key`.
+fn holds(
+    key: &str,
+    condition: &BoundCheck,
+    steps: Steps<'_>,
+    session: &Session,
+    latest: Latest<'_>,
+) -> Result<bool, Stop> {
+    let judged = steps.with_response(session, latest, |view, values| condition.judge(view, values));
+    let holds = match judged {
+        Err(why) | Ok(CheckOutcome::Undecided(why)) => {
+            return Err(Stop::Stuck(format!(
+                "`{}` cannot be evaluated: {why}",
+                condition.text()
+            )));
+        }
+        Ok(outcome) => outcome == CheckOutcome::Passed,
+    };
+    steps.note(false, || format!("{key} {}: {holds}", condition.text()));
+    Ok(holds)
+}

@@ -1,0 +1,311 @@
+//! One user of a scenario: its login, its iteration, and what it does after each response.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use tally_base::nanos;
+use tally_clients::Exchange;
+use tally_config::Think;
+use tally_history::{Cause, Completion, Ending, Meaning, Outcome, Status};
+use tally_request::{Cell, CellType};
+
+use super::cursor::{Cursor, Latest, Pauses, Stop};
+use super::step::Steps;
+use crate::requests::{Session, Version};
+use crate::users::{LANES, Next, Start, Turn};
+
+#[derive(Debug)]
+pub(super) struct User {
+    pub(super) session: Session,
+    is_logged_in: bool,
+    iterations: u32,
+    /// The first request of its latest iteration.
+    pub(super) first: Turn,
+    pub(super) iteration: Iteration,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Iteration {
+    /// Its place in the login, while that lasts.
+    login: Option<Cursor>,
+    /// Its place in the steps, once it has reached them.
+    cursor: Option<Cursor>,
+    /// The current step of each lane.
+    lanes: [u16; LANES],
+    /// How many lanes are busy, how many of those the scheduler has yet to learn of, and the steps that wait for one.
+    busy: u32,
+    pub(super) forks: u32,
+    waiting: Range<usize>,
+    is_parallel: bool,
+    /// The step that is repeated after a 401.
+    pub(super) repeated: Option<usize>,
+    has_failed: bool,
+    must_stop: bool,
+    /// Why Tally cannot go on.
+    pub(super) stuck: Option<String>,
+    pub(super) versions: Vec<Version>,
+}
+
+impl Iteration {
+    pub(super) fn step(&self, lane: usize) -> usize {
+        self.lanes[lane].into()
+    }
+
+    fn send(&mut self, mut steps: Range<usize>) {
+        self.busy = steps.len().min(LANES) as u32;
+        (self.forks, self.is_parallel) = (self.busy - 1, self.busy > 1);
+        for (lane, step) in self.lanes.iter_mut().zip(&mut steps) {
+            *lane = step as u16;
+        }
+        self.waiting = steps;
+    }
+}
+
+impl User {
+    pub(super) fn new(steps: Steps<'_>, first: Turn) -> Self {
+        Self {
+            session: steps.new_session(),
+            is_logged_in: false,
+            iterations: 0,
+            first,
+            iteration: Iteration::default(),
+        }
+    }
+
+    pub(super) fn begin(&mut self, steps: Steps<'_>, turn: Turn) -> Start {
+        let (scenario, session) = (steps.scenario, &mut self.session);
+        if scenario.spec.clear_cookies {
+            session.cookies = scenario.blank.cookies.clone();
+            session.other_cookies.clear();
+        }
+        for variable in &scenario.program.tested {
+            session.variables[*variable] = Cell::empty(CellType::Unset);
+        }
+        steps.set_counters(
+            session,
+            [turn.global_user + 1, turn.which.ordinal, self.iterations],
+        );
+        (self.first, self.iteration) = (turn, Iteration::default());
+        self.iterations += 1;
+        if !self.is_logged_in {
+            self.log_in(steps);
+        }
+        let mut pauses = Pauses::at(turn.due);
+        let stop = self.advance(steps, None, &mut pauses);
+        if self.settle(steps, stop) {
+            Start::After(pauses.passed.unwrap_or(0))
+        } else if self.iteration.stuck.is_some() {
+            // Only a request can record the reason. It is left empty, and so is never sent.
+            self.iteration.lanes[0] = scenario.spec.login.end as u16;
+            Start::After(0)
+        } else {
+            Start::Never(
+                pauses
+                    .passed
+                    .map(|pause| Think::fixed(Duration::from_nanos(pause))),
+            )
+        }
+    }
+
+    fn log_in(&mut self, steps: Steps<'_>) {
+        steps.act_as_user(&mut self.session, self.first.global_user);
+        self.iteration.login = Some(Cursor::new(steps.scenario.program.login, self.session.draw));
+    }
+
+    /// Runs up to the next request, from the login on into the steps.
+    fn advance(&mut self, steps: Steps<'_>, mut latest: Latest<'_>, pauses: &mut Pauses) -> Stop {
+        let (iteration, session) = (&mut self.iteration, &mut self.session);
+        if let Some(login) = &mut iteration.login {
+            match login.advance(steps, session, latest.take(), pauses) {
+                Stop::End => (iteration.login, self.is_logged_in) = (None, true),
+                stop => return stop,
+            }
+            if let (Some(start), Some(cursor)) = (iteration.repeated, &iteration.cursor) {
+                steps.act_in_iteration(
+                    session,
+                    Turn {
+                        draw: cursor.draw,
+                        ..self.first
+                    },
+                );
+                return Stop::Send(Range {
+                    start,
+                    end: start + 1,
+                });
+            }
+        }
+        let cursor = iteration.cursor.get_or_insert_with(|| {
+            steps.act_in_iteration(session, self.first);
+            steps.set(&steps.scenario.set, session);
+            Cursor::new(steps.scenario.program.iteration, self.first.draw)
+        });
+        cursor.advance(steps, session, latest, pauses)
+    }
+
+    /// Returns whether there is a request to send.
+    fn settle(&mut self, steps: Steps<'_>, stop: Stop) -> bool {
+        let iteration = &mut self.iteration;
+        match stop {
+            Stop::Send(range) => {
+                iteration.send(range);
+                return true;
+            }
+            Stop::End => {}
+            Stop::Unset(variable) if iteration.has_failed => {
+                // If the login should have captured it, the next iteration tries that again.
+                self.is_logged_in &= !steps.scenario.lasting.contains(&variable);
+                steps.note(false, || steps.lacks(variable));
+            }
+            Stop::Unset(variable) => iteration.stuck = Some(steps.lacks(variable)),
+            Stop::Stuck(why) | Stop::Exhausted(why) => iteration.stuck = Some(why),
+        }
+        false
+    }
+
+    /// Whether `step` was denied, and is repeated after a new login.
+    fn repeats(&mut self, steps: Steps<'_>, step: usize, done: &mut Completion) -> bool {
+        if self.iteration.login.is_some() {
+            return false;
+        }
+        let was_repeated = self.iteration.repeated.take().is_some();
+        let is_denied = done.status.is_some_and(Status::is_unauthenticated)
+            || done.code.as_deref() == Some(crate::sign_in::CODE);
+        if !is_denied || done.outcome == Outcome::Ok || steps.scenario.spec.login.is_empty() {
+            return false;
+        }
+        self.is_logged_in = false;
+        if done.outcome != Outcome::Fail || was_repeated || self.iteration.is_parallel {
+            steps.forget(step, &mut self.session);
+            return false;
+        }
+        if done.status.is_some_and(Status::is_unauthenticated) {
+            // The step's checks apply to its repetition.
+            (done.session_expired, done.failed_check) = (true, None);
+        }
+        self.iteration.repeated = Some(step);
+        self.log_in(steps);
+        true
+    }
+
+    /// Decides what follows the request of `lane`. It `is_complete` if it succeeded with all its captures. `usual` is the load's pause.
+    pub(super) fn next(
+        &mut self,
+        steps: Steps<'_>,
+        lane: usize,
+        exchange: &Exchange,
+        done: &mut Completion,
+        is_complete: bool,
+        usual: Think,
+    ) -> Next {
+        let step = self.iteration.step(lane);
+        let spec = &steps.scenario.spec.steps[step];
+        let repeats = self.repeats(steps, step, done);
+        let iteration = &mut self.iteration;
+        if !is_complete && !repeats {
+            iteration.has_failed |= done.outcome != Outcome::Ok || spec.continues;
+            iteration.must_stop |= !spec.continues || done.cause == Some(Cause::Stopped);
+        }
+        if let Some(waiting) = iteration.waiting.next() {
+            iteration.lanes[lane] = waiting as u16;
+            return Next::Beside;
+        }
+        iteration.busy -= 1;
+        let is_login = iteration.login.is_some();
+        let after_failure = Next::End(spec.think.filter(|_| !is_login));
+        if iteration.busy > 0 {
+            return Next::Wait;
+        } else if iteration.must_stop {
+            return after_failure;
+        }
+        let own = spec
+            .think
+            .filter(|_| !repeats)
+            .or(is_login.then_some(Think::NONE));
+        let mean = |think: Think| nanos(think.min).midpoint(nanos(think.max));
+        let mut pauses = Pauses {
+            default: own.map_or_else(|| mean(usual), |_| 0),
+            ..Pauses::at(exchange.sent.last_byte_ns + own.map_or(0, mean))
+        };
+        let stop = loop {
+            match self.advance(steps, Some((step, exchange)), &mut pauses) {
+                Stop::Exhausted(why) if !done.needs_read_back => {
+                    steps.fail(step, &self.session, exchange, done, why);
+                    self.iteration.has_failed = true;
+                    if !spec.continues {
+                        return after_failure;
+                    }
+                }
+                stop => break stop,
+            }
+        };
+        let think = pauses.passed.map(Duration::from_nanos).map_or(own, |more| {
+            let Think { min, max } = own.unwrap_or(Think::NONE);
+            Some(Think {
+                min: min + more,
+                max: max + more,
+            })
+        });
+        if self.settle(steps, stop) {
+            Next::Step(think)
+        } else {
+            Next::End(think)
+        }
+    }
+
+    /// See [`Behavior::ending`](crate::users::Behavior::ending).
+    pub(super) fn ending(&mut self, steps: Steps<'_>, is_cut: bool, last: &mut Completion) -> Ending {
+        let iteration = &mut self.iteration;
+        let stuck = iteration.stuck.take().or_else(|| {
+            let mut cursors = iteration.login.iter().chain(&iteration.cursor).filter(|_| is_cut);
+            let condition = cursors.find_map(|cursor| cursor.open_loop(steps))?;
+            Some(format!(
+                "the loop on `{condition}` had not ended by the end of the drain"
+            ))
+        });
+        if let Some(why) = stuck {
+            steps.note(false, || why.clone());
+            last.reason = Some(match last.reason.take() {
+                Some(own) if own != why => format!("{own}; {why}"),
+                _ => why,
+            });
+            Ending::Stuck
+        } else if is_cut || last.cause == Some(Cause::Stopped) {
+            Ending::Interrupted
+        } else if iteration.has_failed {
+            Ending::Failed
+        } else {
+            Ending::Completed
+        }
+    }
+
+    /// Remembers what the request of `turn` did to the item, unless it certainly did nothing.
+    pub(super) fn note_effect(
+        &mut self,
+        steps: Steps<'_>,
+        turn: Turn,
+        exchange: &Exchange,
+        done: &mut Completion,
+    ) {
+        let step = self.iteration.step(turn.lane);
+        let is_refused = done.outcome == Outcome::Fail
+            || (done.status.map(Status::meaning) == Some(Meaning::Refused) && !done.may_repeat);
+        if let Some(effect) = steps.scenario.spec.steps[step].effect
+            && !is_refused
+            && !steps.load.read_backs.is_empty()
+        {
+            done.needs_read_back = done.is_acknowledged();
+            self.iteration.versions.push(Version {
+                n: turn.which.n,
+                step,
+                effect,
+                is_acknowledged: done.is_acknowledged(),
+                may_be_late: !done.is_acknowledged() || (done.may_repeat && done.attempts > done.resent + 1),
+                span: (
+                    exchange.sent.sent_ns.unwrap_or_default(),
+                    exchange.sent.last_byte_ns,
+                ),
+                session: self.session.clone(),
+            });
+        }
+    }
+}

@@ -1,0 +1,304 @@
+//! Every request, response, capture and check of a trial, for `tally run --once`.
+//!
+//! It is masked when the trial is over, because a later step may show that an earlier value was a credential.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tally_clients::{Exchange, Response};
+use tally_history::{Cause, Completion};
+use tally_request::{BoundCheck, CheckOutcome, Values};
+use tally_secrets::{is_credential_header, mask, redact, with_issued};
+
+use crate::protocol::PreparedRequest;
+
+/// The file in a trial's directory: a list of [`Entry`].
+pub const FILE: &str = "trace.json";
+/// The most entries. After them, only the first failure is kept.
+const MAX_ENTRIES: usize = 2_000;
+/// The characters that are shown of a body or a value, and the bytes that are kept until it is masked.
+const SHOWN: usize = 2_000;
+const KEPT: usize = 32 << 10;
+
+/// A request with its results, or a remark about the way to the next one.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Entry {
+    /// The name of its load.
+    pub load: String,
+    /// The name of its step.
+    pub step: Option<String>,
+    /// Each request with its response; several if redirects were followed, and none for a remark.
+    pub exchanges: Vec<(Message, Option<Message>)>,
+    /// From when it was due to the end of the response, in nanoseconds.
+    pub duration: u64,
+    /// Each condition, and why it does not hold.
+    pub checks: Vec<(String, Option<String>)>,
+    /// Each variable and its value.
+    pub captures: Vec<(String, String)>,
+    /// Each custom metric and its sample.
+    pub samples: Vec<(String, serde_json::Number)>,
+    /// Whether it succeeded; none if Tally cannot tell.
+    pub succeeded: Option<bool>,
+    /// Why not, or the remark.
+    pub remark: Option<String>,
+    /// Whether the response may have credentials under unknown names.
+    #[serde(skip)]
+    pub(crate) issues_secrets: bool,
+}
+
+/// A request or a response.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub struct Message {
+    /// The method and target, or the status.
+    pub line: String,
+    /// Names and values.
+    pub headers: Vec<(String, String)>,
+    /// The start of the decoded body.
+    pub body: String,
+}
+
+impl Message {
+    fn new<'a>(line: String, headers: impl IntoIterator<Item = (&'a str, &'a str)>, body: &[u8]) -> Self {
+        let kept = &body[..body.len().min(KEPT)];
+        Self {
+            line,
+            headers: headers
+                .into_iter()
+                .map(|(name, value)| (name.to_owned(), value.trim().to_owned()))
+                .collect(),
+            body: if kept.contains(&0) {
+                format!("({} bytes of binary data)", body.len())
+            } else {
+                String::from_utf8_lossy(kept).into_owned()
+            },
+        }
+    }
+
+    fn of_request(bytes: &[u8]) -> Self {
+        let end = bytes
+            .windows(4)
+            .position(|four| four == b"\r\n\r\n")
+            .map_or(0, |at| at + 4);
+        let head = String::from_utf8_lossy(&bytes[..end]);
+        let mut lines = head.lines();
+        let line = lines
+            .next()
+            .unwrap_or_default()
+            .trim_end_matches(" HTTP/1.1")
+            .to_owned();
+        Self::new(line, lines.filter_map(|line| line.split_once(':')), &bytes[end..])
+    }
+
+    fn of_response(response: &Response) -> Self {
+        let body = response
+            .body()
+            .unwrap_or_else(|error| format!("({error})").into_bytes().into());
+        Self::new(response.status().to_string(), response.headers(), &body)
+    }
+
+    /// Masks the headers that hold credentials, and adds their values to `secrets`.
+    fn take_credentials(&mut self, secrets: &mut BTreeSet<String>) {
+        for (name, value) in &mut self.headers {
+            let name = name.to_ascii_lowercase();
+            if !is_credential_header(&name) || name.starts_with("access-control-") {
+                continue;
+            }
+            let mut hide = |(before, secret): (&str, &str), separator: &str| {
+                secrets.insert(secret.to_owned());
+                format!("{before}{separator}***")
+            };
+            *value = match (name.as_str(), value.split_once(' ')) {
+                ("cookie" | "set-cookie", _) => {
+                    let parts =
+                        value
+                            .split(';')
+                            .enumerate()
+                            .map(|(index, part)| match part.split_once('=') {
+                                _ if index > 0 && name == "set-cookie" => part.to_owned(),
+                                Some(pair) => hide(pair, "="),
+                                None => hide(("", part), ""),
+                            });
+                    parts.collect::<Vec<_>>().join(";")
+                }
+                ("authorization", Some(pair)) => hide(pair, " "),
+                _ => hide(("", value), ""),
+            };
+        }
+    }
+
+    fn texts(&mut self) -> impl Iterator<Item = &mut String> {
+        [&mut self.line, &mut self.body]
+            .into_iter()
+            .chain(self.headers.iter_mut().map(|(_, value)| value))
+    }
+}
+
+impl Entry {
+    pub(crate) fn note(text: String, is_failure: bool) -> Self {
+        Self {
+            remark: Some(text),
+            succeeded: Some(!is_failure),
+            ..Self::default()
+        }
+    }
+
+    /// A request with the result of each of its `checks`.
+    pub(crate) fn of(
+        request: &PreparedRequest,
+        checks: &[(String, BoundCheck)],
+        values: &Values<'_>,
+        exchange: &Exchange,
+    ) -> Self {
+        let duration = exchange
+            .sent
+            .last_byte_ns
+            .saturating_sub(exchange.sent.intended_ns);
+        let (took, response) = (Duration::from_nanos(duration), exchange.response.as_ref());
+        let judge = |(_, check): &(String, BoundCheck)| {
+            use CheckOutcome::{Failed, Gone, NotJson, Passed, Undecided};
+            let why = match request.decode(response?, took, |view| check.judge(view, values)) {
+                Ok(Passed) => None,
+                Ok(Gone(why) | Failed(why) | NotJson(why) | Undecided(why)) | Err(why) => Some(why),
+            };
+            Some((check.text().to_owned(), why))
+        };
+        // The bytes of other protocols than HTTP are not for reading.
+        let is_http = request.bound.call().is_none() && request.bound.commands().is_empty();
+        let decoded = (!is_http).then(|| {
+            let response = response.map(|response| {
+                let body = request.decode(response, took, |view| view.text().into_owned());
+                Message::new(
+                    request.protocol.status(response).to_string(),
+                    [],
+                    body.unwrap_or_else(|why| why).as_bytes(),
+                )
+            });
+            (Message::new(request.transcript(values), [], &[]), response)
+        });
+        Self {
+            exchanges: Vec::from_iter(decoded),
+            duration,
+            checks: checks.iter().filter_map(judge).collect(),
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn ended(self, done: &Completion) -> Self {
+        let is_decided = !matches!(
+            done.cause,
+            Some(Cause::Undecided | Cause::Stopped | Cause::NoConnection)
+        );
+        Self {
+            succeeded: is_decided.then_some(done.cause.is_none()),
+            remark: done.reason.clone(),
+            samples: done.samples.clone(),
+            ..self
+        }
+    }
+
+    fn messages(&mut self) -> impl Iterator<Item = &mut Message> {
+        self.exchanges
+            .iter_mut()
+            .flat_map(|(request, response)| [request].into_iter().chain(response))
+    }
+
+    fn mask(&mut self) {
+        let clean = |text: &mut String| {
+            *text = redact(&mask(text));
+            if let Some((end, _)) = text.char_indices().nth(SHOWN) {
+                text.replace_range(end.., " ...");
+            }
+        };
+        self.messages().flat_map(Message::texts).for_each(clean);
+        let reasons = self
+            .checks
+            .iter_mut()
+            .flat_map(|(_, why)| why)
+            .chain(&mut self.remark);
+        reasons
+            .chain(self.captures.iter_mut().map(|(_, value)| value))
+            .for_each(clean);
+    }
+}
+
+/// The words of `text` that look generated.
+fn tokens(text: &str) -> impl Iterator<Item = String> {
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"+-._~%".contains(c));
+    let is_token = |word: &&str| word.len() >= 16 && word.contains(|c: char| c.is_ascii_digit());
+    words.filter(is_token).map(str::to_owned)
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Trace(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    entries: Vec<Entry>,
+    omitted: u64,
+    /// The exchanges of the requests that are not complete yet, by load and step.
+    pending: BTreeMap<(String, usize), Vec<(Message, Option<Message>)>>,
+    secrets: BTreeSet<String>,
+}
+
+impl Trace {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps an exchange of a load and step, as it was sent.
+    pub(crate) fn observe(&self, (load, step): (&str, usize), request: &[u8], response: Option<&Response>) {
+        let exchange = (Message::of_request(request), response.map(Message::of_response));
+        self.lock()
+            .pending
+            .entry((load.to_owned(), step))
+            .or_default()
+            .push(exchange);
+    }
+
+    /// Adds the entry of a load and step, whose user has these `secrets`.
+    pub(crate) fn add(&self, (load, step): (&str, usize), mut entry: Entry, secrets: Vec<String>) {
+        let state = &mut *self.lock();
+        let observed = state.pending.remove(&(load.to_owned(), step));
+        if state.entries.len() >= MAX_ENTRIES + usize::from(entry.succeeded == Some(false)) {
+            state.omitted += 1;
+            return;
+        }
+        if entry.exchanges.is_empty() {
+            entry.exchanges = observed.unwrap_or_default();
+        }
+        load.clone_into(&mut entry.load);
+        state.secrets.extend(secrets);
+        for message in entry.messages() {
+            message.take_credentials(&mut state.secrets);
+        }
+        if entry.issues_secrets {
+            let responses = entry.exchanges.iter_mut().flat_map(|(_, response)| response);
+            for text in responses.flat_map(Message::texts) {
+                state.secrets.extend(tokens(text).take(100));
+            }
+        }
+        state.entries.push(entry);
+    }
+
+    /// The entries, masked.
+    pub(crate) fn finish(&self) -> Vec<Entry> {
+        let State {
+            mut entries,
+            secrets,
+            omitted,
+            ..
+        } = std::mem::take(&mut *self.lock());
+        with_issued(secrets.into_iter().collect(), || {
+            entries.iter_mut().for_each(Entry::mask)
+        });
+        entries.extend((omitted > 0).then(|| {
+            Entry::note(
+                format!("{omitted} more requests and conditions are not shown"),
+                false,
+            )
+        }));
+        entries
+    }
+}

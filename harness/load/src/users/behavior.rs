@@ -1,0 +1,159 @@
+//! What virtual users send, as their scheduler sees it.
+
+use tally_clients::{Exchange, Response};
+use tally_config::Think;
+use tally_history::{Completion, Ending, Outcome};
+
+use crate::outcome::{Completed, complete};
+use crate::requests::{BoundLoads, RequestPosition};
+use crate::trace::Entry;
+
+/// How many requests a user may have in flight: as many as a browser has connections to one server.
+pub(crate) const LANES: usize = 6;
+
+/// One request of a user.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Turn {
+    /// Its `ordinal` is the number of the iteration within the load.
+    pub(crate) which: RequestPosition,
+    /// The index of the user in this process, dense from 0.
+    pub(crate) user: u32,
+    /// Which of the user's parallel requests it is; otherwise 0.
+    pub(crate) lane: usize,
+    /// The number of the user among those of all agents.
+    pub(crate) global_user: u32,
+    /// When it is due.
+    pub(crate) due: u64,
+    /// Whether it begins an iteration.
+    pub(crate) is_first: bool,
+    /// A random number for the iteration, which depends on the seed and not on timing.
+    pub(crate) draw: u64,
+}
+
+/// When an iteration sends its first request.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Start {
+    /// After this many nanoseconds.
+    After(u64),
+    /// It has none, only a pause.
+    Never(Option<Think>),
+}
+
+/// What a user does after a response, and its pause before that; none stands for the load's `think`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Next {
+    /// The iteration has another request.
+    Step(Option<Think>),
+    /// The iteration is over.
+    End(Option<Think>),
+    /// The same lane takes another of the parallel requests.
+    Beside,
+    /// Other lanes are still busy.
+    Wait,
+}
+
+/// What the users of one load send. It runs on the sending thread.
+pub(crate) trait Behavior: Send {
+    /// Whether a user ever sends requests in parallel.
+    fn has_lanes(&self) -> bool {
+        false
+    }
+
+    /// An iteration is due.
+    fn begin(&mut self, _turn: Turn) -> Start {
+        Start::After(0)
+    }
+
+    /// The other origin that gets the current or next request of a lane.
+    fn origin(&self, _user: u32, _lane: usize) -> Option<usize> {
+        None
+    }
+
+    /// Appends the request, which is due now.
+    fn write(&mut self, turn: Turn, out: &mut Vec<u8>);
+
+    /// How many further lanes begin with the request that was just written.
+    fn fork(&mut self, _user: u32) -> u32 {
+        0
+    }
+
+    /// Sees every request of a user and lane with its response. If that is a redirect that is followed, `next` is the following request.
+    fn observe(
+        &mut self,
+        _from: (u32, usize),
+        _request: &[u8],
+        _response: Option<&Response>,
+        _next: Option<&mut Vec<u8>>,
+    ) {
+    }
+
+    /// Decides the outcome of the request, and what follows.
+    fn complete(&mut self, turn: Turn, exchange: &Exchange) -> (Completed, Next);
+
+    /// A user that is pausing within an iteration, and a new due time for its next request. Called until it returns none, after
+    /// each request and each response.
+    fn reschedule(&mut self) -> Option<(u32, u64)> {
+        None
+    }
+
+    /// How the user's iteration ended, with the request `last`. `is_cut` says that the trial leaves no time for its next one.
+    fn ending(&mut self, _user: u32, _is_cut: bool, last: &mut Completion) -> Ending {
+        if last.outcome == Outcome::Ok {
+            Ending::Completed
+        } else {
+            Ending::Failed
+        }
+    }
+
+    /// The user's iteration is over, or was cut off.
+    fn end(&mut self, _user: u32) {}
+}
+
+/// Each iteration is one request of the ordinary load with this index.
+pub(crate) struct Single<'a>(pub(crate) &'a BoundLoads, pub(crate) u16);
+
+impl Behavior for Single<'_> {
+    fn write(&mut self, turn: Turn, out: &mut Vec<u8>) {
+        self.0.write(turn.which, out);
+    }
+
+    fn observe(
+        &mut self,
+        _: (u32, usize),
+        request: &[u8],
+        response: Option<&Response>,
+        _: Option<&mut Vec<u8>>,
+    ) {
+        if let Some(trace) = &self.0.trace {
+            trace.observe((&self.0.load(self.1).name, 0), request, response);
+        }
+    }
+
+    fn complete(&mut self, Turn { which, .. }: Turn, exchange: &Exchange) -> (Completed, Next) {
+        let (record, captured) = complete(self.0, which, exchange);
+        if let Some(trace) = &self.0.trace {
+            let (load, request) = (self.0.load(which.load), self.0.request(which));
+            self.0.values(which, |values| {
+                let mut entry = self
+                    .0
+                    .masking_row(which, || Entry::of(request, &load.checks, values, exchange));
+                entry
+                    .captures
+                    .extend((!captured.is_empty()).then(|| ("captured".to_owned(), captured.clone())));
+                trace.add(
+                    (&load.name, 0),
+                    entry.ended(&record.done),
+                    load.credentials(values.row),
+                );
+            });
+        }
+        (
+            Completed {
+                which,
+                record,
+                captured,
+            },
+            Next::End(None),
+        )
+    }
+}

@@ -1,0 +1,47 @@
+//! The users and iterations of the status line.
+
+use std::sync::atomic::Ordering;
+
+use tally_config::PlannedLoad;
+use tally_core::Context as _;
+use tally_trial::Trial;
+use tally_workloads::{Pattern, next_active};
+
+use crate::requests::{BoundLoad, BoundLoads};
+
+/// `users 50  iterations 120 of 500  `, as far as the loads have them.
+pub(crate) fn status(trial: &Trial<'_>, loads: &BoundLoads, iterations: u64) -> String {
+    let (all, now) = (|| loads.loads.iter().zip(&trial.plan.loads), trial.now());
+    // Agents do not report their users, so the plan stands in.
+    let active = |(load, planned): (&BoundLoad, &PlannedLoad)| match &planned.pattern {
+        _ if load.records_iterations && trial.agents.is_none() => {
+            Some(load.active_users.load(Ordering::Relaxed))
+        }
+        Pattern::Users { stages } => {
+            let (mut low, mut high) = (0, planned.pattern.users()?);
+            while low < high {
+                let user = u32::midpoint(low, high);
+                (low, high) = if next_active(stages, user, now) == Some(now) {
+                    (user + 1, high)
+                } else {
+                    (low, user)
+                };
+            }
+            Some(low)
+        }
+        pattern => pattern.users(),
+    };
+    let users = all().filter_map(active).reduce(u32::saturating_add);
+    let mut line = users.map(|count| format!("users {count}  ")).unwrap_or_default();
+    let counted = || all().filter(|(load, _)| load.records_iterations);
+    if counted().next().is_some() {
+        let planned: Option<u64> = counted()
+            .map(|(load, planned)| load.iterations.count(&planned.pattern))
+            .sum();
+        line += &format!(
+            "iterations {iterations}{}  ",
+            planned.map(|count| format!(" of {count}")).unwrap_or_default()
+        );
+    }
+    line
+}

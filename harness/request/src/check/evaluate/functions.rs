@@ -1,0 +1,114 @@
+//! The functions on lists, fields and encoded text.
+
+use super::{Context, first_group, group};
+use crate::cell::{Cell, CellType};
+use crate::check::value::Value;
+use crate::check::{Function, Node};
+use crate::decode::{html_decode, url_decode};
+use crate::generated::Random;
+use crate::json::{Json, Kind};
+use crate::response::Unreadable;
+use crate::scope::Bound;
+
+impl<'a> Context<'a, '_, '_> {
+    pub(super) fn apply(&self, function: &Function, inner: &'a Node<Bound>) -> Result<Value<'a>, Unreadable> {
+        let decoded = |decode: fn(&str) -> String| {
+            Ok(match self.extracted(inner)? {
+                value if value.is_absent() => value,
+                value => Value::Text(decode(&value.text()).into()),
+            })
+        };
+        Ok(match function {
+            Function::UrlDecode => decoded(url_decode)?,
+            Function::HtmlDecode => decoded(html_decode)?,
+            Function::Optional => match self.extracted(inner) {
+                Ok(Value::Missing) | Err(Unreadable::NotJson) => Value::Null,
+                other => other?,
+            },
+            Function::Field(path) => self
+                .parsed(inner)
+                .and_then(|json| json.field(path))
+                .map_or(Value::Missing, Value::of),
+            Function::Count if self.is_unset(inner) => Value::Missing,
+            Function::Count => Value::integer(self.elements(inner)?.len()),
+            Function::Pick(seed) => Random::new(*seed, self.values.draw)
+                .pick(self.elements(inner)?)
+                .unwrap_or(Value::Missing),
+            Function::All => {
+                let all: Vec<String> = self
+                    .elements(inner)?
+                    .iter()
+                    .map(|value| cell(inner, value).to_json())
+                    .collect();
+                Value::Cell(format!("[{}]", all.join(",")).into())
+            }
+        })
+    }
+
+    /// Like [`Self::single`], but `TEXT matches PATTERN` is the pattern's first group.
+    pub(super) fn extracted(&self, node: &'a Node<Bound>) -> Result<Value<'a>, Unreadable> {
+        let Node::Matches { left, pattern } = node else {
+            return self.single(node);
+        };
+        let value = Some(self.single(left)?).filter(|value| !value.is_absent());
+        let found = value.and_then(|value| group(pattern, &value.text()).map(str::to_owned));
+        Ok(found.map_or(Value::Missing, |text| Value::Text(text.into())))
+    }
+
+    /// Whether `node` is a variable without a value, or a field of one.
+    pub(super) fn is_unset(&self, node: &Node<Bound>) -> bool {
+        node.any(
+            &mut |node| matches!(node, Node::Name { name, .. } if name.kind(self.values) == CellType::Unset),
+        )
+    }
+
+    /// The value of a variable or a column, read as JSON.
+    pub(super) fn parsed(&self, node: &Node<Bound>) -> Option<Json<'a>> {
+        let cell = match node {
+            Node::Name {
+                name: Bound::Variable(index),
+                ..
+            } => self.values.variables.get(*index),
+            Node::Name {
+                name: Bound::Column(index),
+                ..
+            } => self.values.row.get(*index),
+            _ => None,
+        };
+        Json::parse(cell?.text())
+    }
+
+    /// All matches of a pattern or a path, or the elements of a list.
+    fn elements(&self, node: &'a Node<Bound>) -> Result<Vec<Value<'a>>, Unreadable> {
+        if let Node::Regex(pattern) = node {
+            let body = String::from_utf8_lossy(self.answer.content()?);
+            let matches = pattern
+                .captures_iter(&body)
+                .filter_map(|groups| first_group(&groups));
+            return Ok(matches.map(|text| Value::Text(text.to_owned().into())).collect());
+        }
+        let all = match self
+            .parsed(node)
+            .map_or_else(|| self.value(node), |json| Ok(Value::of(json)))?
+        {
+            Value::Several(all) => all,
+            Value::Json(list) if list.kind() == Kind::Array => list.elements(),
+            Value::Missing | Value::Null => Vec::new(),
+            Value::Cell(text) if text.is_empty() => Vec::new(),
+            one => return Ok(vec![one]),
+        };
+        Ok(all.into_iter().map(Value::of).collect())
+    }
+}
+
+/// The `value` of `node` as a variable. One that comes from JSON keeps its type.
+pub(super) fn cell(node: &Node<Bound>, value: &Value<'_>) -> Cell {
+    let kind = match (node, value) {
+        (_, Value::Null) => return Cell::empty(CellType::Null),
+        (Node::Apply(Function::Pick(_) | Function::Optional, inner), _) => return cell(inner, value),
+        (Node::Json(_), Value::Text(_)) => CellType::String,
+        (Node::Json(_) | Node::Apply(Function::All, _), _) => CellType::Json,
+        _ => CellType::Untyped,
+    };
+    Cell::new(value.text().into_owned(), kind)
+}

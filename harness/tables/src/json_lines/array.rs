@@ -1,0 +1,56 @@
+//! Splits a JSON array into its objects, without holding more than one.
+
+use std::io::{BufRead, Read as _};
+
+use super::MAX_LINE;
+use crate::decoded::unreadable;
+use crate::error::TableError;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Place {
+    Start,
+    Inside,
+    End,
+}
+
+/// The next object, and the line in which it begins. `line` is that of the reader.
+pub(super) fn next(
+    source: &mut impl BufRead,
+    place: &mut Place,
+    line: &mut u64,
+) -> Result<Option<(u64, Vec<u8>)>, TableError> {
+    let invalid = |message: &str, line| {
+        TableError::new(message, "write one array of objects, or one object a line").at(line)
+    };
+    let (mut text, mut first, mut depth) = (Vec::new(), *line, 0_u64);
+    let (mut is_quoted, mut is_escaped) = (false, false);
+    for (count, byte) in (1..).zip(source.bytes()) {
+        let byte = byte.map_err(unreadable)?;
+        *line += u64::from(byte == b'\n');
+        match (depth, byte, *place) {
+            _ if count == MAX_LINE => return Err(invalid("this object is larger than 16 MiB", first)),
+            (0, b'[', Place::Start) => *place = Place::Inside,
+            (0, b']', Place::Inside) => *place = Place::End,
+            (0, b'{', Place::Inside) => (depth, first) = (1, *line),
+            (0, b',', Place::Inside) | (0, b' ' | b'\t' | b'\r' | b'\n', _) => {}
+            (0, ..) => return Err(invalid("this is not an object of the array", *line)),
+            _ if is_escaped => is_escaped = false,
+            (_, b'\\', _) => is_escaped = true,
+            (_, b'"', _) => is_quoted = !is_quoted,
+            (_, b'{', _) if !is_quoted => depth += 1,
+            (_, b'}', _) if !is_quoted => depth -= 1,
+            _ => {}
+        }
+        if depth > 0 || !text.is_empty() {
+            text.push(byte);
+            if depth == 0 {
+                return Ok(Some((first, text)));
+            }
+        }
+    }
+    if *place == Place::End {
+        Ok(None)
+    } else {
+        Err(invalid("the array is not closed", *line))
+    }
+}
