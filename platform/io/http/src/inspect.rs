@@ -54,12 +54,14 @@ pub(crate) async fn readyz(State(app): State<App>) -> Result<&'static str, ApiEr
 
 /// `GET /metrics`.
 pub(crate) async fn metrics(State(app): State<App>, headers: HeaderMap) -> impl IntoResponse {
+    app.handle.inner.source.refresh().await;
     let (kind, page) = tally_listen::exposition(&headers, metrics::page(&app.handle));
     ([(header::CONTENT_TYPE, kind)], page)
 }
 
 /// `GET /v1/status`.
 pub(crate) async fn status(State(app): State<App>) -> Json<Value> {
+    app.handle.inner.source.refresh().await;
     let gauge = app.handle.gauge();
     let status = app.handle.inner.source.status();
     // Leave out the forecast that some policies get: it is as long as the experiment.

@@ -1,5 +1,7 @@
 //! The status of the platform, for operators.
 
+use std::pin::Pin;
+
 use serde::Serialize;
 use tally_model::{Operation, PlatformConfig, SetRecord};
 
@@ -37,6 +39,11 @@ pub struct PlatformStatus {
 
 /// Source of the status. Called on request handlers' threads, so it must not block.
 pub trait StatusSource: Send + Sync + 'static {
+    /// Updates the values that have to be polled. Awaited before each call of [`StatusSource::status`].
+    fn refresh(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(async {})
+    }
+
     /// The platform as of now.
     fn status(&self) -> PlatformStatus;
     /// Every record of every set seen since the start, all epochs, oldest first; a bounded history is fine.

@@ -292,7 +292,7 @@ impl Machine for Autoscaler {
         for layer in &mut self.layers {
             if tick {
                 layer.time_out_poll(now, self.rules.stale_after, out);
-                layer.poll_depth(now, out);
+                layer.tick(now, out);
             }
             layer.poll_if_due(now, out);
         }

@@ -1,6 +1,7 @@
-//! The data of the status page: updated by the watch on sets and by reading queue depths, and returned without waiting.
+//! The data of the status page: updated by the watch on sets and by reading queue depths when somebody asks.
 
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -9,13 +10,17 @@ use tally_model::{
     Change, Depth, Observation, Operation, PlatformConfig, QueueName, SetId, SetRecord, SetState, Step,
 };
 use tally_ports::{MetadataStore, Queue, Watch};
+use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use crate::history::History;
 use crate::{RoleContext, World};
 use tally_supervisor::own_resident_bytes;
 
-/// How often queue depths are polled.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// Queue depths of this age are read again for the next reader.
+const MAX_AGE: Duration = Duration::from_millis(50);
+/// If the queues take longer, a reader gets the previous depths.
+const REFRESH_TIMEOUT: Duration = Duration::from_millis(200);
 /// Pause before a lost watch is opened again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
@@ -24,6 +29,7 @@ struct Snapshot {
     current: BTreeMap<SetId, SetRecord>,
     depths: [Depth; 4],
     dead: u64,
+    polled_at: Option<Instant>,
     faults: u64,
 }
 
@@ -33,6 +39,8 @@ pub struct Status {
     platform: PlatformConfig,
     history: History,
     snapshot: Mutex<Snapshot>,
+    poll_requested: Notify,
+    polled: Notify,
 }
 
 impl Status {
@@ -42,6 +50,8 @@ impl Status {
             platform,
             history,
             snapshot: Mutex::default(),
+            poll_requested: Notify::new(),
+            polled: Notify::new(),
         }
     }
 
@@ -80,6 +90,19 @@ impl Status {
 }
 
 impl StatusSource for Status {
+    fn refresh(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(async {
+            let polled = self.polled.notified();
+            if self
+                .with(|snapshot| snapshot.polled_at)
+                .is_none_or(|at| at.elapsed() >= MAX_AGE)
+            {
+                self.poll_requested.notify_one();
+                let _late = tokio::time::timeout(REFRESH_TIMEOUT, polled).await;
+            }
+        })
+    }
+
     fn status(&self) -> PlatformStatus {
         self.with(|snapshot| {
             let count = |operation: Operation, wanted: &dyn Fn(SetState) -> bool| {
@@ -143,6 +166,7 @@ async fn watch<W: World>(context: &RoleContext<W>, status: &Status) {
 /// Depth is approximate by contract and has no event of its own.
 async fn poll_depths<W: World>(context: &RoleContext<W>, status: &Status) {
     loop {
+        status.poll_requested.notified().await;
         let mut depths = [Depth::default(); 4];
         for operation in Operation::ALL {
             if let Ok(depth) = context.ports.queue.depth(QueueName::Layer(operation)).await {
@@ -158,7 +182,8 @@ async fn poll_depths<W: World>(context: &RoleContext<W>, status: &Status) {
         status.with(|snapshot| {
             snapshot.depths = depths;
             snapshot.dead = dead;
+            snapshot.polled_at = Some(Instant::now());
         });
-        tokio::time::sleep(POLL_INTERVAL).await;
+        status.polled.notify_waiters();
     }
 }

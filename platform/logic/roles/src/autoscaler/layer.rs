@@ -9,6 +9,11 @@ use super::starts::StartupTimes;
 use super::{Command, MIN_POLL_INTERVAL, ScaleTarget, scale_key};
 use crate::port::{PortCommand, Token};
 
+/// A layer that has been empty for this long is idle.
+const IDLE_AFTER: Duration = Duration::from_secs(5);
+/// How often the depth of an idle layer is queried, in case the scheduler's hint about new tasks was lost.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
 /// An overload: from the first depth above the threshold, or the first decision for more sets, until the layer is empty.
 #[derive(Clone, Copy, Debug, Default)]
 struct Episode {
@@ -54,6 +59,8 @@ pub(super) struct Layer {
     /// The first enqueue since the layer was last empty.
     busy_since: Option<Instant>,
     episode: Option<Episode>,
+    /// Since when every query has found it empty, and nothing was enqueued.
+    empty_since: Option<Instant>,
 }
 
 impl Layer {
@@ -82,6 +89,7 @@ impl Layer {
             threshold_crossed_at: None,
             busy_since: None,
             episode: None,
+            empty_since: None,
         }
     }
 
@@ -126,6 +134,7 @@ impl Layer {
 
     pub(super) fn enqueued(&mut self, now: Instant, count: u64) {
         self.poll_requested = true;
+        self.empty_since = None;
         self.arrivals = self.arrivals.saturating_add(count);
         self.busy_since.get_or_insert(now);
         let depth = self.depth.visible.saturating_add(self.depth.in_flight);
@@ -134,6 +143,21 @@ impl Layer {
             .saturating_add(self.arrivals);
         if estimate > u64::from(self.rules.threshold) {
             self.threshold_crossed_at.get_or_insert(now);
+        }
+    }
+
+    /// Has the policies decide: on a new depth or, while the layer is idle, on the last one.
+    pub(super) fn tick(&mut self, now: Instant, out: &mut Vec<Command>) {
+        let is_idle = self
+            .empty_since
+            .is_some_and(|since| now.since(since) >= IDLE_AFTER);
+        let is_recent = self
+            .last_poll
+            .is_some_and(|at| now.since(at) < IDLE_POLL_INTERVAL);
+        if is_idle && is_recent && self.pending_poll.is_none() {
+            self.on_depth(now, Some(self.depth), out);
+        } else {
+            self.poll_depth(now, out);
         }
     }
 
@@ -192,6 +216,7 @@ impl Layer {
             self.depth = depth;
         }
         let backlog = depth.map(|depth| depth.visible.saturating_add(depth.in_flight));
+        self.empty_since = (backlog == Some(0)).then(|| self.empty_since.unwrap_or(now));
         if let Some(backlog) = backlog {
             self.check_threshold(now, pending_poll, backlog, out);
         }

@@ -248,3 +248,27 @@ fn shadows_are_observed_only() {
     assert_eq!(shadows, 1);
     assert_eq!(bench.written(true), [3]);
 }
+
+#[test]
+fn an_idle_layer_is_polled_once_a_second_until_a_task_arrives() {
+    let mut bench = Bench::new(Autoscaler::new(&config(1)), None);
+    bench.depth(0, 0);
+    let polls_in = |bench: &mut Bench, ticks: std::ops::Range<u64>| {
+        ticks
+            .filter(|tick| {
+                bench.out.clear();
+                bench.autoscaler.wake(at(tick * 100), &mut bench.out);
+                let is_polled = bench.depth_polls() > 0;
+                if is_polled {
+                    bench.depth(tick * 100, 0);
+                }
+                is_polled
+            })
+            .count()
+    };
+    assert_eq!(polls_in(&mut bench, 1..50), 49);
+    assert_eq!(polls_in(&mut bench, 50..150), 10);
+    bench.enqueued(14_950, 1);
+    bench.depth(14_950, 0);
+    assert_eq!(polls_in(&mut bench, 150..160), 10);
+}
