@@ -3,8 +3,12 @@
 //! It probes every member of every set, spread over each interval, and at once when the transport reports a broken stream.
 //! Several misses in a row count as a fault: the admin looks up the member's role in the set record and puts an event
 //! on the fault bus. It repairs nothing.
+//!
+//! Long before that, a worker or leader that alone stops responding is marked as unready, which diverts its tasks.
 
+mod activity;
 mod probed;
+mod readiness;
 #[cfg(test)]
 mod tests;
 
@@ -17,11 +21,14 @@ use tally_model::{
     PlatformConfig, QueueName, SetId, SetRecord, SetState, Step,
 };
 
-use crate::fleet::SETS_PREFIX;
+use crate::fleet::{SETS_PREFIX, Unready};
+use crate::load::{LOAD_KEY, LOAD_PREFIX};
 pub(crate) use probed::RERAISE_INTERVAL;
 
 use crate::port::{PortCommand, PortEvent, Token};
+use activity::Activity;
 use probed::ProbedMember;
+use readiness::Readiness;
 
 /// The most members that are probed; a platform within its bounds has fewer.
 const MEMBERS_MAX: usize = 8192;
@@ -29,7 +36,7 @@ const MEMBERS_MAX: usize = 8192;
 /// The events that an [`Admin`] handles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A change under `sets/`, or the result of a send.
+    /// A change under `sets/` or `load/`, or the result of a send or write.
     Port(PortEvent),
     /// The response to [`Command::Probe`].
     Probed {
@@ -57,7 +64,7 @@ pub enum Event {
 /// The commands that an [`Admin`] issues.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
-    /// Watch `sets/`, or send a fault event.
+    /// Watch keys, mark a member as unready, or send a fault event.
     Port(PortCommand),
     /// Ask a member for its health; answered by exactly one [`Event::Probed`] or [`Event::Silent`].
     Probe {
@@ -86,11 +93,16 @@ struct ProbeConfig {
 const REFUSAL_WEIGHT: u32 = 32;
 /// Weight of a probe that timed out: the member may only be slow.
 const TIMEOUT_WEIGHT: u32 = 8;
+/// Weight of a timeout while all other members respond promptly, which rules out an overloaded machine.
+const LONE_TIMEOUT_WEIGHT: u32 = 16;
 /// Weight of a timeout while most members are silent. The machine or the network is at fault then, and replacing members would
 /// make it worse.
 const MASS_TIMEOUT_WEIGHT: u32 = 1;
 /// The fewest silent members that can count as "most".
 const MASS_TIMEOUT_MIN_MEMBERS: usize = 6;
+/// The probe interval of an idle platform, unless the configured one is longer. No client waits for a hung member then, and
+/// one that exits is noticed by its broken stream.
+const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The state machine. It first wakes at once to open its watch.
 #[derive(Debug)]
@@ -104,6 +116,9 @@ pub struct Admin {
     last_token: Token,
     /// Probe timeouts are ignored until this time, because the admin itself ran late.
     starved_until: Instant,
+    has_leaders: bool,
+    readiness: Readiness,
+    activity: Activity,
 }
 
 impl Admin {
@@ -122,14 +137,19 @@ impl Admin {
             sending: BTreeMap::new(),
             last_token: 0,
             starved_until: Instant::ZERO,
+            has_leaders: config.leader_change().is_some(),
+            readiness: Readiness::default(),
+            activity: Activity::default(),
         }
     }
 
     fn start(&mut self, out: &mut Vec<Command>) {
         if !std::mem::replace(&mut self.started, true) {
-            out.push(Command::Port(PortCommand::Watch {
-                prefix: SETS_PREFIX.to_owned(),
-            }));
+            for prefix in [SETS_PREFIX, LOAD_PREFIX] {
+                out.push(Command::Port(PortCommand::Watch {
+                    prefix: prefix.to_owned(),
+                }));
+            }
         }
     }
 
@@ -157,6 +177,70 @@ impl Admin {
         }
     }
 
+    fn load_changed(&mut self, now: Instant, changes: &[Change]) {
+        let was_idle = self.activity.is_idle();
+        let values = changes
+            .iter()
+            .filter(|change| change.key == LOAD_KEY)
+            .filter_map(|change| change.value.as_ref());
+        for report in values.filter_map(|stored| serde_json::from_str(&stored.value).ok()) {
+            self.activity.on_report(now, &report);
+        }
+        if was_idle && !self.activity.is_idle() {
+            for (&node, probed) in &mut self.probed {
+                probed.probe_within(now, node, self.config.interval);
+            }
+        }
+    }
+
+    /// Whether the set of `node` answers nothing while `node` hangs.
+    fn blocks_its_set(&self, node: NodeId) -> bool {
+        let record = node.set().and_then(|id| self.records.get(&id));
+        match record.and_then(|record| record.role_of(node)) {
+            Some(MemberRole::Worker) => true,
+            Some(MemberRole::Leader) => self.has_leaders,
+            Some(MemberRole::Follower) | None => false,
+        }
+    }
+
+    fn others_are_healthy(&self, node: NodeId) -> bool {
+        self.probed
+            .iter()
+            .all(|(other, probed)| *other == node || probed.is_healthy())
+    }
+
+    /// Marks a member as unready if it alone has an overdue probe.
+    fn check_overdue(&mut self, now: Instant) {
+        let mut overdue = None;
+        for (&node, probed) in &mut self.probed {
+            if probed.check_overdue(now) {
+                overdue = Some(Unready {
+                    node,
+                    incarnation: probed.incarnation,
+                });
+            }
+        }
+        if let Some(Unready { node, .. }) = overdue
+            && now >= self.starved_until
+            && self.others_are_healthy(node)
+            && !mutant::is(Mutant::IgnoreSilence)
+        {
+            self.readiness.unready = overdue;
+        }
+    }
+
+    /// Stores the mark, or removes it once the member responds, is replaced, or no longer leads.
+    fn publish_readiness(&mut self, out: &mut Vec<Command>) {
+        self.readiness.unready = self.readiness.unready.filter(|unready| {
+            self.blocks_its_set(unready.node)
+                && self
+                    .probed
+                    .get(&unready.node)
+                    .is_some_and(ProbedMember::is_overdue)
+        });
+        out.extend(self.readiness.write(&mut self.last_token).map(Command::Port));
+    }
+
     fn register(&mut self, now: Instant, member: Member) {
         let known = self.probed.get_mut(&member.node);
         if let Some(probed) = known.filter(|probed| probed.incarnation == member.incarnation) {
@@ -181,7 +265,12 @@ impl Admin {
         }
         let known = self.probed.get_mut(&node);
         let probed = known.filter(|probed| probed.incarnation == incarnation);
-        if probed.is_some_and(|probed| probed.record_success(now, self.config.interval)) {
+        let interval = if self.activity.is_idle() {
+            self.config.interval.max(IDLE_INTERVAL)
+        } else {
+            self.config.interval
+        };
+        if probed.is_some_and(|probed| probed.record_success(now, interval)) {
             out.push(Command::Observe(
                 Observation::new(now, Step::FaultCleared).with_node(node),
             ));
@@ -203,6 +292,8 @@ impl Admin {
             0
         } else if self.most_are_silent() {
             MASS_TIMEOUT_WEIGHT
+        } else if self.others_are_healthy(node) {
+            LONE_TIMEOUT_WEIGHT
         } else {
             TIMEOUT_WEIGHT
         };
@@ -234,6 +325,9 @@ impl Admin {
             out.push(Command::Observe(missed));
         }
         let enough = evidence >= self.config.misses.saturating_mul(REFUSAL_WEIGHT);
+        if !enough {
+            probed.confirm_exit(now);
+        }
         if enough && probed.may_raise(now) && !mutant::is(Mutant::IgnoreSilence) {
             self.raise(now, node, incarnation, out);
         }
@@ -324,6 +418,16 @@ impl Machine for Admin {
                 self.sets_changed(now, changes);
             }
             Event::Port(PortEvent::Sent(token, answer)) => self.on_sent(now, token, answer.is_ok(), out),
+            Event::Port(PortEvent::Changed(prefix, changes)) if prefix == LOAD_PREFIX => {
+                self.load_changed(now, &changes)
+            }
+            Event::Port(PortEvent::PutDone(token, result)) => {
+                self.readiness.on_written(token, result.is_ok());
+                if result.is_err() {
+                    // The write is repeated with the next probe, not in a tight loop.
+                    return;
+                }
+            }
             Event::Port(_) => {}
             Event::Probed {
                 node,
@@ -333,17 +437,20 @@ impl Machine for Admin {
             Event::Silent { node, incarnation } => self.on_probe_timeout(now, node, incarnation, out),
             Event::PeerLost { node } => {
                 if let Some(probed) = self.probed.get_mut(&node) {
-                    probed.probe_soon(now);
+                    probed.on_disconnect(now);
                 }
                 self.probe_due(now, out);
             }
         }
+        self.publish_readiness(out);
     }
 
     fn wake(&mut self, now: Instant, out: &mut Vec<Command>) {
         self.detect_starvation(now);
         self.start(out);
+        self.check_overdue(now);
         self.probe_due(now, out);
+        self.publish_readiness(out);
     }
 
     fn deadline(&self) -> Option<Deadline> {
@@ -353,7 +460,7 @@ impl Machine for Admin {
                 reason: "start",
             });
         }
-        let due = self.probed.values().map(ProbedMember::due).min();
+        let due = self.probed.values().map(ProbedMember::deadline).min();
         due.map(|at| Deadline { at, reason: "probe" })
     }
 }

@@ -36,7 +36,8 @@ use store_writer::StoreWriter;
 pub use election::draw_leader;
 pub use keys::{
     DRAINED_PREFIX, FLEET_PREFIX, LEADER_PREFIX, Led, REPAIR_PREFIX, SCALE_PREFIX, SETS_PREFIX, ScaleTarget,
-    drained_key, leader_key, lock_holder, lock_key, lock_of, record_key, repair_key, scale_key,
+    UNREADY_KEY, Unready, drained_key, leader_key, lock_holder, lock_key, lock_of, record_key, repair_key,
+    scale_key,
 };
 
 /// The events that a [`Fleet`] handles.
@@ -115,6 +116,7 @@ pub struct Fleet {
     repairs: BTreeMap<NodeId, ReplaceRequest>,
     drained: BTreeMap<SetId, u64>,
     leaders: BTreeMap<SetId, (u64, Led)>,
+    unready: Option<Unready>,
     store: StoreWriter,
     pods: PodCache,
     requeue: RequeueTimer,
@@ -155,6 +157,7 @@ impl Fleet {
             repairs: BTreeMap::new(),
             drained: BTreeMap::new(),
             leaders: BTreeMap::new(),
+            unready: None,
             store: StoreWriter::default(),
             pods: PodCache::default(),
             requeue: RequeueTimer::default(),
@@ -172,6 +175,7 @@ impl Fleet {
             REPAIR_PREFIX,
             DRAINED_PREFIX,
             LEADER_PREFIX,
+            UNREADY_KEY,
         ];
         let watches = prefixes.map(|prefix| PortCommand::Watch {
             prefix: prefix.to_owned(),
@@ -229,6 +233,14 @@ impl Fleet {
             REPAIR_PREFIX => changes.iter().for_each(|change| self.repair_changed(change)),
             DRAINED_PREFIX => changes.iter().for_each(|change| self.drained_changed(change)),
             LEADER_PREFIX => changes.iter().for_each(|change| self.leader_changed(change)),
+            UNREADY_KEY => {
+                if let Some(change) = changes.last() {
+                    self.unready = change
+                        .value
+                        .as_ref()
+                        .and_then(|stored| serde_json::from_str(&stored.value).ok());
+                }
+            }
             // Nobody else writes the other keys, so they are read once.
             _ => {}
         }
@@ -455,9 +467,21 @@ impl Fleet {
         }
     }
 
+    /// The set of the unready member, if another set can take over its tasks.
+    fn set_to_fence(&self) -> Option<SetId> {
+        let Unready { node, incarnation } = self.unready?;
+        let id = node.set()?;
+        let has_alternative = self.sets.iter().any(|(other, set)| {
+            *other != id && other.operation == id.operation && set.state() == SetState::Ready
+        });
+        (has_alternative && self.owns_pod(node, incarnation)).then_some(id)
+    }
+
     fn reconcile_sets(&mut self, now: Instant, out: &mut Vec<Command>) {
+        let fenced = self.set_to_fence();
         let (mut cx, parts) = self.split_borrow(now, out);
         for (id, set) in parts.sets.iter_mut() {
+            set.is_unready = fenced == Some(*id);
             set.reconcile(parts.drained.contains_key(id), parts.set_config, &mut cx);
         }
         parts.sets.retain(|&id, set| {

@@ -106,7 +106,8 @@ impl Replica {
         self.timer.watch(now, watch);
         let progress = self.executed() + self.stable();
         let missing = self.is_missing_something();
-        self.status_timer.update(now, &self.settings, missing, progress);
+        self.status_timer
+            .update(now, &self.settings, missing, progress, !self.is_voter());
     }
 
     /// Handles the messages that came for this epoch before it began here.

@@ -4,18 +4,33 @@ use tally_model::Instant;
 
 use super::settings::Settings;
 
+/// A new member is certain to lack the state, which the others can send after a few round trips. So it asks this many times
+/// during its first interval, and only then at the usual pace.
+const EARLY_REQUESTS: u32 = 8;
+
 /// When the next STATUS is due, and the progress made when that was decided.
 #[derive(Debug, Default)]
 pub(super) struct StatusTimer {
     next: Option<(Instant, u64)>,
+    sent: u32,
 }
 
 impl StatusTimer {
     /// Starts the timer if something is `missing`, and starts it anew whenever `progress`, which counts progress, has changed.
-    pub(super) fn update(&mut self, now: Instant, settings: &Settings, missing: bool, progress: u64) {
+    pub(super) fn update(
+        &mut self,
+        now: Instant,
+        settings: &Settings,
+        missing: bool,
+        progress: u64,
+        is_learner: bool,
+    ) {
         self.next = match self.next {
             _ if !missing => None,
             Some((at, before)) if before == progress => Some((at, before)),
+            _ if is_learner && self.sent < EARLY_REQUESTS => {
+                Some((now + settings.status_after / EARLY_REQUESTS, progress))
+            }
             _ => Some((now + settings.status_after, progress)),
         };
     }
@@ -23,6 +38,7 @@ impl StatusTimer {
     /// The STATUS was sent.
     pub(super) fn sent(&mut self) {
         self.next = None;
+        self.sent = self.sent.saturating_add(1);
     }
 
     pub(super) fn is_due(&self, now: Instant) -> bool {

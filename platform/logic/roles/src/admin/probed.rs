@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tally_model::{Instant, Member};
+use tally_model::{Instant, Member, NodeId};
 
 use super::ProbeConfig;
 
@@ -10,6 +10,18 @@ use super::ProbeConfig;
 pub(crate) const RERAISE_INTERVAL: Duration = Duration::from_secs(10);
 /// The shortest time between two probes, however many streams break.
 const MIN_PROBE_INTERVAL: Duration = Duration::from_millis(10);
+/// A probe is overdue after its timeout divided by this.
+const OVERDUE_DIVISOR: u32 = 4;
+
+/// How promptly a member responds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Pace {
+    Prompt,
+    /// It has not responded since a probe became overdue.
+    Overdue,
+    /// Its last response came late.
+    Slow,
+}
 
 /// The probe schedule and the misses of one member.
 #[derive(Debug)]
@@ -24,27 +36,71 @@ pub(super) struct ProbedMember {
     misses: u32,
     evidence: u32,
     raised_at: Option<Instant>,
+    pace: Pace,
+    /// When the probe in flight becomes overdue; none once it has.
+    overdue_at: Option<Instant>,
+    /// A stream to it broke since its last response.
+    is_disconnected: bool,
 }
 
 impl ProbedMember {
     /// The first probe comes at a time that depends on the member, so that probes do not come in bursts.
     pub(super) fn new(member: &Member, now: Instant, interval: Duration) -> Self {
-        let digest = blake3::hash(member.node.to_string().as_bytes());
-        let share = u32::from(digest.as_bytes()[0]) + 1;
         Self {
             incarnation: member.incarnation,
             address: member.address.clone(),
-            due: now + interval * share / 256,
+            due: now + stagger(member.node, interval),
             last_probe: None,
             in_flight: false,
             misses: 0,
             evidence: 0,
             raised_at: None,
+            pace: Pace::Prompt,
+            overdue_at: None,
+            is_disconnected: false,
         }
     }
 
     pub(super) const fn due(&self) -> Instant {
         self.due
+    }
+
+    /// When it next needs attention.
+    pub(super) fn deadline(&self) -> Instant {
+        self.overdue_at.map_or(self.due, |at| at.min(self.due))
+    }
+
+    /// Notes an overdue probe. True if the member was prompt until now: one that is always slow does not hang.
+    pub(super) fn check_overdue(&mut self, now: Instant) -> bool {
+        self.overdue_at.take_if(|at| *at <= now).is_some()
+            && std::mem::replace(&mut self.pace, Pace::Overdue) == Pace::Prompt
+    }
+
+    pub(super) fn is_overdue(&self) -> bool {
+        self.pace == Pace::Overdue
+    }
+
+    pub(super) fn is_healthy(&self) -> bool {
+        self.pace == Pace::Prompt && !self.is_silent()
+    }
+
+    /// Brings the next probe forward to within `interval`.
+    pub(super) fn probe_within(&mut self, now: Instant, node: NodeId, interval: Duration) {
+        if !self.in_flight {
+            self.due = self.due.min(now + stagger(node, interval));
+        }
+    }
+
+    /// A member whose stream broke and that misses a probe has most likely exited, so the remaining probes follow at once.
+    pub(super) fn confirm_exit(&mut self, now: Instant) {
+        if self.is_disconnected {
+            self.probe_soon(now);
+        }
+    }
+
+    pub(super) fn on_disconnect(&mut self, now: Instant) {
+        self.is_disconnected = true;
+        self.probe_soon(now);
     }
 
     pub(super) const fn is_being_probed(&self) -> bool {
@@ -55,12 +111,13 @@ impl ProbedMember {
     pub(super) fn probe(&mut self, now: Instant, config: &ProbeConfig) {
         self.in_flight = true;
         self.last_probe = Some(now);
+        self.overdue_at = Some(now + config.timeout / OVERDUE_DIVISOR);
         // The driver answers when the timeout is over. If nothing came after twice the timeout, the answer is lost.
         self.due = now + (config.timeout * 2).max(config.interval);
     }
 
     /// Probes at once, unless the last probe was sent just now.
-    pub(super) fn probe_soon(&mut self, now: Instant) {
+    fn probe_soon(&mut self, now: Instant) {
         if !self.in_flight {
             let soonest = self.last_probe.map_or(now, |at| now.max(at + MIN_PROBE_INTERVAL));
             self.due = self.due.min(soonest);
@@ -70,6 +127,7 @@ impl ProbedMember {
     /// The next probe is never due before now, however long this one took: the admin would conclude that it runs late itself.
     fn finish(&mut self, now: Instant, interval: Duration) {
         self.in_flight = false;
+        self.overdue_at = None;
         if let Some(at) = self.last_probe {
             self.due = now.max(at + interval);
         }
@@ -77,6 +135,12 @@ impl ProbedMember {
 
     /// Records an answer; true if a fault had been reported.
     pub(super) fn record_success(&mut self, now: Instant, interval: Duration) -> bool {
+        self.pace = if self.overdue_at.is_some() {
+            Pace::Prompt
+        } else {
+            Pace::Slow
+        };
+        self.is_disconnected = false;
         self.finish(now, interval);
         self.misses = 0;
         self.evidence = 0;
@@ -112,4 +176,10 @@ impl ProbedMember {
     pub(super) const fn clear_raised(&mut self) {
         self.raised_at = None;
     }
+}
+
+/// A share of `interval` that depends on the member.
+fn stagger(node: NodeId, interval: Duration) -> Duration {
+    let digest = blake3::hash(node.to_string().as_bytes());
+    interval * (u32::from(digest.as_bytes()[0]) + 1) / 256
 }

@@ -66,6 +66,8 @@ struct Bench {
     probes: Vec<(Instant, NodeId)>,
     faults: Vec<FaultEvent>,
     steps: Vec<Step>,
+    /// Every value written to the key of the unready member.
+    unready: Vec<Option<NodeId>>,
 }
 
 impl Bench {
@@ -80,6 +82,7 @@ impl Bench {
             probes: Vec::new(),
             faults: Vec::new(),
             steps: Vec::new(),
+            unready: Vec::new(),
         };
         bench.deliver(change(Some(record)));
         bench
@@ -127,6 +130,14 @@ impl Bench {
                     };
                     let answer = if self.bus_available { Ok(()) } else { Err(error) };
                     self.deliver(Event::Port(PortEvent::Sent(token, answer)));
+                }
+                Command::Port(PortCommand::Put { token, value, .. }) => {
+                    let unready: Option<Unready> = serde_json::from_str(&value).unwrap();
+                    self.unready.push(unready.map(|unready| unready.node));
+                    self.deliver(Event::Port(PortEvent::PutDone(
+                        token,
+                        Ok(tally_model::Put::Written(1)),
+                    )));
                 }
                 Command::Port(_) => {}
                 Command::Observe(observation) => self.steps.push(observation.step),
@@ -282,7 +293,7 @@ fn a_fault_is_raised_again_after_a_failed_send() {
     assert_eq!((bench.faults.len(), bench.count(Step::FaultRaised)), (1, 1));
 }
 
-/// A timeout is weaker evidence than a refusal: it takes four times as many misses, so that healthy members of an overloaded
+/// A timeout is weaker evidence than a refusal: it takes at least twice as many misses, so that healthy members of an overloaded
 /// machine are not replaced. It does not count at all while the admin itself runs late.
 #[test]
 fn timeouts_weigh_less_than_refused_connections() {
@@ -305,7 +316,7 @@ fn timeouts_weigh_less_than_refused_connections() {
             !bench.faults.is_empty()
         })
     };
-    assert_eq!(silences_until_raised(false), Some(8));
+    assert_eq!(silences_until_raised(false), Some(4));
     assert_eq!(silences_until_raised(true), None);
 }
 
@@ -394,4 +405,77 @@ fn a_short_total_outage_replaces_no_member() {
     bench.run_until(at(20_000));
     assert!(bench.count(Step::ProbeMissed) > 100);
     assert_eq!(bench.faults, []);
+}
+
+#[test]
+fn only_a_lone_worker_or_leader_that_hangs_is_unready_until_it_responds() {
+    let (worker, leader, follower) = (
+        NodeId::Worker(SET),
+        NodeId::Replica(SET, 2),
+        NodeId::Replica(SET, 0),
+    );
+    for (hung, neighbour_delay, expected) in [
+        (worker, 0, vec![None, Some(worker), None]),
+        (leader, 0, vec![None, Some(leader), None]),
+        (follower, 0, vec![None]),
+        (worker, 300, vec![None]),
+    ] {
+        let mut bench = Bench::new(&record(SetState::Ready, 0));
+        bench
+            .slow
+            .insert(NodeId::Replica(SET, 1), Duration::from_millis(neighbour_delay));
+        bench.run_until(at(1_000));
+        bench.slow.insert(hung, Duration::MAX);
+        bench.run_until(at(1_325));
+        bench.slow.remove(&hung);
+        bench.run_until(at(3_000));
+        assert_eq!(bench.unready, expected, "{hung}");
+        assert_eq!(bench.faults, []);
+    }
+}
+
+#[test]
+fn a_member_that_stays_slow_is_unready_only_once() {
+    let worker = NodeId::Worker(SET);
+    let mut bench = Bench::new(&record(SetState::Ready, 0));
+    bench.slow.insert(worker, Duration::from_millis(300));
+    bench.run_until(at(10_000));
+    assert_eq!(bench.unready, [None, Some(worker), None]);
+}
+
+#[test]
+fn an_exit_is_confirmed_without_waiting_for_the_probe_interval() {
+    let node = NodeId::Worker(SET);
+    let mut bench = Bench::new(&record(SetState::Ready, 0));
+    bench.run_until(at(1_000));
+    bench.dead = vec![node];
+    bench.deliver(Event::PeerLost { node });
+    bench.run_until(at(1_020));
+    assert_eq!(bench.faults.len(), 1);
+}
+
+#[test]
+fn an_idle_platform_is_probed_rarely_until_tasks_arrive() {
+    let mut bench = Bench::new(&record(SetState::Ready, 0));
+    let mut report = crate::load::LoadReport::begin(at(0));
+    let mut probes_in = |seconds, arrivals| {
+        bench.probes.clear();
+        for _ in 0..seconds {
+            report.arrived(Operation::Add, arrivals);
+            let value = Some(Versioned {
+                value: serde_json::to_string(&report).unwrap(),
+                version: 1,
+            });
+            let change = Change {
+                key: LOAD_KEY.into(),
+                value,
+            };
+            bench.deliver(Event::Port(PortEvent::Changed(LOAD_PREFIX.into(), vec![change])));
+            bench.run_until(bench.now + Duration::from_secs(1));
+        }
+        bench.probes.len()
+    };
+    probes_in(7, 0);
+    assert_eq!(probes_in(10, 0), 10);
+    assert_eq!(probes_in(10, 1), 250);
 }

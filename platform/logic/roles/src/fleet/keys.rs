@@ -16,6 +16,17 @@ pub const DRAINED_PREFIX: &str = "drained/";
 pub const LEADER_PREFIX: &str = "leader/";
 /// The fleet's own keys: the next set number of every operation, the incarnations of every set.
 pub const FLEET_PREFIX: &str = "fleet/";
+/// The worker or leader that seems to hang (JSON of [`Unready`], or `null`); written by the admin. The fleet fences its set.
+pub const UNREADY_KEY: &str = "unready/member";
+
+/// The value of [`UNREADY_KEY`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Unready {
+    /// The member.
+    pub node: NodeId,
+    /// Its incarnation.
+    pub incarnation: u32,
+}
 
 /// The key of an operation's decision.
 pub fn scale_key(operation: Operation) -> String {

@@ -29,6 +29,8 @@ pub(super) struct Set {
     dirty: bool,
     /// The newest epoch and state that were observed in the store.
     announced: (Epoch, SetState),
+    /// Its worker or leader seems to hang, so it is to get no tasks.
+    pub(super) is_unready: bool,
 }
 
 impl Set {
@@ -59,6 +61,7 @@ impl Set {
             deletion: DeletionStage::NotStarted(now),
             dirty: true,
             announced: (Epoch(0), SetState::Starting),
+            is_unready: false,
         }
     }
 
@@ -83,6 +86,7 @@ impl Set {
             deletion: DeletionStage::NotStarted(now),
             dirty: false,
             announced: (record.epoch, record.state),
+            is_unready: false,
             record,
         };
         for index in 0..set.slots.len() {
@@ -295,7 +299,7 @@ impl Set {
             self.drain(cx);
             return;
         }
-        let state = if self.is_available(set_config.max_faulty) {
+        let state = if self.is_available(set_config.max_faulty) && !self.is_unready {
             SetState::Ready
         } else if self.record.state == SetState::Ready {
             SetState::Fenced

@@ -258,7 +258,11 @@ impl Scheduler {
                 packet: Packet::Configure(record.clone()),
             });
         }
-        if update.worker_changed {
+        // A fenced set may never answer, so its tasks do not wait for their timeout if another set can take them.
+        let can_reroute = record.state == SetState::Fenced
+            && self.sets.available(now, id.operation).next().is_some()
+            && !mutant::is(Mutant::NoReroute);
+        if update.worker_changed || can_reroute {
             self.tasks.requeue_all(id);
         }
         self.report_drained(id, out);
