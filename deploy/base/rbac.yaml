@@ -7,6 +7,7 @@ metadata:
   labels: {app.kubernetes.io/part-of: tally, app.kubernetes.io/component: fleet}
 rules:
 - {apiGroups: [""], resources: [pods, services], verbs: [create, get, list, watch, delete]}
+- {apiGroups: [""], resources: [pods], verbs: [patch]}   # gives a warm spare the labels of a member
 - {apiGroups: [""], resources: [configmaps], resourceNames: [tally-config], verbs: [get]}   # the owner of the pods that it creates
 ---
 apiVersion: rbac.authorization.k8s.io/v1

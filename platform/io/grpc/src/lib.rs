@@ -18,6 +18,7 @@ mod owner;
 mod peers;
 mod probe;
 mod scheduler;
+mod spare;
 mod streams;
 
 pub use cluster_client::ClusterClient;
@@ -30,4 +31,5 @@ pub use node::{ByzantineSwitch, Identity, NodeServer, send_faults};
 pub use owner::incoming_of_owner;
 pub use probe::{Description, Health, Probe};
 pub use scheduler::{SchedulerServer, TriggerParsing};
+pub use spare::await_identity;
 pub use streams::{StreamEvent, Streams};

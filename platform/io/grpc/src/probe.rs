@@ -94,16 +94,26 @@ impl Probe {
         }
     }
 
-    /// Requests the identity of the node at `address`.
+    /// Requests the identity of the node at `address`. A warm spare takes the `expected` node id and incarnation, and responds
+    /// from the next call on.
     ///
     /// # Errors
     /// If the connection fails, `timeout` elapses, or the response is invalid.
-    pub async fn describe(&self, address: &str, timeout: Duration) -> Result<Description, Error> {
+    pub async fn describe(
+        &self,
+        address: &str,
+        expected: Option<(NodeId, u32)>,
+        timeout: Duration,
+    ) -> Result<Description, Error> {
         let call = "Describe";
+        let message = expected.map_or_else(DescribeRequest::default, |(node, incarnation)| DescribeRequest {
+            node: node.to_string(),
+            incarnation,
+        });
         let request = async {
             let mut client = NodeClient::new(self.channel(address)?);
             let reply = client
-                .describe(DescribeRequest {})
+                .describe(message)
                 .await
                 .map_err(Error::call(call))?
                 .into_inner();

@@ -151,7 +151,7 @@ async fn a_node_reports_its_health_and_identity() {
     let (probe, address) = (Probe::default(), worker.address.to_string());
     let limit = Duration::from_secs(10);
     assert_eq!(probe.health(&address, limit).await, Health::Serving);
-    let identity = probe.describe(&address, limit).await.unwrap();
+    let identity = probe.describe(&address, None, limit).await.unwrap();
     assert_eq!(
         (
             identity.node,
@@ -166,7 +166,12 @@ async fn a_node_reports_its_health_and_identity() {
         probe.health(&address, Duration::from_secs(2)).await,
         Health::Serving
     );
-    assert!(probe.describe(&address, Duration::from_secs(2)).await.is_err());
+    assert!(
+        probe
+            .describe(&address, None, Duration::from_secs(2))
+            .await
+            .is_err()
+    );
 }
 
 /// If members share a secret, only packets from nodes that know it are delivered.

@@ -1,5 +1,7 @@
 //! The cluster port on one Kubernetes namespace: pods, services and the pod watch.
 
+mod spares;
+
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,6 +53,8 @@ pub struct Kubernetes {
     /// One lock per operation, so that only one pod of each waits for `starting`. Layers take turns, and none
     /// waits until another has all its pods.
     layer_locks: Arc<[Mutex<()>; Operation::ALL.len()]>,
+    /// The number of warm spares to keep.
+    spares: u32,
 }
 
 impl Debug for Kubernetes {
@@ -70,6 +74,7 @@ impl Kubernetes {
             owner: Arc::default(),
             starting: Arc::new(Semaphore::new(MAX_STARTING)),
             layer_locks: Arc::default(),
+            spares: 0,
         }
     }
 
@@ -171,6 +176,9 @@ impl Cluster for Kubernetes {
     type Error = PortError;
 
     async fn create_pod(&self, spec: &PodSpec) -> Result<Pod, PortError> {
+        if let Some(pod) = self.claim_spare(spec).await? {
+            return Ok(pod);
+        }
         let desired = self.settings.template.fill(spec, self.owner().await?);
         let layer = spec.node.set().map_or(0, |set| set.operation.index());
         let guard = self.layer_locks[layer].lock().await;
@@ -197,7 +205,7 @@ impl Cluster for Kubernetes {
     }
 
     async fn get_pod(&self, name: &str) -> Result<Option<Pod>, PortError> {
-        let pod = in_time(format!("get pod {name}"), self.api::<KubePod>().get_opt(name)).await?;
+        let (pod, _) = self.find_member(name).await?;
         Ok(pod.and_then(|pod| read_pod(&pod, self.settings.port)))
     }
 
@@ -216,6 +224,9 @@ impl Cluster for Kubernetes {
     }
 
     async fn delete_pod(&self, name: &str) -> Result<(), PortError> {
+        if self.spares > 0 {
+            return Ok(self.retire(name).await?);
+        }
         Ok(self.delete::<KubePod>("pod", name).await?)
     }
 

@@ -14,3 +14,8 @@ pub const SET: &str = "tally.dev/set";
 pub const INCARNATION: &str = "tally.dev/incarnation";
 /// Annotation with the node id: `add-3/replica-0`; a label cannot hold a slash.
 pub const NODE: &str = "tally.dev/node";
+
+/// The value of [`COMPONENT`] for a warm spare.
+pub(crate) const SPARE: &str = "spare";
+/// On a pod that was started as a warm spare, also after it became a member.
+pub(crate) const STARTED_AS_SPARE: &str = "tally.dev/started-as-spare";

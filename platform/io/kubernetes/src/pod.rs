@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{EnvVar, Pod as KubePod};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use tally_model::{NodeId, Pod, PodPhase, PodSpec};
 
-use crate::labels::{COMPONENT, INCARNATION, NODE, OPERATION, PART_OF, PLATFORM, SET};
+use crate::labels::{
+    COMPONENT, INCARNATION, NODE, OPERATION, PART_OF, PLATFORM, SET, SPARE, STARTED_AS_SPARE,
+};
 
 /// Why a pod template cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -40,9 +43,51 @@ impl Template {
         Ok(Self(pod))
     }
 
+    /// Raises the CPU request to `millis`, if the template has a lower one in millicores.
+    #[must_use]
+    pub fn with_min_cpu(mut self, millis: u32) -> Self {
+        let containers = self.0.spec.iter_mut().flat_map(|spec| &mut spec.containers);
+        for request in
+            containers.filter_map(|container| container.resources.as_mut()?.requests.as_mut()?.get_mut("cpu"))
+        {
+            let own = request
+                .0
+                .strip_suffix('m')
+                .and_then(|own| own.parse::<u32>().ok());
+            if own.is_some_and(|own| own < millis) {
+                *request = Quantity(format!("{millis}m"));
+            }
+        }
+        self
+    }
+
     /// The unfilled template.
     pub(crate) const fn pod(&self) -> &KubePod {
         &self.0
+    }
+
+    /// Builds a warm spare, which can become a worker or a replica.
+    pub(crate) fn spare(&self, owner: Option<OwnerReference>) -> KubePod {
+        let mut pod = self.0.clone();
+        (pod.metadata.name, pod.metadata.generate_name) = (None, Some(format!("{SPARE}-")));
+        pod.metadata.owner_references = owner.map(|owner| vec![owner]);
+        let labels = [
+            (PART_OF, PLATFORM),
+            (COMPONENT, SPARE),
+            (STARTED_AS_SPARE, "true"),
+        ];
+        pod.metadata
+            .labels
+            .get_or_insert_default()
+            .extend(labels.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        for container in pod.spec.iter_mut().flat_map(|spec| &mut spec.containers) {
+            container.args = Some(vec!["serve".to_owned(), "worker".to_owned()]);
+            container
+                .env
+                .get_or_insert_default()
+                .push(variable("TALLY_SPARE", "true".to_owned()));
+        }
+        pod
     }
 
     /// Builds the pod for `spec`.
@@ -81,7 +126,7 @@ const fn component(node: NodeId) -> &'static str {
     }
 }
 
-fn labels_of(spec: &PodSpec) -> BTreeMap<String, String> {
+pub(crate) fn labels_of(spec: &PodSpec) -> BTreeMap<String, String> {
     let mut labels = BTreeMap::from([
         (PART_OF.to_owned(), PLATFORM.to_owned()),
         (COMPONENT.to_owned(), component(spec.node).to_owned()),
@@ -108,8 +153,19 @@ pub fn read_pod(pod: &KubePod, port: u16) -> Option<Pod> {
         _ => PodPhase::Starting,
     };
     let address = status.and_then(|status| status.pod_ip.as_ref());
+    // A pod cannot be renamed, so a former spare has the name of its member only in the port.
+    let name = if pod.metadata.labels.as_ref()?.contains_key(STARTED_AS_SPARE) {
+        PodSpec {
+            node,
+            incarnation,
+            config: String::new(),
+        }
+        .name()
+    } else {
+        pod.metadata.name.clone()?
+    };
     Some(Pod {
-        name: pod.metadata.name.clone()?,
+        name,
         node,
         incarnation,
         phase,
@@ -196,6 +252,34 @@ mod tests {
                 { "name": "TALLY_INCARNATION", "value": "2" },
             ])
         );
+    }
+
+    #[test]
+    fn a_cpu_request_is_raised_and_never_lowered() {
+        for (own, expected) in [("10m", "25m"), ("100m", "100m"), ("1", "1")] {
+            let container = json!({ "name": "a", "resources": { "requests": { "cpu": own } } });
+            let template = Template::parse(
+                &json!({ "spec": { "containers": [container] } }).to_string(),
+                None,
+            )
+            .unwrap();
+            let pod = serde_json::to_value(template.with_min_cpu(25).pod()).unwrap();
+            assert_eq!(
+                pod["spec"]["containers"][0]["resources"]["requests"]["cpu"],
+                expected
+            );
+        }
+    }
+
+    #[test]
+    fn a_spare_is_a_member_once_it_has_the_labels_of_one() {
+        let mut pod = Template::parse(&template(), None).unwrap().spare(None);
+        pod.metadata.name = Some("spare-x".into());
+        assert_eq!(read_pod(&pod, 7000), None);
+        let spec = spec(NodeId::Worker(SET_ID));
+        pod.metadata.labels.as_mut().unwrap().extend(labels_of(&spec));
+        pod.metadata.annotations = Some([(NODE.to_owned(), spec.node.to_string())].into());
+        assert_eq!(read_pod(&pod, 7000).unwrap().name, "add-3-worker-2");
     }
 
     /// A template that is no pod, or has none or two containers, is refused with the reason.

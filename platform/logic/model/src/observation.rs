@@ -75,6 +75,8 @@ pub enum Step {
     MetricServed,
     /// How old the oldest sample was that a live autoscaler read when it acted (`value` in seconds).
     MetricSampled,
+    /// The fleet keeps warm spares (`value` = how many).
+    SparesKept,
 }
 
 /// One thing that happened.

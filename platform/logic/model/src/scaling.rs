@@ -56,6 +56,9 @@ pub struct Scaling {
     /// The CPUs that all simulated processes share; none if each has enough.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub processors: Option<u32>,
+    /// Warm spares: pods that run without an identity until they replace a failed member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spares: Option<u32>,
     /// The program of [`Scaler::Program`], with its arguments after spaces.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub program: Option<String>,
@@ -70,6 +73,9 @@ pub struct Scaling {
 }
 
 impl Scaling {
+    /// How long after a spare was used the next one is started. Starting a pod takes CPU time, which the repair needs first.
+    pub const SPARE_REFILL_DELAY: Duration = Duration::from_secs(2);
+
     /// True if `active` or a shadow needs the [`Forecast`].
     pub fn needs_forecast(&self, active: Scaler) -> bool {
         active.uses_forecast() || self.shadows.iter().any(|shadow| shadow.uses_forecast())
@@ -84,6 +90,7 @@ impl Default for Scaling {
             interval: Rules::INTERVAL,
             start_delay: None,
             processors: None,
+            spares: None,
             program: None,
             hpa: HpaRules::default(),
             drift: None,

@@ -65,6 +65,12 @@ pub(crate) fn settings(experiment: &Experiment, target: Location) -> Vec<Refusal
             .extend(problem.map(|problem| (problem, "run it with `tally run`, without --target".to_owned())));
         return unsupported;
     }
+    if target == Location::Local && experiment.platform().scaling.spares > Some(0) {
+        unsupported.push((
+            "`spares` of [platform] are pods, and local processes start at once".to_owned(),
+            "run it with --set platform.spares=0, or with --target kind or sim".to_owned(),
+        ));
+    }
     if target != Location::Local {
         unsupported.extend(local_faults(experiment));
     }

@@ -90,6 +90,9 @@ settings! {
         min: u32 = Kind::integer(0, 64), default 1 => [bounds.min];
         /// The maximum number of sets per operation.
         max: u32 = Kind::integer(1, 64), default 8 => [bounds.max];
+        /// On a cluster and in virtual time: the number of [warm spares](../platform/recovery.md#warm-spares), which replace
+        /// failed members without waiting for a pod to start. They count in `pod_seconds`. Default: none.
+        spares: Option<u32> = Kind::integer(0, 8) => [scaling.spares];
         /// The service time of the operations. Default: none.
         work: Option<Table<WorkKeys>>;
         /// The visibility timeout of a received message.

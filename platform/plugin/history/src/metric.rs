@@ -28,7 +28,7 @@ metrics! {
     QUEUE_DEPTH = "queue_depth", after "backlog_time", DuringTrial, Source::Plugin(Form::Levels), &[],
         "Tasks waiting for a worker in all layers together, sampled every 200 ms.";
     SET_SECONDS = "set_seconds", after "queue_depth", AtTheEnd, Source::Plugin(Form::Counter), &[],
-        "The number of serving or starting worker sets, integrated over time: the cost of scaling. In `pod_seconds`, each member of a set counts as a pod, also where it is a local process. `scale_flaps` is summed over all layers.";
+        "The number of serving or starting worker sets, integrated over time: the cost of scaling. In `pod_seconds`, each warm spare and each member of a set counts as a pod, also where it is a local process. `scale_flaps` is summed over all layers.";
     UNEXPECTED = "unexpected", after "wrong", AtTheEnd, Source::Checked, &[],
         "Answers to requests that were rejected or never sent. Must be 0.";
     VIEW_CHANGES = "view_changes", after "recovered", AtTheEnd, Source::Counted(|window| window.extra.get("view_changes")), &[],

@@ -1,7 +1,7 @@
 //! The platform's scaling metrics, from its samples and observations.
 
 use tally_history::{Function, Metric, Sample, Scaling, Summary, Window};
-use tally_model::Observation;
+use tally_model::{Observation, Step};
 
 use crate::events::policy_reversals;
 use crate::metric::{BACKLOG_TIME, QUEUE_DEPTH, SET_SECONDS};
@@ -42,10 +42,14 @@ impl PlatformScaling {
         members: Option<u32>,
         end: u64,
     ) -> Self {
+        let kept = events.iter().rfind(|event| event.step == Step::SparesKept);
+        let spares = kept.and_then(|event| event.value).unwrap_or(0.0);
         let pods = |sample: &LayerSample| {
             Some((
                 sample.at,
-                sample.sets() * f64::from(members.filter(|_| samples.len() > 1)?),
+                sample
+                    .sets()
+                    .mul_add(f64::from(members.filter(|_| samples.len() > 1)?), spares),
             ))
         };
         let common = Scaling {

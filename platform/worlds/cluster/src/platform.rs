@@ -134,7 +134,7 @@ fn scale(operator: &Operator, pods: u32) -> Result<Vec<String>, Error> {
 fn halt(operator: &Operator) -> Result<(), Error> {
     let (roles, members) = (
         format!("{},{COMPONENT} in ({ROLES})", platform_selector()),
-        format!("{},{COMPONENT} in (worker,replica)", platform_selector()),
+        format!("{},{COMPONENT} in (worker,replica,spare)", platform_selector()),
     );
     scale(operator, 0)?;
     operator.call(async |api| api.scale(WORKERS, &platform_selector(), 0).await)?;

@@ -52,7 +52,10 @@ pub fn start<W: World>(
 async fn describe(probe: Probe, inbox: Inbox<Event>, node: NodeId, incarnation: u32, address: String) {
     let mut result = Err(());
     for _ in 0..DESCRIBE_ATTEMPTS {
-        match probe.describe(&address, DESCRIBE_TIMEOUT).await {
+        match probe
+            .describe(&address, Some((node, incarnation)), DESCRIBE_TIMEOUT)
+            .await
+        {
             Ok(identity) if identity.node == node && identity.incarnation == incarnation => {
                 result = Ok(identity.public_key);
                 break;

@@ -29,6 +29,7 @@ mod ports;
 mod receivers;
 mod responses;
 mod sharing;
+mod spares;
 mod state;
 mod timeline;
 mod trace;

@@ -242,7 +242,9 @@ impl World {
             self.set_pods[set].fill(spec.node, index);
             self.pods
                 .push(PodState::new(spec.node, spec.incarnation, set, self.now));
-            self.start_pod(index);
+            if spec.incarnation == 0 || !self.claim_spare(index) {
+                self.start_pod(index);
+            }
             self.pods_changed();
         }
         pod

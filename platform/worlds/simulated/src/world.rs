@@ -119,6 +119,8 @@ pub struct World {
     pub(crate) pod_out: CommandBuffers,
     /// The host that all processes share, if they do.
     pub(crate) host: Option<SharedHost>,
+    /// From when on each warm spare can be used.
+    pub(crate) spares: Vec<Instant>,
 }
 
 impl World {
@@ -188,7 +190,9 @@ impl World {
             pod_commands: Vec::new(),
             pod_out: CommandBuffers::default(),
             host: costs.host.map(SharedHost::new),
+            spares: Vec::new(),
         };
+        world.start_spares();
         world.start_control();
         Ok(world)
     }

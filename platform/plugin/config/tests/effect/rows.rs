@@ -22,6 +22,7 @@ pub(crate) const PLATFORM: &[(&str, &str, &str)] = &[
     ("scale-interval", "", "\"2s\""),
     ("start-delay", "", "\"2s\""),
     ("cpus", "", "2"),
+    ("spares", "", "1"),
     ("drift", "", "{ at = \"1s\", factor = 2 }"),
     ("hpa", "", "{ period = \"1s\" }"),
     ("threshold", "", "5"),

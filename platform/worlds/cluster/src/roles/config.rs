@@ -57,7 +57,7 @@ pub(crate) struct Config {
     pub fleet_address: String,
     /// For the cluster service.
     pub fleet: FleetConfig,
-    /// The node id and incarnation of a worker or replica.
+    /// The node id and incarnation of a worker or replica; none for a warm spare.
     pub node: Option<(NodeId, u32)>,
 }
 
@@ -185,7 +185,11 @@ impl Config {
         // In this order, an update of the mount between the two reads cannot hide an old configuration.
         let cluster = reader.cluster(&file);
         let platform = reader.file("TALLY_CONFIG", &file);
-        let node = if role.is_node() { reader.node() } else { None };
+        let node = if role.is_node() && reader.optional("TALLY_SPARE").is_none() {
+            reader.node()
+        } else {
+            None
+        };
         let (grpc, http, health) = (
             reader.address("TALLY_GRPC", any(7000)),
             reader.address("TALLY_HTTP", any(8080)),

@@ -22,7 +22,7 @@ use super::config::Config;
 use super::ports::{Pods, Stores};
 use super::recording::HISTORY_PREFIX;
 use super::serving::{Ready, bind, grpc, serve_grpc};
-use super::{adopt, hints, metrics};
+use super::{adopt, cpu_request, hints, metrics};
 use crate::Role;
 
 /// Capacity of the stream event channel.
@@ -184,16 +184,26 @@ impl ControlPlane<'_> {
         )))?;
         let settings = Settings {
             namespace: wanted.namespace.clone(),
-            template: Template::parse(&text, wanted.image.as_deref()).map_err(failed)?,
+            template: Template::parse(&text, wanted.image.as_deref())
+                .map_err(failed)?
+                .with_min_cpu(cpu_request::min_millis(&self.config.platform)),
             owner: Some(OWNER.to_owned()),
             port: self.config.grpc.port(),
         };
         let client = connect(&Access::Pod).await.map_err(failed)?;
-        let context = self.context(
-            Role::Fleet,
-            Kubernetes::new(client, settings),
-            to_standard_output(),
-        );
+        let spares = self.config.platform.scaling.spares.unwrap_or(0);
+        let cluster = Kubernetes::new(client, settings).with_spares(spares);
+        let context = self.context(Role::Fleet, cluster.clone(), to_standard_output());
+        if spares > 0 {
+            context.observe(
+                &Observation::new(context.clock.now(), Step::SparesKept).with_value(f64::from(spares)),
+            );
+            context.tasks.spawn(
+                self.shutdown
+                    .clone()
+                    .run_until_cancelled_owned(cluster.keep_spares()),
+            );
+        }
         // Pods read their configuration from the same files as this one; the store keeps every record.
         fleet::start(&context, String::new(), |_| {});
         let router = grpc().add_service(ClusterServer::service(Arc::clone(&context.ports.cluster)));

@@ -1,0 +1,147 @@
+//! Warm spares: pods that run without an identity, so that a repair neither starts nor deletes a pod.
+//!
+//! A spare becomes a member by getting that member's labels, and its process learns the identity from the fleet's `Describe`
+//! call. All state is in the pods' metadata, so a restarted fleet continues where the last one stopped.
+
+use std::io::ErrorKind;
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod as KubePod;
+use kube::ResourceExt;
+use kube::api::{ListParams, Patch, PatchParams};
+use serde_json::json;
+use tally_kubernetes::{Error, in_time, watch_objects};
+use tally_model::{Pod, PodPhase, PodSpec, Scaling};
+use tokio::net::TcpStream;
+use tokio::time::{sleep, timeout};
+
+use super::Kubernetes;
+use crate::fact::PodSummary;
+use crate::labels::{COMPONENT, NODE, PART_OF, PLATFORM, SPARE, STARTED_AS_SPARE};
+use crate::pod::{labels_of, read_pod};
+
+/// How long the pod of a dead member is kept: until the repair is over, and the next spare has started.
+const DELETION_DELAY: Duration = Duration::from_secs(5);
+/// A pod whose process has exited refuses a connection within one round trip.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(100);
+
+fn spare_selector() -> String {
+    format!("{PART_OF}={PLATFORM},{COMPONENT}={SPARE}")
+}
+
+impl Kubernetes {
+    /// Replaces members by warm spares, of which [`Kubernetes::keep_spares`] keeps `count`.
+    #[must_use]
+    pub const fn with_spares(mut self, count: u32) -> Self {
+        self.spares = count;
+        self
+    }
+
+    /// Starts the spares, and another whenever one was used or lost. Runs until it is dropped.
+    pub async fn keep_spares(self) {
+        let mut changes = watch_objects(self.api::<KubePod>(), &spare_selector());
+        loop {
+            if let Err(error) = self.refill().await {
+                tracing::warn!(%error, "a spare was not started and is tried again");
+            } else if changes.next().await.is_none() {
+                return;
+            }
+            sleep(Scaling::SPARE_REFILL_DELAY).await;
+        }
+    }
+
+    async fn refill(&self) -> Result<(), Error> {
+        let mut missing = self.spares;
+        for pod in self.list(&spare_selector()).await? {
+            if !PodSummary::read(&pod).gone {
+                missing = missing.saturating_sub(1);
+            } else if pod.metadata.deletion_timestamp.is_none() {
+                self.delete::<KubePod>("pod", &pod.name_any()).await?;
+            }
+        }
+        for _ in 0..missing {
+            let spare = self.settings.template.spare(self.owner().await?);
+            self.create("pod", SPARE, &spare).await?;
+        }
+        Ok(())
+    }
+
+    async fn list(&self, labels: &str) -> Result<Vec<KubePod>, Error> {
+        let (api, params) = (self.api::<KubePod>(), ListParams::default().labels(labels));
+        Ok(in_time("list spares".into(), api.list(&params)).await?.items)
+    }
+
+    /// The pod that the port calls `name`, and all pods that were started as spares.
+    pub(super) async fn find_member(&self, name: &str) -> Result<(Option<KubePod>, Vec<KubePod>), Error> {
+        let api = self.api::<KubePod>();
+        let get = in_time(format!("get pod {name}"), api.get_opt(name));
+        let (named, spares) = futures::future::try_join(get, self.list(STARTED_AS_SPARE)).await?;
+        let is_member =
+            |pod: &&KubePod| read_pod(pod, self.settings.port).is_some_and(|pod| pod.name == name);
+        Ok((named.or_else(|| spares.iter().find(is_member).cloned()), spares))
+    }
+
+    /// Turns a spare into the member of `spec`, unless that has a pod already. None if a pod has to be created: no spare is
+    /// ready, or the member is not a replacement.
+    pub(super) async fn claim_spare(&self, spec: &PodSpec) -> Result<Option<Pod>, Error> {
+        if self.spares == 0 || spec.incarnation == 0 {
+            return Ok(None);
+        }
+        let (existing, spares) = self.find_member(&spec.name()).await?;
+        if let Some(pod) = existing {
+            return Ok(read_pod(&pod, self.settings.port));
+        }
+        let (api, params) = (self.api::<KubePod>(), PatchParams::default());
+        for spare in spares {
+            let PodSummary {
+                name,
+                component,
+                ready,
+                ..
+            } = PodSummary::read(&spare);
+            if component != SPARE || !ready {
+                continue;
+            }
+            // With the version, only one of two concurrent repairs gets this spare.
+            let patch = Patch::Merge(json!({ "metadata": {
+                "resourceVersion": spare.resource_version(),
+                "labels": labels_of(spec),
+                "annotations": { NODE: spec.node.to_string() },
+            }}));
+            match in_time(format!("claim spare {name}"), api.patch(&name, &params, &patch)).await {
+                Ok(pod) => return Ok(read_pod(&pod, self.settings.port)),
+                Err(error) if matches!(error.code(), Some(403 | 404 | 409)) => {
+                    tracing::warn!(%error, "a spare was not used")
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(None)
+    }
+
+    /// Deletes the pod of a member: after a delay if its process has exited, and otherwise at once, because a hung or Byzantine
+    /// process could still disturb its set.
+    pub(super) async fn retire(&self, name: &str) -> Result<(), Error> {
+        let (Some(pod), _) = self.find_member(name).await? else {
+            return Ok(());
+        };
+        if pod.metadata.deletion_timestamp.is_some() {
+            return Ok(());
+        }
+        if let Some(member) = read_pod(&pod, self.settings.port)
+            && has_exited(&member).await
+        {
+            sleep(DELETION_DELAY).await;
+        }
+        self.delete::<KubePod>("pod", &pod.name_any()).await
+    }
+}
+
+/// The kubelet reports an exit only about a second later, so the pod's port is tried too.
+async fn has_exited(pod: &Pod) -> bool {
+    let Some(address) = &pod.address else {
+        return pod.phase == PodPhase::Gone;
+    };
+    let connected = timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await;
+    matches!(connected, Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused)
+}

@@ -1,0 +1,44 @@
+//! The CPU request of a member. It is the pod's weight on a busy node, but it also limits how many pods fit there.
+
+use tally_model::{Operation, PlatformConfig, Scaler};
+
+/// What a member that signs and verifies should request: a set of five then weighs a little more than the gateway.
+const WANTED_MILLIS: u32 = 25;
+/// What all members together may request, so that they fit on a two-core node beside the control plane.
+const BUDGET_MILLIS: u32 = 1_000;
+
+/// The minimum request in millicores. Without replicas it is 0, so that workers request the same as those of the baselines.
+pub(super) fn min_millis(platform: &PlatformConfig) -> u32 {
+    let replicas = u32::from(platform.replicas_per_set());
+    if replicas == 0 {
+        return 0;
+    }
+    let sets = match platform.scaler {
+        Scaler::Fixed(sets) => sets,
+        _ => platform.bounds.max,
+    };
+    let pods = sets * Operation::ALL.len() as u32 * (replicas + 1) + platform.scaling.spares.unwrap_or(0);
+    WANTED_MILLIS.min(BUDGET_MILLIS / pods.max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_model::Protocol;
+
+    use super::*;
+
+    #[test]
+    fn members_request_more_only_while_all_of_them_fit() {
+        let request = |protocol, scaler| {
+            min_millis(&PlatformConfig {
+                protocol,
+                scaler,
+                ..PlatformConfig::default()
+            })
+        };
+        assert_eq!(request(Protocol::Pbft, Scaler::Fixed(1)), 25);
+        assert_eq!(request(Protocol::Pbft, Scaler::Fixed(4)), 12);
+        assert_eq!(request(Protocol::Pbft, Scaler::Threshold), 6);
+        assert_eq!(request(Protocol::None, Scaler::Fixed(1)), 0);
+    }
+}

@@ -1,0 +1,37 @@
+//! Warm spares. Starting the next one takes time here, but no CPU time from other pods.
+
+use std::time::Duration;
+
+use tally_model::{Observation, Scaling, Step};
+use tally_substrate::PodIndex;
+
+use crate::world::World;
+use crate::world_event::WorldEvent;
+
+impl World {
+    pub(crate) fn start_spares(&mut self) {
+        if let Some(count @ 1..) = self.config.scaling.spares {
+            self.spares = vec![self.now + self.spare_start(); count as usize];
+            self.observe(Observation::new(self.now, Step::SparesKept).with_value(f64::from(count)));
+        }
+    }
+
+    /// Lets a spare run as `pod`; false if none is ready.
+    pub(crate) fn claim_spare(&mut self, pod: PodIndex) -> bool {
+        let refilled = self.now + Scaling::SPARE_REFILL_DELAY + self.spare_start();
+        let Some(ready_at) = self.spares.iter_mut().find(|at| **at <= self.now) else {
+            return false;
+        };
+        *ready_at = refilled;
+        // One write to relabel the pod, and one call to give it its identity.
+        self.agenda.push(
+            self.now + self.costs.commit + self.costs.dial,
+            WorldEvent::PodRuns(pod),
+        );
+        true
+    }
+
+    fn spare_start(&self) -> Duration {
+        self.costs.pod_start + self.costs.host.map_or(Duration::ZERO, |host| host.pod_start)
+    }
+}
