@@ -72,7 +72,7 @@ impl<'w> PlatformFaults<'w> {
             }
             (Action::Signal(Signal::Kill), _) => self.pods(PodAction::Kill, injection),
             (Action::Signal(Signal::Pause), _) => self.pods(PodAction::Pause, injection),
-            (Action::Signal(Signal::Corrupt), _) => Err("a worker on Kubernetes cannot be corrupted".into()),
+            (Action::Signal(Signal::Corrupt), _) => self.pods(PodAction::Corrupt, injection),
             (Action::Messages(fault), Site::Local(supervisor)) => {
                 let members = Supervisor::new(*supervisor, self.gateway)?;
                 Ok(Box::new(MemberFault::new(

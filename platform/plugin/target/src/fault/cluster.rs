@@ -1,6 +1,7 @@
 //! Faults on Kubernetes: kill a container, delete a pod, kill a node. Effects are confirmed by a watch on the API
 //! server.
 
+mod corrupt;
 mod members;
 mod process;
 mod successor;
@@ -34,6 +35,7 @@ const CONTROL_PLANE_ROLES: [&str; 5] = ["gateway", "scheduler", "fleet", "admin"
 pub(super) enum PodAction {
     Kill,
     Pause,
+    Corrupt,
     Delete,
     KillNode,
 }
@@ -58,6 +60,7 @@ pub(super) struct ClusterFault<'a> {
     /// Uids of the pods before the fault; none of them can be a replacement.
     existing_uids: BTreeSet<String>,
     node: Option<String>,
+    corrupted: corrupt::Workers,
 }
 
 impl<'a> ClusterFault<'a> {
@@ -77,6 +80,7 @@ impl<'a> ClusterFault<'a> {
             targets: Vec::new(),
             existing_uids: BTreeSet::new(),
             node: None,
+            corrupted: corrupt::Workers::default(),
         }
     }
 
@@ -168,6 +172,9 @@ impl<'a> ClusterFault<'a> {
     }
 
     fn check_recovery(&mut self) -> Result<Option<String>, FaultError> {
+        if self.action == PodAction::Corrupt {
+            return Ok(self.corrupted.recovery());
+        }
         if self.action == PodAction::Pause {
             return Ok(self.check_pause(true));
         }
@@ -241,6 +248,7 @@ impl Fault for ClusterFault<'_> {
         match self.action {
             PodAction::Kill => pods.try_for_each(|pod| kill(self.operator, pod)),
             PodAction::Pause => self.pause(),
+            PodAction::Corrupt => pods.try_for_each(|pod| self.corrupted.add(pod, self.injection)),
             PodAction::Delete => {
                 pods.try_for_each(|pod| self.operator.delete(pod, None).map_err(FaultError::of))
             }
@@ -255,6 +263,8 @@ impl Fault for ClusterFault<'_> {
         let evidence = if let Some(node) = self.node.clone() {
             let down = || Ok(is_down(&node).then(|| format!("node {node} does not run")));
             self.injection.poll(EFFECT_TIMEOUT, down)?.evidence
+        } else if self.action == PodAction::Corrupt {
+            self.corrupted.effect()
         } else if self.action == PodAction::Pause {
             self.injection
                 .poll(EFFECT_TIMEOUT, || Ok(self.check_pause(false)))?
@@ -277,7 +287,10 @@ impl Fault for ClusterFault<'_> {
 
     fn recover(&mut self) -> Result<(), FaultError> {
         // The node is started again at the end of the fault; the platform and the kubelet do the rest.
-        if matches!(self.action, PodAction::KillNode | PodAction::Pause) {
+        if matches!(
+            self.action,
+            PodAction::KillNode | PodAction::Pause | PodAction::Corrupt
+        ) {
             std::thread::sleep(self.injection.remaining());
         }
         Ok(())

@@ -1,0 +1,57 @@
+//! Makes workers in pods compute wrong results. A signal turns that on and off, and the process name shows it.
+
+use std::ffi::CStr;
+
+use rustix::process::Signal;
+use tally_core::{FaultError, Injection};
+use tally_platform_cluster::PodSummary;
+use tally_supervisor::has_name;
+
+use super::process::{Process, spawn_detached};
+
+const CORRUPT_NAME: &CStr = c"tally-corrupt";
+
+/// The pod name and process id of each worker that confirmed the fault.
+#[derive(Debug, Default)]
+pub(super) struct Workers(Vec<(String, u32)>);
+
+impl Workers {
+    /// Corrupts the worker in `pod`, and waits for its confirmation at once: the platform may replace it within moments.
+    pub(super) fn add(&mut self, pod: &PodSummary, injection: Injection<'_>) -> Result<(), FaultError> {
+        let name = &pod.name;
+        let process = Process::of(pod)
+            .ok_or_else(|| format!("the process of {name} is not on this host, so it cannot be corrupted"))?;
+        // By then the process id may belong to another process, which the signal would terminate.
+        spawn_detached(&format!(
+            "sleep {}; grep -qx {} /proc/{}/comm && {{ {}; }}",
+            injection.duration.as_secs_f64(),
+            CORRUPT_NAME.to_string_lossy(),
+            process.pid,
+            process.shell_command(Signal::USR2)
+        ))?;
+        process.send(Signal::USR1)?;
+        injection.poll(injection.duration, || {
+            Ok(has_name(process.pid, CORRUPT_NAME).then(String::new))
+        })?;
+        self.0.push((name.clone(), process.pid));
+        Ok(())
+    }
+
+    pub(super) fn effect(&self) -> String {
+        self.describe("confirmed that it lies")
+    }
+
+    /// Evidence that none of them lies any more.
+    pub(super) fn recovery(&self) -> Option<String> {
+        let is_over = self.0.iter().all(|(_, pid)| !has_name(*pid, CORRUPT_NAME));
+        is_over.then(|| self.describe("has exited or is correct again"))
+    }
+
+    fn describe(&self, state: &str) -> String {
+        let each = self
+            .0
+            .iter()
+            .map(|(pod, _)| format!("the process of {pod} {state}"));
+        each.collect::<Vec<_>>().join(", ")
+    }
+}
