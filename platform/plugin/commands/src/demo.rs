@@ -14,15 +14,27 @@ use tally_commands::Entry;
 use tally_commands::Global;
 use tally_output::{Exit, Output};
 use tally_platform_target::Location;
-use tally_runner::run::{Interrupt, execute};
+use tally_runner::run::{Interrupt, Settings, execute, sets};
+
+/// An unoptimised build needs so much CPU time for a task that the catalog's load overloads two cores. This burst is smaller,
+/// and still forces a scale-up, because it hits one operation whose tasks take longer.
+const UNOPTIMISED: [(&str, &str); 6] = [
+    ("load.0.base", "4/s"),
+    ("load.0.peak", "20/s"),
+    ("load.0.expr.ops", "[\"*\"]"),
+    ("load.1.rate", "1/s"),
+    ("platform.work.mean", "60ms"),
+    ("expect.2.that", "p99(latency) < 4s"),
+];
 
 /// Runs the demo experiment.
 pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
-    let overrides: Vec<(String, String)> = args
-        .seed
-        .iter()
-        .map(|seed| ("seed".to_owned(), seed.to_string()))
+    let sized = UNOPTIMISED.iter().filter(|_| cfg!(debug_assertions));
+    let mut overrides: Vec<(String, String)> = sized
+        .map(|&(key, value)| (key.to_owned(), value.to_owned()))
         .collect();
+    let changes = sets(&overrides);
+    overrides.extend(args.seed.map(|seed| ("seed".to_owned(), seed.to_string())));
     // The demo is an ordinary experiment of the catalog.
     let text = catalog_entry("demo").map_or("", |entry| entry.source);
     let experiment = match tally_config::parse_with(text, &overrides, &tally_runner::registry().format) {
@@ -33,7 +45,13 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
         }
     };
     output.note("tally demo: a platform of real processes, a burst, dependent expressions, two kills, every answer checked");
-    let settings = Platform::at(Location::Local).settings(&global.runs_dir);
+    if !changes.is_empty() {
+        output.note("This build is not optimised, so the load is light. For the full load: cargo run --release -- demo");
+    }
+    let settings = Settings {
+        changes,
+        ..Platform::at(Location::Local).settings(&global.runs_dir)
+    };
     let started = Instant::now();
     let entry = Entry {
         finished: execute(text, &experiment, &settings, Interrupt::listen(), output),
