@@ -257,8 +257,9 @@ impl MetricResult {
         format!("{}{mark}{}", plain(found.estimate), interval.unwrap_or_default())
     }
 
-    /// `values` per arm; with `paired`, values at one place of every arm belong together. `families` are those of [`families`].
-    pub(crate) fn of(metric: &ComparedMetric, values: Values, paired: bool, families: &[usize]) -> Self {
+    /// `values` per arm; with `paired`, values at one place of every arm belong together. `families` has, for each arm,
+    /// the number of metrics whose intervals must hold jointly.
+    pub fn of(metric: &ComparedMetric, values: Values, paired: bool, families: &[usize]) -> Self {
         let base = values.first().cloned().unwrap_or_default();
         let differences = values.iter().enumerate().map(|(arm, other)| {
             let family = families.get(arm).copied().unwrap_or(1);

@@ -22,6 +22,11 @@ pub trait Sections: Debug + Sync {
     /// Whether `trial` tested this kind of system.
     fn applies_to(&self, trial: &TrialReport) -> bool;
 
+    /// What a reader must know before any figure of `trial`. It is shown at the top of a report.
+    fn caveat(&self, _trial: &TrialReport) -> Option<String> {
+        None
+    }
+
     /// Writes its part of the report on a trial.
     fn trial(&self, doc: &mut Document, slot: Slot, trial: &TrialReport);
 

@@ -25,7 +25,7 @@ fn an_evaluation_says_how_long_it_takes_before_it_touches_a_cluster() {
         .out;
     for part in [
         "burst: 16 of 16 trials to run (hpa-queue, kalman)",
-        "recovery: 32 of 32 trials to run (kubelet, worker killed, follower killed, leader killed)",
+        "recovery: 16 of 16 trials to run (kubelet, pbft)",
         "This takes about 1 h ",
     ] {
         assert!(plan.contains(part), "{plan}");
@@ -86,27 +86,50 @@ fn an_interrupted_evaluation_resumes() {
     assert!(read("runs/evaluation-sim/evaluation.html").contains("comparison.html\">"));
 }
 
-/// Each role is killed in an arm of its own, and each has a recovery time beside the baseline's.
+/// All durations here are in virtual time.
 #[test]
-fn recovery_is_evaluated_for_workers_followers_and_leaders() {
+fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
     let sandbox = Sandbox::new();
-    let done = sandbox.tally(&["evaluate", "--only", "recovery", "--trials", "1", "--json"]);
-    let result = done.expect(0).json();
-    let comparison = &result["topics"][0]["comparison"];
-    let named = |list: &str, key: &str, name: &str| {
-        let mut all = comparison[list].as_array().unwrap().iter();
-        all.find(|one| one[key] == name).unwrap().clone()
+    let evaluate = |topic| {
+        sandbox
+            .tally(&["evaluate", "--only", topic, "--trials", "1", "--json"])
+            .expect(0)
+            .json()
     };
+    evaluate("dependent");
+    let result = evaluate("recovery");
+    let recovery = &result["topics"][0]["recovery"];
+    let medians = |metric: &serde_json::Value| [0, 1].map(|arm| metric["arms"][arm]["median"].as_f64());
     assert_eq!(
-        named("settings", "name", "faults.0.role")["values"],
-        serde_json::json!(["worker", "worker", "follower", "leader"])
+        medians(&recovery["pod_seconds"]).map(|cost| (cost.unwrap() / 96.0).round() as u32),
+        [8, 41]
     );
-    let recovery = named("numbers", "key", "time_to_recover");
-    for arm in 0..4 {
-        assert!(
-            recovery["arms"][arm]["median"].as_f64().unwrap() > 0.0,
-            "{recovery}"
-        );
+    let windows = recovery["windows"].as_array().unwrap();
+    assert_eq!(windows.len(), 8);
+    for window in windows {
+        let name = window["name"].as_str().unwrap();
+        let [plain, own] = medians(&window["time_to_redundancy"]);
+        assert_eq!(own.is_some(), name != "no fault", "{name}");
+        assert_eq!(window["wrong"][0] != 0, name == "worker lies", "{name}");
+        assert_eq!(window["wrong"][1], 0, "{name}");
+        // No request waits for the task timeout of 2 s.
+        assert!(medians(&window["outage"])[1].unwrap() < 1e9, "{name}");
+        if name.ends_with("killed") {
+            assert!(
+                own.unwrap() * 2.0 < plain.unwrap(),
+                "{name}: the spare was not used"
+            );
+        }
+    }
+    let markdown = std::fs::read_to_string(sandbox.path("runs/evaluation-sim/README.md")).unwrap();
+    for part in [
+        "| Dependent expressions: p99 latency",
+        "Kept from an earlier report",
+        "| Recovery, leader hangs: outage",
+        "| Recovery, worker lies: wrong answers",
+        "times the latencies of a burst on kind",
+    ] {
+        assert!(markdown.contains(part), "{part}: {markdown}");
     }
 
     // These metrics have the longest names, and their columns still line up.
@@ -116,5 +139,5 @@ fn recovery_is_evaluated_for_workers_followers_and_leaders() {
         .lines()
         .filter_map(|line| line.find("cannot tell"))
         .collect();
-    assert_eq!(verdicts, [verdicts[0]; 6], "{summary}");
+    assert_eq!(verdicts, [verdicts[0]; 16], "{summary}");
 }

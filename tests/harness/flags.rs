@@ -107,6 +107,7 @@ const FLAGS: &[(&str, &str, Proof)] = &[
     ("sim", "policies", Refused(&["sim", "--policies", "hpa"])),
     ("sim", "sweep", Refused(&["sim", "--sweep", "platform.max=1,2"])),
     ("sim", "start-delay", Refused(&["sim", "--start-delay", "1s"])),
+    ("sim", "calibrate", Refused(&["sim", "--calibrate", "--twins", "1"])),
     ("sim", "twins", Refused(&["sim", "--twins", "1", "--seed", "3"])),
     ("sim", "protocols", Refused(&["sim", "small.toml", "--protocols", "none"])),
     ("sim", "jobs", Refused(&["sim", "small.toml", "--jobs", "2"])),

@@ -13,6 +13,7 @@ mod mock_server;
 #[allow(dead_code, reason = "shared with tests that use more of it")]
 mod program;
 
+mod calibration;
 mod chaos;
 mod gateway;
 mod golden;

@@ -55,6 +55,13 @@ pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Ar
     for sentence in violation.into_iter().chain(sentences.next()) {
         doc.lead(sentence);
     }
+    if let Some(caveat) = trials
+        .iter()
+        .flat_map(|arm| &arm.trials)
+        .find_map(|entry| system.caveat(entry.trial))
+    {
+        doc.paragraph(caveat);
+    }
     // A page is read from the top; in a terminal, the end stays on the screen.
     if doc.shows(Full) {
         gates(doc, comparison);

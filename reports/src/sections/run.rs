@@ -57,6 +57,9 @@ pub(crate) fn run(doc: &mut Document, report: &RunReport, plugins: Plugins<'_>) 
     let system = sections_of(plugins, report.trials.iter());
     let subject = system.subject();
     headline::headline(doc, report);
+    if let Some(caveat) = report.trials.iter().find_map(|trial| system.caveat(trial)) {
+        doc.paragraph(caveat);
+    }
     if !doc.shows(Full) {
         identity(doc, report);
     }

@@ -22,6 +22,9 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
     headline::headline(doc, report);
     if let Some(worst) = report.worst_trial() {
         let system = sections_of(plugins, report.trials.iter());
+        if let Some(caveat) = system.caveat(worst) {
+            doc.paragraph(caveat);
+        }
         doc.section(Brief, "", |doc| {
             let (lines, more) = worst_of(&report.expectations, MAX_EXPECTATIONS, |line| {
                 line.held.map_or(1, |held| 2 * u8::from(held))

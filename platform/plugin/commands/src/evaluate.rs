@@ -118,7 +118,7 @@ fn write_report(evaluation: &Evaluation, into: &std::path::Path, exit: Exit, out
         exit.code()
     ));
     let sections = evaluation.sections.iter();
-    let topics = sections.map(|section| json!({ "name": section.name, "comparison": section.comparison }));
+    let topics = sections.map(|section| json!({ "name": section.name, "comparison": section.comparison, "recovery": section.recovery }));
     output.document(&json!({ "exit_code": exit.code(), "page": page, "topics": topics.collect::<Value>() }));
     exit
 }

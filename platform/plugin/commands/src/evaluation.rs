@@ -3,6 +3,7 @@
 //! Each topic is an ordinary comparison. All of them are recorded below one directory, where a later call finds the trials that
 //! are done.
 
+mod merge;
 mod topics;
 
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use std::time::{Duration, Instant};
 use tally_commands::overwrite::{self, Kind};
 use tally_history::write_documents;
 use tally_output::{Exit, Output};
-use tally_platform_reports::{Evaluation, EvaluationSection, evaluation_html, evaluation_markdown};
+use tally_platform_reports::{Evaluation, EvaluationSection, Recovery, evaluation_html, evaluation_markdown};
 use tally_platform_target::Location;
 
 use tally_runner::comparison::{ComparisonPlan, PAGE, finished_trials, link, resume_all, write_comparison};
@@ -127,29 +128,48 @@ impl Schedule {
                 ));
             }
             let result = resume_all(plan, &settings, interrupt, output);
-            exit = exit.worse(result.exit);
+            let worst = exit.worse(result.exit);
             let is_complete = finished_trials(plan, &self.root) == plan.slots().len();
             let Some(directory) = result.directory.filter(|_| is_complete && !interrupt.is_set()) else {
-                return (exit.worse(Exit::Inconclusive), None);
+                return (worst.worse(Exit::Inconclusive), None);
             };
-            match write_comparison(&self.root, &directory) {
-                Ok((comparison, arms)) => sections.push(EvaluationSection {
-                    name: topic.name,
-                    title: topic.title,
-                    method: topic.method(self.target == Location::Sim),
-                    numbers: topic.numbers,
-                    summarized: topic.summarized,
-                    comparison,
-                    arms,
-                    page: link(into, &directory.join(PAGE)).filter(|_| into == self.root),
-                }),
+            match self.section(topic, &directory, into) {
+                Ok(section) => {
+                    exit = if result.exit == Exit::Unsafe
+                        && let Some(recovery) = &section.recovery
+                    {
+                        let exits = Exit::ALL
+                            .into_iter()
+                            .filter(|exit| recovery.exit_codes().contains(&exit.code()));
+                        exits.fold(exit, Exit::worse)
+                    } else {
+                        worst
+                    };
+                    sections.push(section);
+                }
                 Err(problem) => {
                     output.error(&format!("{}: {problem}", topic.name), None);
-                    return (exit.worse(Exit::Inconclusive), None);
+                    return (worst.worse(Exit::Inconclusive), None);
                 }
             }
         }
         (exit, Some(sections))
+    }
+
+    /// Compares the arms of the finished comparison in `directory`.
+    fn section(&self, topic: &Topic, directory: &Path, into: &Path) -> Result<EvaluationSection, String> {
+        let (comparison, arms) = write_comparison(&self.root, directory)?;
+        Ok(EvaluationSection {
+            name: topic.name,
+            title: topic.title,
+            method: topic.method(self.target == Location::Sim),
+            numbers: topic.numbers,
+            summarized: topic.summarized,
+            recovery: topic.is_recovery().then(|| Recovery::read(&arms)).transpose()?,
+            comparison,
+            arms,
+            page: link(into, &directory.join(PAGE)).filter(|_| into == self.root),
+        })
     }
 }
 
@@ -177,12 +197,21 @@ pub(crate) fn check_output_dir(topics: &[&Topic], into: &Path, output: &Output) 
         .try_for_each(|(name, kind)| overwrite::check(&into.join(name), kind, output))
 }
 
-/// Writes the page, the Markdown and its charts; returns the path of the page.
+/// Writes the page, the Markdown and its charts; returns the path of the page. The Markdown keeps the other topics of an
+/// earlier report.
 ///
 /// # Errors
 /// If a file cannot be written.
 pub(crate) fn write(evaluation: &Evaluation, into: &Path) -> Result<PathBuf, String> {
     let mut files = evaluation_markdown(evaluation).map_err(|error| error.to_string())?;
+    if let Some((name, text)) = files.iter_mut().find(|(name, _)| name == "README.md") {
+        let path = into.join(name);
+        match std::fs::read_to_string(&path) {
+            Ok(earlier) => *text = merge::keep_other_topics(text, &earlier),
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+            Err(error) => return Err(format!("{}: {error}", path.display())),
+        }
+    }
     files.push((
         REPORT.to_owned(),
         evaluation_html(evaluation).map_err(|error| error.to_string())?,

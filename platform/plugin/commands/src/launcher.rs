@@ -1,6 +1,6 @@
 //! Launches the platform for a trial: as processes, as pods, or in virtual time.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tally_config::Experiment;
@@ -21,6 +21,8 @@ pub(crate) struct Platform {
     pub(crate) attach: bool,
     /// What things cost in virtual time.
     pub(crate) costs: Costs,
+    /// The directory whose calibration, if it has one, overrides those costs.
+    pub(crate) runs_dir: Option<PathBuf>,
     /// The cluster of `kind` and `kube`, and the objects that run the workers there.
     pub(crate) cluster: Option<(ClusterTarget, Arm)>,
 }
@@ -31,6 +33,7 @@ impl Platform {
             target,
             attach: false,
             costs: Costs::default(),
+            runs_dir: None,
             cluster: None,
         }
     }
@@ -38,7 +41,10 @@ impl Platform {
     /// Default settings with this launcher.
     pub(crate) fn settings(self, runs_dir: &Path) -> Settings {
         Settings {
-            plugin: Some(Arc::new(self)),
+            plugin: Some(Arc::new(Self {
+                runs_dir: Some(runs_dir.to_owned()),
+                ..self
+            })),
             ..Settings::new(runs_dir)
         }
     }
@@ -60,6 +66,7 @@ impl Launcher for Platform {
         if self.target == Location::Sim {
             return Box::new(Simulated {
                 costs: self.costs,
+                runs_dir: self.runs_dir.as_deref(),
                 interrupt: launch.interrupt,
                 watch: launch.watch,
             });

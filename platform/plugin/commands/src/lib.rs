@@ -3,6 +3,7 @@
 mod args;
 mod arms;
 mod calc;
+mod calibrate;
 mod cli;
 mod demo;
 mod doctor;

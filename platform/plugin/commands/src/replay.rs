@@ -149,6 +149,10 @@ fn rerun(
     .with_plugins(tally_runner::registry().history.plugins());
     let trial = writer.trial(number).map_err(|error| to_message(&error))?;
     let watch = Watch::new(experiment, &plan, trial.directory());
+    let costs = Costs {
+        pod_start: facts.pod_start,
+        ..Costs::default()
+    };
     let setup = Setup {
         number,
         plan: &plan,
@@ -157,10 +161,8 @@ fn rerun(
         tag: tag_of(&run.id()),
         interrupted: &|| false,
         watch: &watch,
-        costs: Costs {
-            pod_start: facts.pod_start,
-            ..Costs::default()
-        },
+        costs: facts.machine.map_or(costs, |machine| machine.apply(costs)),
+        calibration: None,
         trace: Some(&|line| output.line(line)),
     };
     let (_, facts) = execute(setup, trial, &mut output.progress()).map_err(|error| to_message(&error))?;

@@ -104,6 +104,7 @@ impl RunPlugin for PlatformRun<'_> {
         } = self.flags;
         let mut platform = Platform {
             attach: *attach,
+            runs_dir: Some(settings.runs_dir.clone()),
             ..Platform::at(self.target)
         };
         if matches!(self.target, Location::Kind | Location::Kube) {

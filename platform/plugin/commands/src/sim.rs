@@ -39,6 +39,9 @@ pub(crate) fn run(args: &Sim, global: &Global, output: &Output) -> Exit {
         };
         crate::simulate::plant(mutant);
     }
+    if args.calibrate {
+        return crate::calibrate::run(args, cores() as u32, global, output).unwrap_or_else(|exit| exit);
+    }
     let jobs = args.jobs.unwrap_or_else(cores);
     let (exit, document) = if let Some(rounds) = args.twins {
         all_twins(rounds, jobs, output)

@@ -2,8 +2,10 @@
 //! loads and faults.
 
 mod arm;
+mod calibration;
 mod facts;
 mod fault;
+mod fit;
 mod record;
 mod start;
 mod swarm;
@@ -13,7 +15,9 @@ mod timeline;
 mod trial;
 
 pub(crate) use arm::{PolicyResult, Scenario};
+pub(crate) use calibration::Calibration;
 pub(crate) use facts::Facts;
+pub(crate) use fit::{Measured, fit, predict};
 pub(crate) use swarm::{Swarm, all_twins, swarm};
 pub(crate) use system::Simulated;
 #[cfg(feature = "mutants")]

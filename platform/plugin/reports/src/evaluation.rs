@@ -4,7 +4,9 @@ use tally_reports::{
     Arm, Comparison, Detail, Document, Error, Options, Plugins, Table, Text, overview_chart, unit,
 };
 
+use crate::recovery::Recovery;
 use crate::sections::Platform;
+use crate::simulation_error::SimulationError;
 
 const PLUGINS: Plugins<'static> = &[&Platform];
 
@@ -34,6 +36,8 @@ pub struct EvaluationSection {
     pub summarized: usize,
     /// Its results.
     pub comparison: Comparison,
+    /// Its faults one by one, if it is about recovery.
+    pub recovery: Option<Recovery>,
     /// The runs of its arms.
     pub arms: Vec<Arm>,
     /// A link to its own page.
@@ -99,6 +103,7 @@ impl Evaluation {
                 "These figures are simulated, not measured. The platform's own code ran in virtual time on a model of a two-core \
                  machine, and every baseline is a model too: no Kubernetes took part.",
             ));
+            doc.paragraph(SimulationError::ClusterModel.to_string());
             let advice = origin.then(" To measure the same on a kind cluster, run that command with ");
             doc.paragraph(advice.then_code("--target kind").then("."));
         } else {
@@ -157,6 +162,12 @@ impl Evaluation {
                 };
                 rows.extend(section.rows(index, section.summarized, &format!("{}{which}: ", section.title)));
             }
+            rows.extend(
+                section
+                    .recovery
+                    .iter()
+                    .flat_map(|recovery| recovery.summary(section.title)),
+            );
         }
         Comparison::differences_table("baseline", "Tally's platform", rows)
     }
@@ -193,6 +204,9 @@ impl EvaluationSection {
                 &arm.label,
                 self.rows(index, usize::MAX, ""),
             ));
+        }
+        if let Some(recovery) = &self.recovery {
+            recovery.write(doc);
         }
         let trials = unit::plural(
             arms.iter().map(|arm| arm.trials.len()).min().unwrap_or(0),

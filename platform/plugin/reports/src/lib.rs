@@ -9,7 +9,9 @@ mod live_hpa;
 mod metrics;
 mod policies;
 mod reaction;
+mod recovery;
 mod sections;
+mod simulation_error;
 
 pub use arms::scaler_name;
 pub use calibration::{Calibration, CalibrationError};
@@ -21,4 +23,6 @@ pub use policies::{
     Curves, PolicyArm, PolicyCase, PolicyComparison, PolicyRun, policies_html, policies_text,
 };
 pub use reaction::{Part, Reached, Reaction};
+pub use recovery::Recovery;
 pub use sections::Platform;
+pub use simulation_error::{Prediction, SimulationError};

@@ -8,6 +8,7 @@ use tally_reports::{
     TrialReport, unit,
 };
 
+use crate::simulation_error::SimulationError;
 use crate::{arms, calibration, correctness, layers, live_hpa, metrics, reaction};
 
 /// The platform as the subject of reports.
@@ -94,6 +95,11 @@ impl Sections for Platform {
             .is_none_or(|found| found.unmet.is_none())
     }
 
+    fn caveat(&self, trial: &TrialReport) -> Option<String> {
+        let error: Option<SimulationError> = trial.extra.get("simulation_error");
+        error.map(|error| error.to_string())
+    }
+
     fn trial(&self, doc: &mut Document, slot: Slot, trial: &TrialReport) {
         match slot {
             Slot::Load => layers::queues(doc, trial),
@@ -144,6 +150,12 @@ impl Sections for Platform {
         let autoscalers = live_hpa::against_model(&reader.autoscalers()?.0);
         if !autoscalers.is_empty() {
             trial.extra.set("autoscalers", &autoscalers);
+        }
+        // Only a simulated trial has this file.
+        if let Ok(facts) = reader.simulation::<Value>()
+            && let Some(error) = facts.get("error")
+        {
+            trial.extra.set("simulation_error", error);
         }
         self.attach(trial, reader)
     }

@@ -16,7 +16,7 @@ pub(crate) struct Evaluate {
     /// Trials of each arm; an interval needs six valid ones.
     #[arg(long, value_name = "N", default_value_t = Self::TRIALS, value_parser = clap::value_parser!(u32).range(1..=100))]
     pub(crate) trials: u32,
-    /// Only these topics.
+    /// Only these topics; an existing README.md of the report keeps the others.
     #[arg(
         long,
         value_name = "TOPIC,...",

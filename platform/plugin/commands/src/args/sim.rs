@@ -41,6 +41,10 @@ pub(crate) struct Sim {
     /// How long a pod takes to start, instead of the file's `start_delay` [default: 60ms].
     #[arg(long, value_name = "DURATION")]
     pub(crate) start_delay: Option<String>,
+    /// Fit the simulation's costs to local runs of the experiments [default: burst, dependent, chaos-leader], on --seeds seeds
+    /// [default: 3], and measure the error on as many others. Later simulations of experiments use these costs.
+    #[arg(long, conflicts_with_all = ["seed", "minutes", "policies", "sweep", "start_delay", "twins", "protocols", "jobs", "shrink", "trace", "coverage"])]
+    pub(crate) calibrate: bool,
     /// Run every scenario of N rounds in which two replicas have one identity; 2 rounds are 4,096 scenarios.
     #[arg(long, value_name = "ROUNDS", value_parser = clap::value_parser!(u32).range(1..=3), conflicts_with_all = ["files", "seeds", "seed"])]
     pub(crate) twins: Option<u32>,

@@ -1,4 +1,4 @@
-//! What the evaluation compares: experiments of the catalog, each with its baseline on a cluster and in virtual time.
+//! What the evaluation compares: experiments, each with its baseline on a cluster and in virtual time.
 
 use tally_workloads::catalog_entry;
 
@@ -35,10 +35,17 @@ struct Baseline {
 }
 
 const PLAIN: (&str, &str) = ("platform.protocol", "none");
-const PBFT: (&str, &str) = ("platform.protocol", "pbft");
-const KILL: (&str, &str) = ("fault.0.name", "kill");
-/// Forty pods take longer to settle than the experiment's own warm-up, and their start must not count as the fault's cost.
-const LONG_WARMUP: (&str, &str) = ("phases.warmup", "8s");
+/// A Deployment has neither replicas nor spares, so every fault hits a worker.
+const DEPLOYMENT: Changes = &[
+    PLAIN,
+    ("platform.spares", "0"),
+    ("fault.1.role", "worker"),
+    ("fault.2.role", "worker"),
+    ("fault.4.role", "worker"),
+    ("fault.5.role", "worker"),
+];
+/// The one experiment that is too long for the catalog.
+const RECOVERY: &str = "recovery";
 /// The simulated machine whose costs were fitted to a kind cluster.
 const TWO_CORES: (&str, &str) = ("platform.processors", "2");
 
@@ -112,38 +119,36 @@ pub(crate) const TOPICS: &[Topic] = &[
     Topic {
         name: "recovery",
         title: "Recovery",
-        experiment: "kubernetes-faults",
-        description: "One pod is killed under 35 requests/s. The platform has two sets for each operation, each a worker and four PBFT \
-                replicas, and loses a worker, a follower or a leader. A Deployment has no quorum, so all three have the same baseline: \
-                two plain pods for each operation, which certify nothing and need a fifth of the pods.",
+        experiment: RECOVERY,
+        description: "Under 35 requests/s, each trial has a window of 12 s without a fault, the control, and then one for each fault. A \
+                hang or a lie lasts 8 s. The platform has two sets for each operation, each a worker and four PBFT replicas, and one \
+                warm spare. The baseline has two plain pods for each operation, which certify nothing. It has no quorum, so each of \
+                its faults hits a worker. It keeps Tally's gateway, queues and scheduler, which reroutes a task as soon as its \
+                worker's connection breaks or its pod is unready, and otherwise after 2 s.",
         on_cluster: Baseline {
             label: "kubelet",
-            changes: &[KILL, LONG_WARMUP],
-            description: "The kubelet restarts the baseline's killed pod.",
+            changes: DEPLOYMENT,
+            description: "Only the kubelet repairs its pods. They are unready after three failed probes 1 s apart, and restarted after \
+                    six 5 s apart, which is longer than a hang lasts here. Kubernetes' default for both is three probes 10 s apart.",
         },
         simulated: Baseline {
             label: "plain pods",
-            changes: &[KILL, LONG_WARMUP],
-            description: "There is no model of the kubelet: the platform detects and replaces the baseline's killed pod too, so this shows \
-                    only what replication changes.",
+            changes: DEPLOYMENT,
+            description: "There is no model of the kubelet: the platform detects and replaces the baseline's failed pods too, so this \
+                    shows only what replication and the spare change.",
         },
-        arms: &[
-            ("worker killed", &[PBFT, KILL, LONG_WARMUP]),
-            (
-                "follower killed",
-                &[PBFT, KILL, LONG_WARMUP, ("fault.0.role", "follower")],
-            ),
-            (
-                "leader killed",
-                &[PBFT, KILL, LONG_WARMUP, ("fault.0.role", "leader")],
-            ),
-        ],
-        numbers: &["time_to_recover", "answer_gap", "latency_p99", "success_rate"],
-        summarized: 2,
+        arms: &[("pbft", &[])],
+        numbers: &["latency_p50", "latency_p99", "success_rate"],
+        summarized: 1,
     },
 ];
 
 impl Topic {
+    /// Whether its faults are compared one by one.
+    pub(super) fn is_recovery(&self) -> bool {
+        self.experiment == RECOVERY
+    }
+
     const fn baseline(&self, is_simulated: bool) -> &Baseline {
         if is_simulated {
             &self.simulated
@@ -158,10 +163,15 @@ impl Topic {
 
     /// The experiment of every arm and pair, with the longer phases of its `[live]` table.
     pub(super) fn plan(&self, is_simulated: bool, trials: u32) -> Result<ComparisonPlan, String> {
-        let entry =
-            catalog_entry(self.experiment).ok_or(format!("no `{}` in the catalog", self.experiment))?;
+        let source = if self.is_recovery() {
+            include_str!("recovery.toml")
+        } else {
+            catalog_entry(self.experiment)
+                .ok_or(format!("no `{}` in the catalog", self.experiment))?
+                .source
+        };
         let parse = |changes: &[(String, String)]| {
-            tally_platform_config::parse_live(entry.source, changes, tally_platform_config::format()).map_err(
+            tally_platform_config::parse_live(source, changes, tally_platform_config::format()).map_err(
                 |problems| {
                     let messages: Vec<&str> =
                         problems.iter().map(|problem| problem.message.as_str()).collect();
@@ -193,7 +203,7 @@ impl Topic {
             (0..trials).map(one).collect()
         };
         Ok(ComparisonPlan {
-            source: entry.source.to_owned(),
+            source: source.to_owned(),
             experiments: arms.iter().map(pairs).collect::<Result<_, String>>()?,
             arms,
         })

@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tally_platform_reports::SimulationError;
 use tally_simulated::Costs;
+
+use super::calibration::MachineCosts;
 
 /// Data about the simulation itself: `simulation.json` of a trial.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -30,6 +33,12 @@ pub(crate) struct Facts {
     /// True if a closed load used up its planned requests before its time was over.
     #[serde(default)]
     pub ran_dry: bool,
+    /// The calibrated costs that it used; none for the built-in ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<MachineCosts>,
+    /// What is known about the error of its costs; none in older runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<SimulationError>,
 }
 
 fn default_pod_start() -> Duration {

@@ -1,5 +1,7 @@
 //! The platform in virtual time as a system under test.
 
+use std::path::Path;
+
 use tally_core::Context as _;
 use tally_platform_config::PlatformExperiment;
 use tally_simulated::Costs;
@@ -7,11 +9,14 @@ use tally_trial::{Ended, System, Trial, TrialError, TrialResult};
 
 use tally_runner::run::{Interrupt, Watch};
 
+use super::calibration::Calibration;
 use super::trial::{Setup, execute};
 
 /// Tally's own platform in virtual time.
 pub(crate) struct Simulated<'a> {
     pub(crate) costs: Costs,
+    /// The directory that may hold a calibration.
+    pub(crate) runs_dir: Option<&'a Path>,
     pub(crate) interrupt: Interrupt,
     pub(crate) watch: &'a Watch<'a>,
 }
@@ -24,8 +29,13 @@ impl System for Simulated<'_> {
 
 impl Simulated<'_> {
     fn simulate(&self, trial: &Trial<'_>) -> Result<TrialResult, TrialError> {
-        let writer = trial.record()?;
         let platform = trial.experiment.platform();
+        // With `cpus`, the experiment describes a cluster instead of this machine.
+        let calibration = match self.runs_dir.filter(|_| platform.scaling.processors.is_none()) {
+            Some(directory) => Calibration::load(directory).map_err(TrialError::Refused)?,
+            None => None,
+        };
+        let writer = trial.record()?;
         let setup = Setup {
             number: trial.number,
             plan: trial.plan,
@@ -34,7 +44,10 @@ impl Simulated<'_> {
             tag: trial.tag(),
             interrupted: &|| self.interrupt.is_set(),
             watch: self.watch,
-            costs: self.costs,
+            costs: calibration
+                .as_ref()
+                .map_or(self.costs, |found| found.costs.apply(self.costs)),
+            calibration: calibration.as_ref(),
             trace: None,
         };
         let mut simulated = Err(TrialError::Panicked("the simulation"));

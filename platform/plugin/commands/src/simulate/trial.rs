@@ -12,10 +12,12 @@ use tally_model::{Observation, PlatformConfig, RequestId, Scaler};
 use tally_platform_history::LayerSample;
 use tally_platform_history::PlatformWriter as _;
 use tally_platform_history::{Operation, TrialKeys};
+use tally_platform_reports::SimulationError;
 use tally_platform_target::Answered;
 use tally_simulated::{Costs, Options, World};
 use tally_trial::TrialError;
 
+use super::calibration::Calibration;
 use super::facts::Facts;
 use super::fault::Fault;
 use super::record::{TrialStart, operation, read};
@@ -56,6 +58,8 @@ pub(crate) struct Setup<'a> {
     pub watch: &'a Watch<'a>,
     /// The simulation's cost model.
     pub costs: Costs,
+    /// The calibration that `costs` come from, if any.
+    pub calibration: Option<&'a Calibration>,
     /// Receives one line per event, if tracing is on.
     pub trace: Option<&'a dyn Fn(&str)>,
 }
@@ -310,6 +314,12 @@ impl SimulatedRunner<'_> {
             set_seconds: usage.set_seconds,
             pod_start: self.setup.costs.pod_start,
             ran_dry: self.world.requests_exhausted(),
+            machine: self.setup.calibration.map(|calibration| calibration.costs),
+            error: Some(match self.setup.calibration {
+                Some(calibration) => SimulationError::Calibrated(calibration.predictions.clone()),
+                None if self.setup.platform.scaling.processors.is_some() => SimulationError::ClusterModel,
+                None => SimulationError::Uncalibrated,
+            }),
         }
     }
 

@@ -4,6 +4,7 @@ use tally_reports::chart::{self, Arrangement, Axis, Chart, LegendEntry, Line, Ro
 use tally_reports::{Detail, Document, Error, Estimate, Layout, Options, Table, Text, named_row, unit};
 
 use super::{COST, MEASURES, MISSED, PolicyArm, PolicyCase, PolicyComparison, PolicyRow, RATIO};
+use crate::simulation_error::{CLUSTER_ERROR, LOCAL_ERROR};
 
 const TITLE: &str = "Scaling policies on the same arrivals";
 /// The number of groups that the curve of a small panel is thinned to.
@@ -50,6 +51,9 @@ fn write(doc: &mut Document, comparison: &PolicyComparison) {
     for sentence in comparison.sentences() {
         doc.lead(sentence);
     }
+    doc.paragraph(format!(
+        "Simulated with built-in costs, which predicted {LOCAL_ERROR} and, with `cpus`, {CLUSTER_ERROR}."
+    ));
     let (all, charted) = (comparison.rows(), doc.charted(64));
     // With one case, this table repeats the next, but a page needs it for its chart.
     let detail = if comparison.cases.len() > 1 {

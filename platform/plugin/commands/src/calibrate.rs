@@ -1,0 +1,182 @@
+//! `tally sim --calibrate`: fits the simulation's costs to this machine, and measures the error that remains.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use serde_json::json;
+use tally_commands::run::pairs;
+use tally_commands::{Global, load};
+use tally_config::{Experiment, Plan};
+use tally_output::{Exit, Output};
+use tally_platform_config::PlatformExperiment;
+use tally_platform_target::Location;
+use tally_reports::unit;
+use tally_runner::run::{Interrupt, Settings, execute, sets};
+
+use crate::args::Sim;
+use crate::launcher::Platform;
+use crate::simulate::{Calibration, Measured, fit, predict};
+use crate::unsupported;
+
+const EXPERIMENTS: [&str; 3] = ["burst", "dependent", "chaos-leader"];
+const SEEDS: u64 = 3;
+const MAX_SEEDS: u64 = 100;
+/// The relative error up to which a calibration passes.
+const TOLERANCE: f64 = 0.25;
+
+/// Measures, fits and stores. An error has been reported already.
+pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Result<Exit, Exit> {
+    let set = pairs(&args.set, output).ok_or(Exit::BadInput)?;
+    let experiments = read(args, &set, output)?;
+    let settings = Settings {
+        changes: sets(&set),
+        ..Platform::at(Location::Local).settings(&global.runs_dir.join("calibration"))
+    };
+    let interrupt = Interrupt::listen();
+    let (mut training, mut held_out) = (Vec::new(), Vec::new());
+    for trials in &experiments {
+        let [first, second] = measure(trials, &settings, interrupt, output)?;
+        training.extend(first);
+        held_out.extend(second);
+    }
+    let failed = |problem: String| {
+        output.error(&problem, None);
+        if interrupt.is_set() {
+            Exit::Interrupted
+        } else {
+            Exit::Environment
+        }
+    };
+    let (mut progress, mut candidates) = (output.progress(), 0);
+    let costs = fit(cpus, |costs| {
+        if interrupt.is_set() {
+            return Err("interrupted; no calibration was stored".to_owned());
+        }
+        candidates += 1;
+        progress.tick(&format!(
+            "fitting the costs: candidate {candidates}, of usually about 60"
+        ));
+        predict(&training, costs)
+    });
+    drop(progress);
+    let costs = costs.map_err(failed)?;
+    let calibration = Calibration {
+        schema_version: Calibration::VERSION,
+        costs,
+        predictions: predict(&held_out, costs).map_err(failed)?,
+    };
+    let path = calibration.store(&global.runs_dir).map_err(failed)?;
+    for one in &calibration.predictions {
+        output.line(&format!(
+            "{} {}: simulated {}, measured {}, ratio {:.2}",
+            one.experiment,
+            one.percentile,
+            unit::nanos(one.simulated as u64),
+            unit::nanos(one.measured as u64),
+            one.ratio()
+        ));
+    }
+    let is_close = calibration
+        .predictions
+        .iter()
+        .all(|one| (one.ratio() - 1.0).abs() <= TOLERANCE);
+    let (exit, which) = if is_close {
+        (Exit::Pass, "all")
+    } else {
+        (Exit::Fail, "not all")
+    };
+    output.line(&format!(
+        "{}  {which} latencies are within {:.0} % on seeds that were not fitted",
+        exit.word(),
+        TOLERANCE * 100.0
+    ));
+    output.line(&format!(
+        "Simulations now use {}; remove it to return to the built-in costs.",
+        path.display()
+    ));
+    output.document(&json!({ "exit_code": exit.code(), "file": path, "calibration": calibration }));
+    Ok(exit)
+}
+
+/// The source and settings of every trial, by experiment.
+fn read(
+    args: &Sim,
+    set: &[(String, String)],
+    output: &Output,
+) -> Result<Vec<Vec<(String, Experiment)>>, Exit> {
+    let seeds = args.seeds.unwrap_or(SEEDS);
+    if seeds > MAX_SEEDS {
+        output.error(
+            &format!("--calibrate takes at most {MAX_SEEDS} seeds"),
+            Some("each seed is two runs in real time"),
+        );
+        return Err(Exit::BadInput);
+    }
+    let defaults = EXPERIMENTS.map(PathBuf::from);
+    let files = if args.files.is_empty() {
+        &defaults[..]
+    } else {
+        &args.files
+    };
+    let trials = |file: &PathBuf| {
+        let (_, experiment) = load(file, set, output)?;
+        unsupported::check_for_simulation([&experiment], output)?;
+        if let Some((problem, _)) = unsupported::settings(&experiment, Location::Local).first() {
+            output.error(
+                &format!("{}: {problem}", experiment.name),
+                Some("--calibrate also runs it on local processes"),
+            );
+            return Err(Exit::BadInput);
+        }
+        let trial = |index| {
+            let own = [("seed", experiment.seed.wrapping_add(index)), ("trials", 1)]
+                .map(|(key, value)| (key.to_owned(), value.to_string()));
+            load(file, &[set, &own].concat(), output)
+        };
+        (0..seeds * 2).map(trial).collect()
+    };
+    files.iter().map(trials).collect()
+}
+
+/// Runs the trials of one experiment. The valid ones go alternately to the fit and to its test.
+fn measure(
+    trials: &[(String, Experiment)],
+    settings: &Settings,
+    interrupt: Interrupt,
+    output: &Output,
+) -> Result<[Vec<Measured>; 2], Exit> {
+    let mut halves = [Vec::new(), Vec::new()];
+    for (number, (source, experiment)) in (1..).zip(trials) {
+        output.note(&format!(
+            "{}: local run {number} of {}",
+            experiment.name,
+            trials.len()
+        ));
+        let finished = execute(source, experiment, settings, interrupt, output);
+        if !matches!(finished.exit, Exit::Pass | Exit::Fail | Exit::Inconclusive) {
+            tally_commands::run::show(&finished, output);
+            return Err(finished.exit);
+        }
+        let latency = finished
+            .report
+            .as_ref()
+            .and_then(|report| Some(report.valid_trials().first()?.summary.window("")?.latency));
+        if let Some(latency) = latency.filter(|latency| latency.count > 0) {
+            let half = usize::from(halves[0].len() > halves[1].len());
+            halves[half].push(Measured {
+                experiment: experiment.name.clone(),
+                plan: Arc::new(Plan::expand(experiment, tally_platform_config::format())),
+                platform: experiment.platform().clone(),
+                latency,
+            });
+        }
+    }
+    if halves[1].is_empty() {
+        output.error(
+            "fewer than two local runs were valid, so nothing was calibrated",
+            Some("run it on an idle machine, or with more --seeds"),
+        );
+        return Err(Exit::Inconclusive);
+    }
+    Ok(halves)
+}

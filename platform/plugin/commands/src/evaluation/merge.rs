@@ -1,0 +1,84 @@
+//! Replaces some topics of a Markdown report. The trials of the others are usually gone, so their text is kept.
+
+use super::TOPICS;
+
+/// Begins the line that names the command and the build.
+const ORIGIN: &str = "Written by `";
+
+/// The text before the first topic.
+fn opening(report: &str) -> &str {
+    report.split("\n## ").next().unwrap_or_default()
+}
+
+/// The text below a topic's heading.
+fn section<'a>(report: &'a str, title: &str) -> Option<&'a str> {
+    let mut sections = report.split("\n## ").skip(1);
+    sections
+        .find_map(|text| text.strip_prefix(title)?.strip_prefix('\n'))
+        .map(str::trim)
+}
+
+fn is_row_of(line: &str, title: &str) -> bool {
+    line.strip_prefix("| ")
+        .is_some_and(|cells| cells.starts_with(title))
+}
+
+/// `new`, with the sections and summary rows of the topics that only `earlier` has. Each of those keeps the line that names
+/// its build. Simulated and measured reports, whose titles differ, are never mixed.
+pub(super) fn keep_other_topics(new: &str, earlier: &str) -> String {
+    let earlier = earlier.trim_start_matches('\u{feff}').replace("\r\n", "\n");
+    if new.lines().next() != earlier.lines().next() {
+        return new.to_owned();
+    }
+    let (mut rows, mut sections) = (Vec::new(), Vec::new());
+    for title in TOPICS.iter().map(|topic| topic.title) {
+        let is_kept = section(new, title).is_none();
+        let report = if is_kept { &earlier } else { new };
+        let Some(text) = section(report, title) else {
+            continue;
+        };
+        rows.extend(opening(report).lines().filter(|line| is_row_of(line, title)));
+        sections.push(format!("## {title}"));
+        if is_kept && !text.contains(ORIGIN) {
+            let origin = report.lines().find(|line| line.starts_with(ORIGIN));
+            sections.extend(origin.map(|line| format!("Kept from an earlier report. {line}")));
+        }
+        sections.push(text.to_owned());
+    }
+    let mut lines = Vec::new();
+    for line in opening(new).trim_end().lines() {
+        if TOPICS.iter().any(|topic| is_row_of(line, topic.title)) {
+            lines.append(&mut rows);
+        } else {
+            lines.push(line);
+        }
+    }
+    format!("{}\n\n{}\n", lines.join("\n"), sections.join("\n\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const EARLIER: &str = "# T\n\nWritten by `a`.\n\n| metric |\n| Bursts: 1 |\n| Recovery, x: 2 |\n\n## Bursts\n\nb\n\n## Recovery\n\nold\n";
+    const NEW: &str = "# T\n\nWritten by `b`.\n\n| metric |\n| Recovery, y: 3 |\n\n## Recovery\n\nnew\n";
+
+    #[test]
+    fn other_topics_keep_their_rows_text_and_origin() {
+        let merged = "# T\n\nWritten by `b`.\n\n| metric |\n| Bursts: 1 |\n| Recovery, y: 3 |\n\n## Bursts\n\n\
+                      Kept from an earlier report. Written by `a`.\n\nb\n\n## Recovery\n\nnew\n";
+        for earlier in [
+            EARLIER,
+            merged,
+            &format!("\u{feff}{}", EARLIER.replace('\n', "\r\n")),
+        ] {
+            assert_eq!(keep_other_topics(NEW, earlier), merged);
+        }
+        assert_eq!(keep_other_topics(EARLIER, merged), EARLIER);
+    }
+
+    #[test]
+    fn a_report_of_another_target_is_not_mixed_in() {
+        assert_eq!(keep_other_topics(NEW, &EARLIER.replace("# T", "# U")), NEW);
+    }
+}

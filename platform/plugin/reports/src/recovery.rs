@@ -1,0 +1,212 @@
+//! Compares a baseline and the platform fault by fault, and each fault with a control. All windows are equally long, so a slow
+//! repair does not widen the window in which the outage is measured.
+
+mod trial;
+
+use serde::Serialize;
+use tally_reports::{
+    Arm, ComparedMetric, Comparison, Document, MetricResult, Table, Text, Unit, named_row, unit,
+};
+
+use trial::{Trial, WindowResult};
+
+/// The key and name of a duration, and its value in a window.
+type Measure = (&'static str, &'static str, fn(&WindowResult) -> Option<u64>);
+
+const OUTAGE: Measure = ("outage", "outage", |window| window.outage);
+const PAUSE: Measure = ("pause", "pause in responses", |window| window.pause);
+const REDUNDANCY: Measure = ("time_to_redundancy", "time to full redundancy", |window| {
+    window.time_to_redundancy
+});
+
+const DEFINITIONS: [&str; 4] = [
+    "The outage is the longest that a request of the window waited for its answer; in the control, that is ordinary latency. ",
+    "The pause is the longest time without any response. ",
+    "Full redundancy is back when a new process takes part in place of the victim; a victim that is not replaced within its window has no such time. ",
+    "Victims and wrong answers are totals over all trials, and each interval covers 95 % on its own.",
+];
+
+/// The recovery of two arms. Every pair of values has the baseline first.
+#[derive(Debug, Serialize)]
+pub struct Recovery {
+    arms: [String; 2],
+    pod_seconds: MetricResult,
+    /// The control, then the faults.
+    windows: Vec<ComparedWindow>,
+    #[serde(skip)]
+    exit_codes: Vec<u8>,
+}
+
+#[derive(Debug, Serialize)]
+struct ComparedWindow {
+    name: String,
+    outage: MetricResult,
+    pause: MetricResult,
+    time_to_redundancy: MetricResult,
+    /// For each arm, outage and pause compared with its own control.
+    against_control: [[MetricResult; 2]; 2],
+    victims: [usize; 2],
+    replaced: [usize; 2],
+    wrong: [u64; 2],
+    #[serde(skip)]
+    has_liar: bool,
+}
+
+/// Compares two series of values, trial by trial.
+fn paired(key: &'static str, name: &'static str, unit: Unit, values: [Vec<Option<f64>>; 2]) -> MetricResult {
+    MetricResult::of(
+        &ComparedMetric::new(key, name, unit, |_| None),
+        values.into(),
+        true,
+        &[],
+    )
+}
+
+/// Compares two windows, each given by the trials of an arm and its index.
+fn compare((key, name, value): Measure, sides: [(&[Trial], usize); 2]) -> MetricResult {
+    let values = sides.map(|(trials, index)| {
+        let of = |trial: &Trial| {
+            value(&trial.windows[index])
+                .filter(|_| trial.is_valid)
+                .map(|nanos| nanos as f64)
+        };
+        trials.iter().map(of).collect()
+    });
+    paired(key, name, Unit::Nanoseconds, values)
+}
+
+fn row(prefix: &str, metric: &MetricResult) -> Option<Vec<Text>> {
+    let mut row = Comparison::difference_row(metric, 1)?;
+    row[0] = format!("{prefix}: {}", metric.name).into();
+    Some(row)
+}
+
+impl ComparedWindow {
+    fn of(name: &str, index: usize, arms: [&[Trial]; 2]) -> Self {
+        let between_arms = |measure| compare(measure, arms.map(|trials| (trials, index)));
+        let count = |holds: fn(&WindowResult) -> bool| {
+            arms.map(|trials| trials.iter().filter(|trial| holds(&trial.windows[index])).count())
+        };
+        Self {
+            name: name.replace('-', " "),
+            outage: between_arms(OUTAGE),
+            pause: between_arms(PAUSE),
+            time_to_redundancy: between_arms(REDUNDANCY),
+            against_control: arms.map(|trials| {
+                [OUTAGE, PAUSE].map(|measure| compare(measure, [(trials, 0), (trials, index)]))
+            }),
+            victims: count(|window| window.fault.is_some()),
+            replaced: count(|window| window.time_to_redundancy.is_some()),
+            wrong: arms.map(|trials| trials.iter().map(|trial| trial.windows[index].wrong).sum()),
+            has_liar: count(WindowResult::has_liar) != [0; 2],
+        }
+    }
+
+    /// The totals are shown only where they say something that the times do not.
+    fn rows(&self, prefix: &str, with_pause: bool) -> Vec<Vec<Text>> {
+        let metrics = [
+            Some(&self.outage),
+            with_pause.then_some(&self.pause),
+            Some(&self.time_to_redundancy),
+        ];
+        let mut rows: Vec<_> = metrics
+            .into_iter()
+            .filter_map(|metric| row(prefix, metric?))
+            .collect();
+        let mut total = |name: &str, [baseline, own]: [String; 2]| {
+            rows.push(named_row(
+                format!("{prefix}: {name}"),
+                [baseline, own, String::new(), String::new()],
+            ));
+        };
+        if self.replaced != self.victims {
+            total(
+                "victims replaced",
+                [0, 1].map(|arm| format!("{} of {}", self.replaced[arm], self.victims[arm])),
+            );
+        }
+        if self.has_liar || self.wrong != [0; 2] {
+            total("wrong answers", self.wrong.map(unit::count));
+        }
+        rows
+    }
+}
+
+impl Recovery {
+    /// Reads the histories of two arms, whose runs are in the order of their pairs.
+    ///
+    /// # Errors
+    /// If there are not two arms, or a run cannot be read.
+    pub fn read(arms: &[Arm]) -> Result<Self, String> {
+        let [baseline, own] = arms else {
+            return Err(format!("expected two arms, found {}", arms.len()));
+        };
+        let planned = own.runs.first().and_then(|run| run.settings["faults"].as_array());
+        let faults: Vec<String> = planned
+            .into_iter()
+            .flatten()
+            .filter_map(|fault| fault["name"].as_str().map(str::to_owned))
+            .collect();
+        let read = |arm: &Arm| -> Result<Vec<Trial>, String> {
+            arm.runs
+                .iter()
+                .map(|run| Trial::read(run, &faults).map_err(|error| format!("{}: {error}", run.id)))
+                .collect()
+        };
+        let trials = [read(baseline)?, read(own)?];
+        let trials = trials.each_ref().map(Vec::as_slice);
+        let names = std::iter::once("no fault").chain(faults.iter().map(String::as_str));
+        let costs = trials.map(|trials| trials.iter().map(|trial| trial.pod_seconds).collect());
+        Ok(Self {
+            arms: [baseline.label.clone(), own.label.clone()],
+            pod_seconds: paired("pod_seconds", "pod-seconds, with spares", Unit::SetSeconds, costs),
+            windows: names
+                .enumerate()
+                .map(|(index, name)| ComparedWindow::of(name, index, trials))
+                .collect(),
+            exit_codes: trials
+                .into_iter()
+                .flatten()
+                .map(|trial| trial.exit_code)
+                .collect(),
+        })
+    }
+
+    /// The exit code of every trial. That a lying worker without replicas gives wrong answers is a result here, not a violation.
+    pub fn exit_codes(&self) -> &[u8] {
+        &self.exit_codes
+    }
+
+    /// Its rows in the summary of an evaluation.
+    pub(crate) fn summary(&self, title: &str) -> Vec<Vec<Text>> {
+        let windows = self
+            .windows
+            .iter()
+            .flat_map(|window| window.rows(&format!("{title}, {}", window.name), false));
+        row(title, &self.pod_seconds).into_iter().chain(windows).collect()
+    }
+
+    pub(crate) fn write(&self, doc: &mut Document) {
+        doc.paragraph(DEFINITIONS.into_iter().fold(Text::default(), Text::then));
+        let rows = self
+            .windows
+            .iter()
+            .flat_map(|window| window.rows(&window.name, true));
+        doc.table(Comparison::differences_table(&self.arms[0], &self.arms[1], rows));
+        for (arm, label) in self.arms.iter().enumerate() {
+            doc.paragraph(format!(
+                "The effect of each fault on {label}, compared with its own control:"
+            ));
+            doc.table(self.effects(arm));
+        }
+    }
+
+    fn effects(&self, arm: usize) -> Table {
+        let rows = self.windows.iter().skip(1).flat_map(|window| {
+            window.against_control[arm]
+                .iter()
+                .filter_map(|metric| row(&window.name, metric))
+        });
+        Comparison::differences_table("no fault", "with the fault", rows)
+    }
+}

@@ -1,0 +1,247 @@
+//! What clients saw in each window of one trial, and when the victims were replaced.
+
+use tally_history::{FaultRecord, Function, Metric, RunReader, Window};
+use tally_model::{NodeId, Observation, Outcome, Step};
+use tally_platform_history::reference::evaluate;
+use tally_platform_history::{
+    HistoryLine, LayerSample, Operation, PlatformHistory, PlatformReader as _, PlatformScaling,
+};
+use tally_reports::{ComparedRun, TrialReport};
+
+use crate::metrics::events;
+
+/// The exit codes of a trial that passed, failed, and was inconclusive.
+const PASS: u8 = 0;
+const FAIL: u8 = 1;
+const INCONCLUSIVE: u8 = 3;
+
+/// The results of one window, in nanoseconds.
+#[derive(Clone, Debug, Default)]
+pub(super) struct WindowResult {
+    /// None in the control, and if the trial ended before the fault.
+    pub(super) fault: Option<FaultRecord>,
+    pub(super) outage: Option<u64>,
+    pub(super) pause: Option<u64>,
+    pub(super) time_to_redundancy: Option<u64>,
+    pub(super) wrong: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Trial {
+    pub(super) is_valid: bool,
+    /// The control, then one for each fault.
+    pub(super) windows: Vec<WindowResult>,
+    pub(super) pod_seconds: Option<f64>,
+    pub(super) exit_code: u8,
+}
+
+impl Trial {
+    /// Splits the measure phase of a run's only trial evenly into a control and a window for each of `faults`.
+    pub(super) fn read(run: &ComparedRun, faults: &[String]) -> Result<Self, Box<dyn std::error::Error>> {
+        let readers = RunReader::open(&run.directory, &run.directory.display().to_string())?.trials()?;
+        let (reader, report) = readers
+            .first()
+            .zip(run.report.trials.first())
+            .ok_or("it has no trial")?;
+        let measure = report.measure_phase().ok_or("it has no measure phase")?;
+        let replicas = reader
+            .keys()?
+            .ok_or("it has no keys.json")?
+            .config
+            .replicas_per_set();
+        let lines = PlatformHistory::lines(reader)?.0.into_iter();
+        let requests: Vec<Operation> = lines
+            .filter_map(|line| match line {
+                HistoryLine::Op(request) => Some(request),
+                _ => None,
+            })
+            .collect();
+        let length = measure.length() / (faults.len() as u64 + 1);
+        let window = |(index, name): (u64, Option<&String>)| {
+            let from = measure.from + index * length;
+            let span = Window {
+                from,
+                to: from + length,
+            };
+            let fault = report.faults.iter().find(|fault| Some(&fault.name) == name);
+            let seen = client_view(&requests, span, measure.to);
+            let has_effect = fault
+                .and_then(|fault| fault.effective.as_ref())
+                .is_some_and(|effect| span.contains(effect.at));
+            if name.is_some() && !has_effect {
+                return WindowResult {
+                    wrong: seen.wrong,
+                    ..WindowResult::default()
+                };
+            }
+            WindowResult {
+                time_to_redundancy: fault.and_then(|fault| {
+                    let from = fault.effective.as_ref()?.at;
+                    time_to_redundancy(
+                        fault.target.parse().ok()?,
+                        Window { from, ..span },
+                        events(report),
+                    )
+                }),
+                fault: fault.cloned(),
+                ..seen
+            }
+        };
+        let windows: Vec<WindowResult> = (0..)
+            .zip(std::iter::once(None).chain(faults.iter().map(Some)))
+            .map(window)
+            .collect();
+        let samples = report.samples.iter().map(LayerSample::of).collect();
+        let scaling = PlatformScaling::new(
+            samples,
+            Vec::new(),
+            events(report),
+            Some(u32::from(replicas) + 1),
+            measure.to,
+        );
+        let is_valid = report.validity().counts();
+        let exit_code = if replicas > 0 || !only_lies_got_through(report, &windows) {
+            run.report.exit_code
+        } else if run
+            .report
+            .expectations
+            .iter()
+            .any(|line| line.held == Some(false) && !line.text.contains("wrong == 0"))
+        {
+            FAIL
+        } else if is_valid && report.faults.iter().all(|fault| fault.problem.is_none()) {
+            PASS
+        } else {
+            INCONCLUSIVE
+        };
+        Ok(Self {
+            is_valid,
+            windows,
+            pod_seconds: scaling.number(Function::Value, Metric::PodSeconds, &[measure]),
+            exit_code,
+        })
+    }
+}
+
+impl WindowResult {
+    pub(super) fn has_liar(&self) -> bool {
+        self.fault.as_ref().is_some_and(|fault| fault.kind == "corrupt")
+    }
+}
+
+/// Whether the trial has violations, and all of them are wrong answers in the window of a lying worker.
+fn only_lies_got_through(report: &TrialReport, windows: &[WindowResult]) -> bool {
+    let lies: u64 = windows
+        .iter()
+        .filter(|window| window.has_liar())
+        .map(|window| window.wrong)
+        .sum();
+    report.correctness.as_ref().is_some_and(|found| {
+        lies > 0
+            && found.wrong == lies
+            && found.lost_or_corrupted() + found.unexpected + found.non_monotonic == lies
+    })
+}
+
+/// When a request got a value or an arithmetic error.
+fn answered_at(request: &Operation) -> Option<u64> {
+    match request.outcome.as_ref()? {
+        Outcome::Error(failure) if !failure.is_deterministic() => None,
+        Outcome::Value(_) | Outcome::Error(_) => request.done,
+    }
+}
+
+/// A request that is never answered waits until `end`.
+fn client_view(requests: &[Operation], span: Window, end: u64) -> WindowResult {
+    let due = || requests.iter().filter(|request| span.contains(request.intended));
+    let responses = requests
+        .iter()
+        .filter_map(answered_at)
+        .filter(|at| span.contains(*at));
+    let mut moments: Vec<u64> = responses.chain([span.from, span.to]).collect();
+    moments.sort_unstable();
+    let is_wrong = |request: &&Operation| {
+        answered_at(request).is_some() && request.outcome != Some(evaluate(&request.expression))
+    };
+    WindowResult {
+        outage: due()
+            .map(|request| {
+                answered_at(request)
+                    .unwrap_or(end)
+                    .saturating_sub(request.intended)
+            })
+            .max(),
+        pause: moments.windows(2).map(|pair| pair[1] - pair[0]).max(),
+        wrong: due().filter(is_wrong).count() as u64,
+        ..WindowResult::default()
+    }
+}
+
+/// From the start of `span` until a new process takes part in place of `victim`: a worker's set takes tasks, or a replica has
+/// entered a view. A victim that merely resumes was not repaired.
+fn time_to_redundancy(victim: NodeId, span: Window, events: &[Observation]) -> Option<u64> {
+    let mut later = events.iter().filter(|event| span.contains(event.at.as_nanos()));
+    later.find(|event| {
+        event.node == Some(victim) && matches!(event.step, Step::PodStarted | Step::RoleStarted)
+    })?;
+    let restored = later.find(|event| match victim {
+        NodeId::Replica(..) => event.step == Step::ViewEntered && event.node == Some(victim),
+        NodeId::Worker(_) | NodeId::Control => event.step == Step::SetReady && event.set == victim.set(),
+    })?;
+    Some(restored.at.as_nanos() - span.from)
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_model::Instant;
+
+    use super::*;
+
+    const SPAN: Window = Window { from: 100, to: 200 };
+
+    fn request(intended: u64, done: u64, value: &str) -> Operation {
+        Operation {
+            done: Some(done),
+            outcome: Some(Outcome::Value(value.into())),
+            ..Operation::planned(0, 0, "1+1", intended)
+        }
+    }
+
+    #[test]
+    fn a_stuck_request_is_an_outage_although_others_are_answered() {
+        let mut requests: Vec<_> = (0..30).map(|n| request(n * 10, n * 10 + 1, "2")).collect();
+        let seen = |requests: &[Operation]| {
+            let seen = client_view(requests, SPAN, 300);
+            (seen.outage, seen.pause, seen.wrong)
+        };
+        requests.push(request(5, 95, "3"));
+        assert_eq!(seen(&requests), (Some(1), Some(10), 0));
+        requests.push(request(150, 230, "3"));
+        assert_eq!(seen(&requests), (Some(80), Some(10), 1));
+        assert_eq!(
+            seen(&[Operation::planned(0, 0, "1+1", 110)]),
+            (Some(190), Some(100), 0)
+        );
+    }
+
+    #[test]
+    fn redundancy_needs_a_new_process_that_takes_part() {
+        let time = |victim: &str, steps: &[Step]| {
+            let victim = victim.parse().unwrap();
+            let events: Vec<_> = (101..)
+                .zip(steps)
+                .map(|(at, step)| Observation::new(Instant::from_nanos(at), *step).with_node(victim))
+                .collect();
+            time_to_redundancy(victim, SPAN, &events)
+        };
+        let steps = [
+            Step::PodStarted,
+            Step::PodReady,
+            Step::SetReady,
+            Step::ViewEntered,
+        ];
+        assert_eq!(time("add-1/worker", &steps), Some(3));
+        assert_eq!(time("add-1/replica-0", &steps), Some(4));
+        assert_eq!(time("add-1/worker", &steps[1..]), None);
+    }
+}
