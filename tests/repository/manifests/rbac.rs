@@ -9,6 +9,7 @@ use super::rendered::{Rendered, title};
 /// Subject, namespace, resources, verbs. Nothing else is allowed.
 const FLEET_MAKES_PODS: &str =
     "tally-system/fleet in tally-workers: pods,services create,get,list,watch,delete";
+const FLEET_CLAIMS_SPARES: &str = "tally-system/fleet in tally-workers: pods patch";
 const FLEET_FINDS_OWNER: &str = "tally-system/fleet in tally-workers: configmaps[tally-config] get";
 const FLEET_LOOKS_ON: &str = "tally-system/fleet in tally-workers: pods get,list,watch";
 const AUTOSCALER_READS: &str =
@@ -19,7 +20,7 @@ fn wanted(overlay: &str) -> BTreeSet<String> {
     let permissions: &[&str] = match overlay.rsplit('/').next() {
         Some("scaling-hpa-queue") => &[FLEET_LOOKS_ON, AUTOSCALER_READS],
         Some("scaling-hpa-cpu") => &[FLEET_LOOKS_ON],
-        _ => &[FLEET_MAKES_PODS, FLEET_FINDS_OWNER],
+        _ => &[FLEET_MAKES_PODS, FLEET_CLAIMS_SPARES, FLEET_FINDS_OWNER],
     };
     permissions.iter().map(|right| (*right).to_owned()).collect()
 }
