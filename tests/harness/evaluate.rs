@@ -26,7 +26,7 @@ fn an_evaluation_says_how_long_it_takes_before_it_touches_a_cluster() {
     for part in [
         "burst: 16 of 16 trials to run (hpa-queue, kalman)",
         "recovery: 16 of 16 trials to run (kubelet, pbft)",
-        "This takes about 1 h ",
+        "This takes about 2 h ",
     ] {
         assert!(plan.contains(part), "{plan}");
     }
