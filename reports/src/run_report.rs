@@ -64,6 +64,25 @@ pub struct ExpectationLine {
     pub held: Option<bool>,
     /// What was measured: `911 ms`, `0 of 12,031`, or why nothing was.
     pub shown: String,
+    /// Why `held` is none. It is known only while the trial is judged.
+    #[serde(skip)]
+    pub gap: Gap,
+}
+
+/// Why an expectation could not be evaluated.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Gap {
+    /// A metric has no data.
+    #[default]
+    NoData,
+    /// No recovery from a fault was observed.
+    NoRecovery,
+    /// No failover was observed.
+    NoFailover,
+    /// It was missed, but a busy machine may be to blame.
+    BusyMachine,
+    /// A warning about the trial or from a checker has the reason.
+    Reported,
 }
 
 /// One trial.

@@ -164,7 +164,12 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     let scope = Scope {
         environment: details.environment,
         ports: details.ports,
-        schema: details.schema.as_deref().map(Schema::decode).transpose()?,
+        schema: details
+            .schema
+            .as_deref()
+            .map(Schema::decode)
+            .transpose()
+            .map_err(|error| error.to_string())?,
         timeout: service.connection.timeout,
         ..Scope::default()
     };

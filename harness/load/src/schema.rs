@@ -77,7 +77,7 @@ pub(crate) fn read(service: &Service, proto: &Proto) -> Result<Schema, TrialErro
     check_file(&file).map_err(|error| unread(error.to_string()))?;
     let set = std::fs::read(&file).map_err(|error| unread(error.to_string()))?;
     Schema::decode(&set).map_err(|why| {
-        let help = if why.contains("import") {
+        let help = if matches!(why, tally_request::SchemaError::MissingImport(_)) {
             "write it with `protoc --include_imports --descriptor_set_out`, or with `buf build -o`"
         } else {
             "name a `.proto` file, or a set that `protoc --include_imports --descriptor_set_out` or `buf build -o` wrote"
@@ -146,7 +146,7 @@ fn own(name: &str, text: String) -> Result<Schema, TrialError> {
         text,
     };
     let built = built(known, Path::new(name)).map_err(|error| TrialError::Setup(format!("{error:?}")))?;
-    Schema::decode(&built.encode_file_descriptor_set()).map_err(TrialError::Setup)
+    Schema::decode(&built.encode_file_descriptor_set()).map_err(|error| TrialError::Setup(error.to_string()))
 }
 
 /// A `.proto` file that is embedded in Tally.

@@ -36,7 +36,7 @@ pub use number::canonical;
 pub use path::Path;
 pub use request::{Binary, BoundRequest, MAX_BODY, Method, Part, Request, body_text};
 pub use response::{HasUrl, Headers, ResponseView};
-pub use schema::{Call, Files, Schema};
+pub use schema::{Call, Files, Schema, SchemaError};
 pub use scope::{Name, Scope, Values};
 pub use tally_history::{Code, Meaning, Status, StatusName};
 pub use targets::{Target, targets};

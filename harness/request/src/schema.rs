@@ -110,6 +110,24 @@ impl Files {
     }
 }
 
+/// Why a set of descriptors cannot be used.
+#[derive(Debug)]
+pub enum SchemaError {
+    /// It lacks a file that another imports.
+    MissingImport(String),
+    /// It is wrong in another way.
+    Invalid(String),
+}
+
+impl std::fmt::Display for SchemaError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (Self::MissingImport(why) | Self::Invalid(why)) = self;
+        f.write_str(why)
+    }
+}
+
+impl std::error::Error for SchemaError {}
+
 fn is_malformed_map(entry: &MessageDescriptor) -> bool {
     let single = |number| {
         entry
@@ -130,9 +148,16 @@ impl Schema {
     ///
     /// # Errors
     /// If the set is invalid or incomplete.
-    pub fn decode(set: &[u8]) -> Result<Self, String> {
-        let all = editions::files(set)?;
-        Files { all }.schema()
+    pub fn decode(set: &[u8]) -> Result<Self, SchemaError> {
+        let files = Files {
+            all: editions::files(set).map_err(SchemaError::Invalid)?,
+        };
+        let lacks_import = files.missing().next().is_some();
+        files.schema().map_err(if lacks_import {
+            SchemaError::MissingImport
+        } else {
+            SchemaError::Invalid
+        })
     }
 
     /// As [`Schema::decode`] reads it.

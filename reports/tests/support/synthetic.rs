@@ -297,6 +297,7 @@ fn expectation(text: &str, when: &str, held: Option<bool>, shown: &str) -> Expec
         when: when.into(),
         held,
         shown: shown.into(),
+        gap: tally_reports::Gap::NoData,
     }
 }
 

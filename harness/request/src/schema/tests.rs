@@ -145,7 +145,10 @@ fn a_method_is_found_or_the_reason_given() {
         assert!(error.to_string().contains(expected), "{name}: {error}");
     }
     let why = Schema::decode(&descriptors(false)).unwrap_err();
-    assert!(why.contains("timestamp.proto"), "{why}");
+    assert!(
+        matches!(&why, crate::SchemaError::MissingImport(why) if why.contains("timestamp.proto")),
+        "{why}"
+    );
 }
 
 /// A check of what the type does not have can never hold.
@@ -195,7 +198,10 @@ fn a_damaged_map_is_refused() {
     for (place, byte) in (0..whole.len()).flat_map(|place| [(place, 1), (place, 3)]) {
         let mut set = whole.clone();
         set[place] = byte;
-        match Schema::decode(&set).map(|schema| schema.call("shop.Orders/Create")) {
+        match Schema::decode(&set)
+            .map_err(|error| error.to_string())
+            .map(|schema| schema.call("shop.Orders/Create"))
+        {
             Ok(Ok(call)) => drop(call.read(&[0x0a, 0])),
             Ok(Err(_)) => {}
             Err(why) => refused += usize::from(why.contains("the map entry")),

@@ -3,7 +3,7 @@
 use tally_checkers::CheckReport;
 use tally_config::{Experiment, Plan};
 use tally_history::HostLoad;
-use tally_reports::ExpectationLine;
+use tally_reports::{ExpectationLine, Gap};
 
 use super::expectations::Evaluator;
 use super::expectations::disturbance::{Disturbance, delayed_share, withdraw};
@@ -43,6 +43,7 @@ pub(super) fn excuse(
     let (excused, are_slow_excused) = explained(host.disturbed(), judged);
     for index in &excused {
         withdraw(&mut judged[*index], BUSY);
+        judged[*index].gap = Gap::BusyMachine;
     }
     if !excused.is_empty() || are_slow_excused {
         warnings.push((
@@ -66,7 +67,7 @@ pub(super) fn excuse(
 
 /// Whether [`excuse`] withdrew this failure because of the machine.
 pub(super) fn is_excused(line: &ExpectationLine) -> bool {
-    line.held.is_none() && line.shown.ends_with(BUSY)
+    line.held.is_none() && line.gap == Gap::BusyMachine
 }
 
 /// Whether some responses were slow, but no more than `share` of all.

@@ -6,7 +6,7 @@ use tally_config::{
 };
 use tally_history::{Analysis, Custom, Form, InvalidReason, Summary, TrialValidity, Window, WindowSummary};
 
-use tally_reports::ExpectationLine;
+use tally_reports::{ExpectationLine, Gap};
 
 use super::judge::CANNOT_TELL;
 
@@ -102,11 +102,10 @@ impl Evaluator<'_> {
         let mut counted = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
         let is_untested =
             counted.any(|metric| self.check.and_then(|check| check.doubt_about(metric)).is_some());
+        let is_idle = !self.so_far && self.due(&window) == 0 && self.validity.counts();
         let unknown = match (verdict.held, self.validity.reason()) {
             (Some(_), _) => None,
-            (None, _) if !self.so_far && self.due(&window) == 0 && self.validity.counts() => {
-                Some("no request was due".to_owned())
-            }
+            (None, _) if is_idle => Some("no request was due".to_owned()),
             (None, _) if is_untested => Some(format!("{CANNOT_TELL}: not tested, see the warnings")),
             (None, Some(reason)) => Some(format!("{CANNOT_TELL}: {reason}")),
             (None, None) => {
@@ -141,7 +140,29 @@ impl Evaluator<'_> {
             text: expectation.text(),
             when: expectation.when.to_string(),
             held: verdict.held,
+            gap: match &unknown {
+                _ if is_idle || verdict.held.is_some() => Gap::NoData,
+                Some(_) => Gap::Reported,
+                None => self.gap(expectation, &window),
+            },
             shown: unknown.unwrap_or(shown),
+        }
+    }
+
+    /// What kind of data an expectation lacks.
+    fn gap(&self, expectation: &Expectation, window: &WindowSummary) -> Gap {
+        let lacks = |wanted: [Metric; 2]| {
+            expectation.metrics().into_iter().any(|metric| {
+                wanted.map(Sample::One).contains(&metric.sample)
+                    && self.lookup(metric, expectation, window).is_none()
+            })
+        };
+        if lacks([Metric::TimeToNewLeader, Metric::TimeToFirstWrite]) {
+            Gap::NoFailover
+        } else if lacks([Metric::TimeToRecover, Metric::AnswerGap]) {
+            Gap::NoRecovery
+        } else {
+            Gap::NoData
         }
     }
 

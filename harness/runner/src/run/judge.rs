@@ -7,7 +7,7 @@ use hdrhistogram::Histogram;
 use tally_checkers::{CheckReport, Safety};
 use tally_clients::{is_valid, lag_bound, sent_beyond};
 use tally_history::{FaultRecord, InvalidReason, TrialValidity};
-use tally_reports::{AgentFacts, ExpectationLine, GeneratorFacts};
+use tally_reports::{AgentFacts, ExpectationLine, Gap, GeneratorFacts};
 use tally_trial::LaneReport;
 
 use tally_output::Exit;
@@ -44,16 +44,10 @@ pub(super) fn verdict(
     }
     for one in judged.iter().filter(|one| one.held.is_none()) {
         // The reason of an invalid trial, or of a checker that cannot tell, is reported once.
-        if evidence.validity.counts() && !one.shown.starts_with(CANNOT_TELL) {
-            let is_of_recovery = ["time_to_recover", "answer_gap"]
-                .iter()
-                .any(|name| one.shown.contains(&format!("{name}) = no data")));
-            let is_of_failover = ["time_to_new_leader", "time_to_first_write"]
-                .iter()
-                .any(|name| one.shown.contains(&format!("{name}) = no data")));
-            let remedy = if is_of_failover {
+        if evidence.validity.counts() && !matches!(one.gap, Gap::Reported | Gap::BusyMachine) {
+            let remedy = if one.gap == Gap::NoFailover {
                 "no failover was observed: aim a fault at a role named `leader` or `primary`, and let it last longer than an election"
-            } else if is_of_recovery {
+            } else if one.gap == Gap::NoRecovery {
                 "no recovery from the fault was observed: check whether the service is still down, or run the load for longer"
             } else {
                 "lengthen the phase, raise the rate, or drop the expectation"
@@ -382,6 +376,7 @@ mod tests {
             when: String::new(),
             held,
             shown: CANNOT_TELL.into(),
+            gap: Gap::Reported,
         };
         let clean = found(Safety::Clean, |_| {});
         let overdue = found(Safety::Broken, |check| check.overdue.count = 1);

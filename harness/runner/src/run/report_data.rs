@@ -130,6 +130,7 @@ pub(super) fn not_run(expectation: &Expectation) -> ExpectationLine {
         when: expectation.when.to_string(),
         held: None,
         shown: "nothing was run".to_owned(),
+        gap: tally_reports::Gap::NoData,
     }
 }
 
@@ -187,6 +188,7 @@ mod tests {
             when: "always".into(),
             held,
             shown: format!("{held:?}"),
+            gap: tally_reports::Gap::NoData,
         };
         let orders = [
             [Some(true), None, Some(false)],

@@ -396,6 +396,7 @@ mod tests {
             when: "measure".into(),
             held,
             shown: shown.into(),
+            gap: tally_reports::Gap::NoData,
         }
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tally_config::{Expectation, Experiment, Function, Metric, MetricRef, Plan, Sample, Unit};
 use tally_history::{Custom, DurationOf, Form, WindowSummary};
-use tally_reports::ExpectationLine;
+use tally_reports::{ExpectationLine, Gap};
 
 use super::Evaluator;
 use crate::run::judge::CANNOT_TELL;
@@ -141,6 +141,6 @@ fn best_counts(mut window: WindowSummary, disturbance: Disturbance, patience: Du
 
 /// Turns a failure into "cannot tell", because of `reason`.
 pub(in crate::run) fn withdraw(line: &mut ExpectationLine, reason: &str) {
-    line.held = None;
+    (line.held, line.gap) = (None, Gap::Reported);
     line.shown = format!("{CANNOT_TELL}: {}, but {reason}", line.shown);
 }
