@@ -3,22 +3,33 @@
 
 use libfuzzer_sys::fuzz_target;
 use tally_consistency::jepsen::{Conventions, Format, read, write};
-use tally_consistency::{Budget, Delivery, History, Isolation, Model, check};
+use tally_consistency::models::append::Append;
+use tally_consistency::models::bank::Bank;
+use tally_consistency::models::counter::Counter;
+use tally_consistency::models::lock::Lock;
+use tally_consistency::models::queue::Queue;
+use tally_consistency::models::register::Register;
+use tally_consistency::models::set::Set;
+use tally_consistency::{AnyModel, Budget, Delivery, History, Isolation, check};
 
-const MODELS: [Model; 5] = [
-    Model::Register,
-    Model::Set {
+const MODELS: [AnyModel; 7] = [
+    AnyModel::Bank(Bank {}),
+    AnyModel::Counter(Counter {
         read_your_writes: true,
-    },
-    Model::Queue {
+    }),
+    AnyModel::Register(Register {}),
+    AnyModel::Set(Set {
+        read_your_writes: true,
+    }),
+    AnyModel::Queue(Queue {
         delivery: Delivery::ExactlyOnce,
         fifo: true,
         redelivers: false,
-    },
-    Model::Lock { lease: Some(5) },
-    Model::Append {
+    }),
+    AnyModel::Lock(Lock { lease: Some(5) }),
+    AnyModel::Append(Append {
         isolation: Isolation::StrictSerializable,
-    },
+    }),
 ];
 
 fn is_valid(history: &History) -> bool {

@@ -441,3 +441,48 @@ ack = 'ack {{ value }}'
     let checked = sandbox.tally(&["check", "--json"]).expect(0).json();
     assert_ne!(checked["runs"][0]["trials"][0]["unknown"], 0, "{checked}");
 }
+
+/// A driver for a bank and a counter. With the argument 4, it ignores every fifth change.
+const LEDGER: &str = r#"
+import collections, json, sys
+keys, changes = collections.defaultdict(collections.Counter), 0
+for line in sys.stdin:
+    operation = json.loads(line)
+    name, (key, *args) = operation["op"], operation["args"] or [""]
+    changes += name in ("move", "add")
+    if name == "open":
+        keys[key][args[0]] = int(args[1])
+    elif sys.argv[1] == "4" and changes % 5 == 0:
+        pass
+    elif name == "move":
+        keys[key].update({args[0]: -int(args[2]), args[1]: int(args[2])})
+    elif name == "add":
+        keys[key][0] += 1
+    print(json.dumps({"id": operation["id"], "outcome": "ok", "value": list(keys[key].values())}), flush=True)
+"#;
+
+#[test]
+fn a_bank_and_a_counter_work_through_a_driver_and_in_an_export() {
+    if !installed(&["python3"]) {
+        return;
+    }
+    let bank = "write = 'open {{ key }} {{ account }} {{ value }}'\ntransfer = 'move {{ key }} {{ from }} {{ to }} {{ value }}'";
+    let models = [("bank", bank), ("counter", "add = 'add {{ key }}'")];
+    in_turns(
+        models.into_iter().flat_map(|model| [(model, 0), (model, 4)]),
+        |((model, operations), code)| {
+            let sandbox = Sandbox::new();
+            sandbox.write("ledger.py", LEDGER);
+            sandbox.write("model.toml", &format!("version = 1\nname = 'model'\nphases = {{ warmup = '0s', measure = '2s', drain = '1s' }}\n\
+                     target.driver = ['python3', 'ledger.py', '{code}']\n\
+                     [[load]]\nname = 'ops'\nrate = '50/s'\nmodel = '{model}'\nread = 'read {{{{ key }}}}'\n{operations}"));
+            sandbox.tally(&["run", "model.toml"]).expect_of_run(code);
+            for flags in [&["export"][..], &["export", "--json"]] {
+                sandbox.write("history", &sandbox.tally(flags).expect(0).out);
+                sandbox
+                    .tally(&["check", "--model", model, "history"])
+                    .expect(code);
+            }
+        },
+    );
+}

@@ -120,6 +120,32 @@ fn an_error_comes_with_the_start_of_a_response_and_a_reset_is_no_timeout() {
 }
 
 #[test]
+fn a_missing_header_is_a_loss_only_if_the_service_sends_it_for_other_items() {
+    for (with_header, body, code) in [("", "fine", 3), ("/items/3", "fine", 4), ("", "other", 4)] {
+        let store = server(move |_, target, _| {
+            response(
+                "200 OK",
+                if target == with_header {
+                    "X-Item: 3\r\n"
+                } else {
+                    ""
+                },
+                body.as_bytes(),
+            )
+        });
+        let check = "that = \"header('x-item') == n && body == 'fine'\"\nwithin = '0s'";
+        let sandbox = Sandbox::new();
+        let done = run(&sandbox, &writes(&store, check, "")).expect(code);
+        assert_eq!(
+            stored(&sandbox, "results.json").contains("no response has had the header"),
+            code == 3,
+            "{}",
+            done.out
+        );
+    }
+}
+
+#[test]
 fn a_store_that_acknowledges_nothing_is_inconclusive() {
     for code in [503, 429, 307] {
         let (sandbox, store) = (

@@ -2,14 +2,13 @@
 
 use std::time::Duration;
 
-use tally_consistency::History;
 use tally_consistency::jepsen::Reservation;
-use tally_consistency::unique::InitialState;
+use tally_consistency::{History, InitialState};
 use tally_history::{CheckResult, Result, TrialReader, Validity};
 
 use crate::checker::Options;
+use crate::model::declared::margin;
 use crate::model::{check_history, histories, model_result};
-use crate::register::margin;
 use crate::registry::Registry;
 
 /// The history of one load.

@@ -23,7 +23,6 @@ mod export;
 mod finding;
 mod iterations;
 mod model;
-mod register;
 mod registry;
 mod report;
 mod responses;

@@ -1,15 +1,18 @@
 //! Checks each load with a `model`.
 
 mod coverage;
+pub(crate) mod declared;
 mod recorded;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use tally_consistency::{Anomaly, Budget, History, Model, Report, Violation};
-use tally_history::{CheckResult, Doubt, Line, Metric, ModelStep, Result, Step, Validity};
+use tally_consistency::{Anomaly, Budget, Class, History, Report, Violation};
+use tally_history::{
+    CheckResult, Doubt, Line, Metric, ModelStep, Plugin, Result, Step, Tail, TrialReader, Validity,
+    read_history,
+};
 
-pub(crate) use self::recorded::histories;
 use self::recorded::{Recorded, Recordings};
 use crate::checker::{Checker, Options, Trial, step};
 use crate::finding::{Example, Finding};
@@ -119,16 +122,7 @@ fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Re
     if !trial.contract.has_coverage {
         (found.undelivered, found.unexplained) = (0, None);
     }
-    let mut examples: Vec<_> = found
-        .violations
-        .iter()
-        .map(|violation| (violation.anomaly, model_example(history, violation)))
-        .collect();
-    let cited: BTreeSet<u64> = examples
-        .iter()
-        .flat_map(|(_, example)| &example.evidence)
-        .map(|step| step.op)
-        .collect();
+    let (mut examples, cited) = examples(history, &found);
     let lines = trial.fetch(&cited)?;
     let records = lines
         .values()
@@ -149,21 +143,7 @@ fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Re
             example.detail = format!("{anomaly}: {}", example.detail);
         }
     }
-    for (anomaly, count) in &found.counts {
-        let finding = match anomaly {
-            Anomaly::Lost => &mut report.lost,
-            Anomaly::Duplicated => &mut report.duplicated,
-            Anomaly::Unexpected | Anomaly::AbortedRead => &mut report.wrong,
-            _ => &mut report.conflicting,
-        };
-        let own = examples
-            .extract_if(.., |(kind, _)| kind == anomaly)
-            .map(|(_, example)| example);
-        finding.absorb(Finding {
-            count: *count,
-            examples: own.collect(),
-        });
-    }
+    count(&found, examples, report);
     report.reads += found.examined;
     let doubt = recorded.doubt.clone().or_else(|| untested(recorded, trial));
     let name = format!("{}: {}", recorded.load, history.model());
@@ -185,6 +165,40 @@ fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Re
     Ok(())
 }
 
+/// Adds the violations to the findings of their classes.
+fn count(found: &Report, mut examples: Vec<(Anomaly, Example)>, report: &mut CheckReport) {
+    for (anomaly, count) in &found.counts {
+        let finding = match anomaly.class() {
+            Class::Lost => &mut report.lost,
+            Class::Duplicated => &mut report.duplicated,
+            Class::Wrong => &mut report.wrong,
+            Class::Conflicting => &mut report.conflicting,
+        };
+        let own = examples
+            .extract_if(.., |(kind, _)| kind == anomaly)
+            .map(|(_, example)| example);
+        finding.absorb(Finding {
+            count: *count,
+            examples: own.collect(),
+        });
+    }
+}
+
+/// The violations that are explained, and the ids of their operations.
+fn examples(history: &History, found: &Report) -> (Vec<(Anomaly, Example)>, BTreeSet<u64>) {
+    let all: Vec<_> = found
+        .violations
+        .iter()
+        .map(|violation| (violation.anomaly, model_example(history, violation)))
+        .collect();
+    let cited = all
+        .iter()
+        .flat_map(|(_, example)| &example.evidence)
+        .map(|step| step.op)
+        .collect();
+    (all, cited)
+}
+
 /// The doubt if there was nothing to lose before a fault, or nothing to show a loss after it.
 fn untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     let (ops, load) = (recorded.history.operations(), &recorded.load);
@@ -192,8 +206,8 @@ fn untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     trial
         .untested_fault(written().map(|op| op.end as u64).min()?)
         .or_else(|| {
-            let cause = match recorded.history.model() {
-                Model::Lock { .. } => {
+            let cause = match recorded.history.model().kind() {
+                kind if kind.has_holders => {
                     let last = written()
                         .filter(|op| op.function() == "acquire")
                         .map(|op| op.end as u64)
@@ -207,12 +221,11 @@ fn untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
                         fault.name
                     )
                 }
-                Model::Register | Model::Append { .. }
-                    if ops.iter().filter(|op| op.is_final).count() < recorded.final_reads.len().max(1) =>
+                kind if kind.needs_final_reads
+                    && ops.iter().filter(|op| op.is_final).count() < recorded.final_reads.len().max(1) =>
                 {
                     format!("some keys of the load `{load}` could not be read at the end")
                 }
-                // The checkers of sets and queues notice this themselves.
                 _ => return None,
             };
             Some(Doubt {
@@ -221,4 +234,22 @@ fn untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
                     .to_owned(),
             })
         })
+}
+
+/// The name and history of each load with a model, and whether it is misread; and the history of all `reads` and `writes`.
+pub(crate) fn histories(
+    reader: &TrialReader,
+    plugins: &[&dyn Plugin],
+) -> Result<(Vec<(String, History, bool)>, History)> {
+    let contract = reader.contract()?.unwrap_or_default();
+    let (mut recordings, mut declared) = (Recordings::open(reader, &contract)?, declared::empty());
+    let tail = read_history(&reader.history_path(), plugins, |line| {
+        if let Line::Request(record) = line {
+            recordings.add(record);
+            declared::add(&mut declared, record, str::to_owned);
+        }
+    })?;
+    let recorded = recordings.close(tail != Tail::Clean).into_iter();
+    let recorded = recorded.map(|recorded| (recorded.load, recorded.history, recorded.is_misread));
+    Ok((recorded.collect(), declared))
 }

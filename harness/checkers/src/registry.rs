@@ -6,7 +6,7 @@ use tally_history::{
 
 use crate::checker::{Checker, Options, Trial};
 use crate::report::CheckReport;
-use crate::{availability, durability, iterations, model, register, responses};
+use crate::{availability, durability, iterations, model, responses};
 
 /// Creates a checker for one trial.
 pub type NewChecker = fn(&Trial<'_>) -> Result<Box<dyn Checker>>;
@@ -35,7 +35,7 @@ impl Default for Registry {
                 responses::new,
                 new_checker::<availability::Availability>,
                 new_checker::<durability::Durability>,
-                new_checker::<register::Register>,
+                new_checker::<model::declared::Declared>,
                 model::new,
             ],
             plugins: Vec::new(),

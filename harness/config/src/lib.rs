@@ -62,7 +62,7 @@ pub use schema::schema;
 pub use scheme::Scheme;
 pub use service::client::TlsMode;
 pub use service::client::{Client, DRIVER_PORT_VARIABLE};
-pub use service::model::{Function as ModelFunction, ModelSpec, OperationSpec, has_placeholder};
+pub use service::model::{ModelSpec, OperationSpec, has_placeholder};
 pub use service::{Block, Branch, COUNTERS, Capture, Effect, Flow, MAX_PASSES, Repeat, Scenario, Step};
 pub use service::{
     COPIES, CommandLine, Connection, Data, LOAD, Managed, NEEDS_TARGET, Program, Proto, ReadBack, Register,

@@ -1,10 +1,25 @@
 //! The operations of one model, decoded from Jepsen's functions and values.
 
 use rustc_hash::FxHashMap;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::model::Model;
+use crate::AnyModel;
+use crate::function::Function;
 use crate::symbol::{Symbol, Symbols};
+
+/// What is known about the data of the service before the first request.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum InitialState {
+    /// Tally started the service in a new data directory.
+    #[default]
+    Empty,
+    /// Tally started the service, but does not know where it keeps its data.
+    PresumedEmpty,
+    /// The service was running already: each key may hold any value.
+    Unknown,
+}
 
 /// How an operation ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,15 +58,35 @@ pub struct Entry<'a> {
     pub is_final: bool,
 }
 
+impl Entry<'_> {
+    /// Its value if it succeeded, and otherwise null.
+    pub(crate) fn result(&self) -> &Value {
+        if self.outcome == Outcome::Ok {
+            &self.value
+        } else {
+            &Value::Null
+        }
+    }
+}
+
 /// One step of a transaction.
 #[derive(Clone, Debug)]
-pub(crate) enum MicroOp {
+pub enum MicroOp {
     Append(Symbol, Symbol),
     Read(Symbol, Box<[Symbol]>),
 }
 
+/// An operation whose arguments or results are integers. Only its model knows what they mean.
 #[derive(Clone, Debug)]
-pub(crate) enum Action {
+pub struct Numeric {
+    pub(crate) function: &'static str,
+    pub(crate) is_write: bool,
+    pub(crate) numbers: Vec<i64>,
+}
+
+/// What an operation does.
+#[derive(Clone, Debug)]
+pub enum Action {
     Read(Symbol),
     /// A delete writes [`Symbol::NIL`].
     Write(Symbol),
@@ -68,6 +103,17 @@ pub(crate) enum Action {
     Acquire(Option<u64>),
     Release,
     Transaction(Box<[MicroOp]>),
+    Numeric(Box<Numeric>),
+}
+
+impl Action {
+    pub(crate) fn numeric(function: &Function, numbers: Vec<i64>) -> Self {
+        Self::Numeric(Box::new(Numeric {
+            function: function.name,
+            is_write: !function.is_read(),
+            numbers,
+        }))
+    }
 }
 
 /// A decoded [`Entry`].
@@ -103,6 +149,13 @@ impl Operation {
         }
     }
 
+    pub(crate) fn numbers(&self) -> &[i64] {
+        match &self.action {
+            Action::Numeric(own) => &own.numbers,
+            _ => &[],
+        }
+    }
+
     /// Jepsen's name for what it does.
     pub const fn function(&self) -> &'static str {
         match self.action {
@@ -117,6 +170,7 @@ impl Operation {
             Action::Acquire(_) => "acquire",
             Action::Release => "release",
             Action::Transaction(_) => "txn",
+            Action::Numeric(ref own) => own.function,
         }
     }
 
@@ -134,6 +188,7 @@ impl Operation {
             && match &self.action {
                 Action::Read(value) | Action::Dequeue(value) => *value != Symbol::NIL,
                 Action::ReadSet(list) | Action::Drain(list) => !list.is_empty(),
+                Action::Numeric(own) => !own.is_write && own.numbers.iter().any(|number| *number != 0),
                 _ => self
                     .micro_ops()
                     .iter()
@@ -151,6 +206,7 @@ impl Operation {
         match &self.action {
             Action::Read(_) | Action::ReadSet(_) | Action::Dequeue(_) | Action::Drain(_) => false,
             Action::Transaction(steps) => steps.iter().any(|step| matches!(step, MicroOp::Append(..))),
+            Action::Numeric(own) => own.is_write,
             _ => true,
         }
     }
@@ -159,26 +215,29 @@ impl Operation {
 /// The operations on one model.
 #[derive(Debug)]
 pub struct History {
-    pub(crate) model: Model,
+    pub(crate) model: AnyModel,
     pub(crate) operations: Vec<Operation>,
     pub(crate) symbols: Symbols,
-    /// What each register holds at first.
+    /// What each key holds at first.
     pub(crate) initial: Symbol,
+    /// See [`History::declare`].
+    pub(crate) declared: Option<InitialState>,
 }
 
 impl History {
     /// A history without operations, in which every key starts empty.
-    pub fn new(model: Model) -> Self {
+    pub fn new(model: AnyModel) -> Self {
         Self {
             model,
             operations: Vec::new(),
             symbols: Symbols::default(),
             initial: Symbol::NIL,
+            declared: None,
         }
     }
 
     /// Its model.
-    pub const fn model(&self) -> Model {
+    pub const fn model(&self) -> AnyModel {
         self.model
     }
 
@@ -200,11 +259,11 @@ impl History {
         }
     }
 
-    /// Of the operations that are not among the sorted indices `marked`, only the last read of a set can stay final.
+    /// Of the operations that are not among the sorted indices `marked`, only the last read of a key can stay final.
     pub(crate) fn keep_last_final(&mut self, marked: &[usize]) {
         for indices in self.by_key() {
             let ops = &mut self.operations;
-            let is_read = |at: &usize| ops[*at].is_ok() && matches!(ops[*at].action, Action::ReadSet(_));
+            let is_read = |at: &usize| ops[*at].is_ok() && ops[*at].function() == "read";
             let last = indices
                 .iter()
                 .copied()
@@ -216,11 +275,10 @@ impl History {
         }
     }
 
-    /// Notes that a consumer which never responded may still hold an element, so that the queue cannot deliver it again.
-    pub const fn allow_held_elements(&mut self) {
-        if let Model::Queue { redelivers, .. } = &mut self.model {
-            *redelivers = false;
-        }
+    /// Notes that the experiment chose the keys and values, not Tally. So values are only meant to be unique, and keys start as
+    /// `initial` says.
+    pub const fn declare(&mut self, initial: InitialState) {
+        self.declared = Some(initial);
     }
 
     /// Adds an operation.
@@ -228,7 +286,14 @@ impl History {
     /// # Errors
     /// If the model has no such function, or the value does not have the function's form.
     pub fn push(&mut self, entry: &Entry<'_>) -> Result<(), String> {
-        let action = self.decode(entry.function, &entry.value, entry.outcome == Outcome::Ok)?;
+        let action = self.model.decode(entry, &mut self.symbols)?;
+        let action = action.ok_or_else(|| match entry.function {
+            "" => "the operation has no `f`".to_owned(),
+            function => format!(
+                "the model `{}` has no function `{function:.40}`",
+                self.model.kind().name
+            ),
+        })?;
         self.operations.push(Operation {
             id: entry.id,
             client: entry.client,
@@ -250,49 +315,13 @@ impl History {
         Ok(())
     }
 
-    fn decode(&mut self, function: &str, value: &Value, is_ok: bool) -> Result<Action, String> {
-        let result = if is_ok { value } else { &Value::Null };
-        let symbols = &mut self.symbols;
-        Ok(match (self.model, function) {
-            (Model::Register, "read" | "get") => Action::Read(symbols.intern(result)),
-            (Model::Register, "write" | "put") => Action::Write(symbols.intern(value)),
-            (Model::Register, "delete") => Action::Write(Symbol::NIL),
-            (Model::Register, "append") => Action::Concat(symbols.intern(value)),
-            (Model::Register, "cas") => match value.as_array().map(Vec::as_slice) {
-                Some([expected, new]) => Action::Cas(symbols.intern(expected), symbols.intern(new)),
-                _ => return Err("the value of `cas` must be `[expected new]`".to_owned()),
-            },
-            (Model::Set { .. }, "add") => Action::Add(element(symbols, value)?),
-            (Model::Set { .. }, "read") => Action::ReadSet(list(symbols, result)?),
-            (Model::Queue { .. }, "enqueue") => Action::Enqueue(element(symbols, value)?),
-            (Model::Queue { .. }, "dequeue") => Action::Dequeue(symbols.intern(result)),
-            (Model::Queue { .. }, "drain") => Action::Drain(list(symbols, result)?),
-            (Model::Lock { .. }, "acquire") if result.is_null() => Action::Acquire(None),
-            (Model::Lock { .. }, "acquire") => {
-                let token = result.as_u64().or_else(|| result.as_str()?.parse().ok());
-                Action::Acquire(Some(
-                    token.ok_or("a fencing token must be a non-negative integer")?,
-                ))
-            }
-            (Model::Lock { .. }, "release") => Action::Release,
-            (Model::Append { .. }, "txn" | "") => {
-                let steps = value
-                    .as_array()
-                    .ok_or("the value of a transaction must be a list")?;
-                Action::Transaction(
-                    steps
-                        .iter()
-                        .map(|step| micro_op(symbols, step))
-                        .collect::<Result<_, _>>()?,
-                )
-            }
-            (_, "") => return Err("the operation has no `f`".to_owned()),
-            (model, _) => {
-                return Err(format!(
-                    "the model `{}` has no function `{function:.40}`",
-                    model.name()
-                ));
-            }
+    /// The successful operations of each key, in the order of their starts.
+    pub(crate) fn successes_by_key(&self) -> impl Iterator<Item = Vec<&Operation>> {
+        self.by_key().into_iter().map(|indices| {
+            let ops = indices.into_iter().map(|index| &self.operations[index]);
+            let mut ops: Vec<_> = ops.filter(|op| op.is_ok()).collect();
+            ops.sort_by_key(|op| op.start);
+            ops
         })
     }
 
@@ -310,8 +339,8 @@ impl History {
     /// What operation `index` acts on: `queue 3`, or `the queue` if there are no keys.
     pub(crate) fn subject(&self, index: usize) -> String {
         match self.operations[index].key {
-            Symbol::NIL => format!("the {}", self.model.name()),
-            key => format!("{} {}", self.model.name(), self.symbols.show(key)),
+            Symbol::NIL => format!("the {}", self.model.kind().name),
+            key => format!("{} {}", self.model.kind().name, self.symbols.show(key)),
         }
     }
 
@@ -348,6 +377,7 @@ impl History {
             }
             Action::Acquire(Some(token)) => format!("acquire: token {token}"),
             Action::Transaction(steps) => steps.iter().map(step).collect::<Vec<_>>().join("; "),
+            Action::Numeric(own) => self.model.describe(own),
             _ => function.to_owned(),
         };
         text + match op.outcome {
@@ -378,14 +408,14 @@ impl History {
     }
 }
 
-fn element(symbols: &mut Symbols, value: &Value) -> Result<Symbol, String> {
+pub(crate) fn element(symbols: &mut Symbols, value: &Value) -> Result<Symbol, String> {
     match symbols.intern(value) {
         Symbol::NIL => Err("an element must not be nil or empty".to_owned()),
         symbol => Ok(symbol),
     }
 }
 
-fn list(symbols: &mut Symbols, value: &Value) -> Result<Box<[Symbol]>, String> {
+pub(crate) fn list(symbols: &mut Symbols, value: &Value) -> Result<Box<[Symbol]>, String> {
     match value {
         Value::Null => Ok(Box::default()),
         Value::Array(elements) => Ok(elements.iter().map(|element| symbols.intern(element)).collect()),
@@ -393,12 +423,6 @@ fn list(symbols: &mut Symbols, value: &Value) -> Result<Box<[Symbol]>, String> {
     }
 }
 
-fn micro_op(symbols: &mut Symbols, step: &Value) -> Result<MicroOp, String> {
-    match step.as_array().map(Vec::as_slice) {
-        Some([f, key, value]) if f == "append" => {
-            Ok(MicroOp::Append(symbols.intern(key), element(symbols, value)?))
-        }
-        Some([f, key, value]) if f == "r" => Ok(MicroOp::Read(symbols.intern(key), list(symbols, value)?)),
-        _ => Err("each step of a transaction must be `[:append key element]` or `[:r key list]`".to_owned()),
-    }
+pub(crate) fn integer(value: &Value) -> Option<i64> {
+    value.as_i64().or_else(|| value.as_str()?.parse().ok())
 }

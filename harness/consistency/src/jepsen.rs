@@ -14,8 +14,9 @@ pub use self::events::ParseError;
 use self::events::{Event, Events, Type};
 pub use self::export::{Format, write};
 pub use self::origin::{Origin, Reservation};
+use crate::AnyModel;
+use crate::function::Returns;
 use crate::history::{Entry, History, Outcome};
-use crate::model::Model;
 
 /// With this many, the operations take over 1 GiB.
 const MAX_EVENTS: i64 = 32_000_000;
@@ -63,9 +64,9 @@ impl Imported {
 ///
 /// # Errors
 /// The first event that is malformed, exceeds a limit or does not fit `model`.
-pub fn read(text: &str, model: Model, conventions: &Conventions) -> Result<Imported, ParseError> {
+pub fn read(text: &str, model: AnyModel, conventions: &Conventions) -> Result<Imported, ParseError> {
     let read = |has_pairs| Reader::read(text, model, conventions, has_pairs);
-    if matches!(model, Model::Append { .. }) {
+    if model.kind().has_transactions {
         return read(false)?;
     }
     let first = match read(true)? {
@@ -108,7 +109,7 @@ impl<'a> Reader<'a> {
     /// The outer error is one of syntax, which does not depend on `has_pairs`.
     fn read(
         text: &str,
-        model: Model,
+        model: AnyModel,
         conventions: &'a Conventions,
         has_pairs: bool,
     ) -> Result<Result<Imported, ParseError>, ParseError> {
@@ -216,7 +217,7 @@ impl<'a> Reader<'a> {
             .filter(|open| open.event.function == event.function && open.start <= now)
             .ok_or_else(|| format!("process {process} completes an operation that it has not invoked"))?;
         if outcome == Outcome::Ok {
-            invocation.complete(event)?;
+            invocation.complete(event, self.imported.history.model)?;
         }
         self.push(invocation, now, outcome)
     }
@@ -227,8 +228,10 @@ impl<'a> Reader<'a> {
         if !self.has_pairs {
             // Read as one register that holds pairs, a correct history would look wrong.
             let names_key = matches!(event.value.as_array().map(Vec::as_slice), Some([_, Value::Null]));
-            let is_register = self.imported.history.model == Model::Register;
-            if names_key && is_register && is_invocation && is_read(event) && event.key.is_null() {
+
+            let read = self.imported.history.model.kind().function("read");
+            let has_one_value = read.is_some_and(|read| read.returns == Returns::Value);
+            if names_key && has_one_value && is_invocation && is_read(event) && event.key.is_null() {
                 return Err("this read names a key, but other values are not `[key value]` pairs".to_owned());
             }
             return Ok(false);
@@ -256,7 +259,7 @@ impl<'a> Reader<'a> {
         }
         let (Imported { history, origin, .. }, event) = (&mut self.imported, invocation.event);
         let is_void = self.conventions.nil_is_unknown && event.value.is_null() && is_read(&event);
-        let is_set = matches!(history.model, Model::Set { .. });
+        let may_be_final = history.model.kind().is_last_read_final;
         self.marked
             .extend(event.is_final.map(|_| history.operations.len()));
         history.push(&Entry {
@@ -268,23 +271,23 @@ impl<'a> Reader<'a> {
             function: &event.function,
             key: event.key,
             value: event.value,
-            is_final: event.is_final.unwrap_or(is_set && origin.is_none()),
+            is_final: event.is_final.unwrap_or(may_be_final && origin.is_none()),
         })
     }
 }
 
 impl Invocation {
     /// Takes what only the successful `completion` may know.
-    fn complete(&mut self, completion: Event) -> Result<(), String> {
+    fn complete(&mut self, completion: Event, model: AnyModel) -> Result<(), String> {
         // A list is taken for the first of two elements of a set, not for a key.
         if std::mem::take(&mut self.lacks_key) && (completion.key.is_null() || completion.key.is_array()) {
             return Err(NO_PAIR.to_owned());
         }
         let event = &mut self.event;
-        let has_result = !matches!(
-            event.function.as_str(),
-            "write" | "put" | "append" | "cas" | "add" | "enqueue"
-        );
+        let has_result = match model.kind().function(&event.function) {
+            Some(function) => function.returns != Returns::Nothing,
+            None => !matches!(event.function.as_str(), "put" | "append"),
+        };
         if has_result || event.value.is_null() {
             event.value = completion.value;
         }

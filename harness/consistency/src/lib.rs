@@ -1,53 +1,124 @@
-//! Checks a history against a model: register, set, queue, lock or list-append transactions. No IO and no clock.
+//! Consistency models: their operations, generators, checkers and coverage. No IO and no clock.
 //!
-//! Build a [`History`] from [`Entry`]s or [read one of Jepsen's](jepsen::read), then [`check`] it.
+//! Build a [`History`] from [`Entry`]s or [read one of Jepsen's](jepsen::read), then [`check`] it. A new model is a file in
+//! `models/` that implements [`Model`], and a line in the list below.
 
-mod append;
 mod budget;
+mod call;
 mod exposure;
+mod function;
+mod generator;
 mod history;
 pub mod jepsen;
-mod lock;
+mod keys;
 mod model;
-mod queue;
-mod register;
+pub mod models;
 mod report;
-mod set;
 mod symbol;
+mod timeline;
 mod uncertainty;
 
 pub use budget::{Budget, DEFAULT_MEMORY, DEFAULT_TIME};
-pub use exposure::{Exposure, exposure};
-pub use history::{Entry, History, Operation, Outcome};
-pub use model::{Delivery, Isolation, Model};
-pub use register::unique;
-pub use report::{Anomaly, Dependency, Report, Undecided, Violation};
+pub use call::{Call, Ended, Reply};
+pub use exposure::{Exposure, Situation};
+pub use function::{Function, Returns};
+pub use generator::{Draw, Generator, Moment, Offered, Refusal, Workload};
+pub use history::{Entry, History, InitialState, Operation, Outcome};
+pub use model::{Delivery, Isolation, Kind, Model, Promises};
+pub use report::{Anomaly, Class, Dependency, Report, Undecided, Violation};
+pub use timeline::{Timeline, Window};
+
+macro_rules! registry {
+    ($($module:ident::$name:ident,)+) => {
+        /// One of the models, with what the service promises. It dereferences to its [`Model`].
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+        #[serde(tag = "name", rename_all = "lowercase")]
+        pub enum AnyModel { $(#[doc = stringify!($name)] $name(models::$module::$name),)+ }
+
+        /// All models, in the order of the manual.
+        pub const KINDS: &[&Kind] = &[$(models::$module::KIND),+];
+
+        impl AnyModel {
+            /// The model of this name, with its default promises.
+            pub fn named(name: &str) -> Option<Self> {
+                [$(Self::$name(models::$module::$name::default())),+].into_iter().find(|model| model.kind().name == name)
+            }
+
+            /// What does not depend on the promises.
+            pub const fn kind(self) -> &'static Kind {
+                match self { $(Self::$name(_) => models::$module::KIND,)+ }
+            }
+
+            /// The same model with the promises that are `stated`; the others stay.
+            #[must_use]
+            pub fn with(mut self, stated: &Promises) -> Self {
+                match &mut self { $(Self::$name(model) => model.accept(stated),)+ }
+                self
+            }
+        }
+
+        impl std::ops::Deref for AnyModel {
+            type Target = dyn Model;
+
+            fn deref(&self) -> &Self::Target {
+                match self { $(Self::$name(model) => model,)+ }
+            }
+        }
+    };
+}
+
+registry! {
+    register::Register,
+    set::Set,
+    queue::Queue,
+    lock::Lock,
+    append::Append,
+    bank::Bank,
+    counter::Counter,
+}
+
+/// The name and the promise: `queue (exactly once, FIFO)`.
+impl std::fmt::Display for AnyModel {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} ({})", self.kind().name, self.promise())
+    }
+}
+
+/// The placeholders of all operations.
+pub fn variables() -> &'static [&'static str] {
+    static ALL: std::sync::LazyLock<Vec<&str>> = std::sync::LazyLock::new(|| {
+        let functions = KINDS.iter().flat_map(|kind| kind.functions);
+        let (names, mut seen) = (
+            functions.flat_map(|function| function.placeholders()),
+            std::collections::BTreeSet::new(),
+        );
+        names.filter(|name| seen.insert(*name)).collect()
+    });
+    &ALL
+}
 
 /// Checks `history` against its model.
 pub fn check(history: &History, budget: &Budget<'_>) -> Report {
     let mut report = Report::default();
     let examined = history.operations.iter().filter(|op| op.outcome != Outcome::Fail);
     report.examined = examined.count() as u64;
-    match history.model {
-        Model::Register => register::check(history, budget, &mut report),
-        Model::Set { read_your_writes } => set::check(history, read_your_writes, &mut report),
-        Model::Queue {
-            delivery,
-            fifo,
-            redelivers,
-        } => {
-            queue::check(
-                history,
-                queue::Promise {
-                    delivery,
-                    fifo,
-                    redelivers,
-                },
-                &mut report,
-            );
-        }
-        Model::Lock { lease } => lock::check(history, lease, &mut report),
-        Model::Append { isolation } => append::check(history, isolation, budget, &mut report),
-    }
+    history.model.check(history, budget, &mut report);
     report
+}
+
+/// What `history` has put to the test. The counts assume that it has no violation.
+pub fn exposure(history: &History) -> Exposure {
+    let mut found = history.model.exposure(history);
+    found.retained.retain(|(from, until)| from < until);
+    found
+}
+
+impl History {
+    /// Notes that a consumer which never responded may still hold an element, so that the service cannot deliver it again.
+    pub fn allow_held_elements(&mut self) {
+        self.model = self.model.with(&Promises {
+            redelivers: Some(false),
+            ..Promises::default()
+        });
+    }
 }

@@ -1,46 +1,158 @@
-//! The models, each with what the service promises.
-
-use std::fmt;
+//! What a model has to provide.
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
-/// What a history is checked against.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "name", rename_all = "lowercase")]
-pub enum Model {
-    /// Each key is a linearizable register.
-    Register,
-    /// Each key is a set that only grows.
-    Set {
-        /// Every read, not just the final one, contains what was acknowledged before it began.
-        read_your_writes: bool,
-    },
-    /// Each key is a queue.
-    Queue {
-        /// How often an element is delivered.
-        delivery: Delivery,
-        /// Elements are delivered in the order in which they were enqueued.
-        fifo: bool,
-        /// An element stays until its consumer acknowledges it, so a dequeue without a response cannot explain a loss.
-        redelivers: bool,
-    },
-    /// Each key is a lock.
-    Lock {
-        /// Nanoseconds after which the service may revoke a lock, counted from its holder's first request.
-        lease: Option<u64>,
-    },
-    /// Transactions read lists and append to them.
-    Append {
-        /// The promised isolation level.
-        isolation: Isolation,
-    },
+use crate::budget::Budget;
+use crate::call::Call;
+use crate::exposure::Exposure;
+use crate::function::Function;
+use crate::generator::{Generator, Refusal, Workload};
+use crate::history::{Action, Entry, History, Numeric, Operation};
+use crate::report::{Class, Report};
+use crate::symbol::Symbols;
+
+/// A model with what the service promises. Its fields are stored with a run.
+pub trait Model {
+    /// The promise in a few words: `exactly once, FIFO`.
+    fn promise(&self) -> String;
+
+    /// Takes over those of the `stated` promises that apply to it.
+    fn accept(&mut self, _stated: &Promises) {}
+
+    /// Whether its checker can find violations of this class.
+    fn detects(&self, class: Class) -> bool;
+
+    /// The generator of a load.
+    ///
+    /// # Errors
+    /// If the load's own requests could make a correct service look broken.
+    fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal>;
+
+    /// The value with which Jepsen would invoke `call`.
+    fn argument(&self, call: &Call) -> Value {
+        call.written()
+    }
+
+    /// What `entry` does; none if the model has no such function.
+    ///
+    /// # Errors
+    /// If the value does not have the function's form.
+    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, String>;
+
+    /// Jepsen's value of an operation that it has decoded into numbers.
+    fn encode(&self, operation: &Numeric) -> Value {
+        operation.numbers.first().copied().into()
+    }
+
+    /// Such an operation in words.
+    fn describe(&self, operation: &Numeric) -> String {
+        match operation.numbers[..] {
+            [] => operation.function.to_owned(),
+            [number] => format!(
+                "{}{} {number}",
+                operation.function,
+                if operation.is_write { "" } else { ":" }
+            ),
+            _ => format!("{}: {:?}", operation.function, operation.numbers),
+        }
+    }
+
+    /// Adds the violations of `history` to `report`.
+    fn check(&self, history: &History, budget: &Budget<'_>, report: &mut Report);
+
+    /// Its coverage: the situations of `history` in which a violation would have shown.
+    fn exposure(&self, history: &History) -> Exposure;
+
+    /// Whether a pass needs something that was kept across an outage of this many nanoseconds.
+    fn must_retain(&self, _outage: i64) -> bool {
+        true
+    }
+
+    /// Whether the reads of a generated history show that the experiment's requests work at all.
+    fn has_plausible_reads(&self, history: &History) -> bool {
+        history.operations.iter().any(Operation::has_read_a_value)
+    }
+}
+
+/// The declaration of a model, from which the keys of `[[load]]`, their help and `--model` follow.
+#[derive(Debug)]
+pub struct Kind {
+    /// Its name in experiment files.
+    pub name: &'static str,
+    /// What it checks, in a sentence.
+    pub help: &'static str,
+    /// Its operations. A capture is available to those that follow.
+    pub functions: &'static [&'static Function],
+    /// The ways to write a load: its required keys, and its optional ones. The last whose first key is present applies.
+    pub forms: &'static [(&'static [&'static str], &'static [&'static str])],
+    /// The default of `keys`.
+    pub keys: u32,
+    /// The default of `writes_per_key`.
+    pub writes_per_key: u32,
+    /// Its operations are transactions over several keys.
+    pub has_transactions: bool,
+    /// A client holds a key from its `acquire` to its `release`, and there is no state to read.
+    pub has_holders: bool,
+    /// A run must have read each key at the end, and the checker does not notice by itself if it has not.
+    pub needs_final_reads: bool,
+    /// In a file, the last read of a key is final unless it says otherwise.
+    pub is_last_read_final: bool,
+}
+
+impl Kind {
+    pub(crate) const fn new(name: &'static str, help: &'static str) -> Self {
+        Self {
+            name,
+            help,
+            functions: &[],
+            forms: &[],
+            keys: 4,
+            writes_per_key: 16,
+            has_transactions: false,
+            has_holders: false,
+            needs_final_reads: false,
+            is_last_read_final: false,
+        }
+    }
+
+    /// Its operation of this name.
+    pub fn function(&self, name: &str) -> Option<&'static Function> {
+        self.functions
+            .iter()
+            .copied()
+            .find(|function| function.name == name)
+    }
+
+    /// Whether a load can have this optional key.
+    pub fn takes(&self, key: &str) -> bool {
+        self.forms.iter().any(|(_, optional)| optional.contains(&key))
+    }
+}
+
+/// The promises that keys or flags state.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Promises {
+    /// Every read reflects what was acknowledged before it.
+    pub read_your_writes: bool,
+    /// How often an element is delivered.
+    pub delivery: Option<Delivery>,
+    /// Elements are delivered in order.
+    pub fifo: bool,
+    /// An element stays until its consumer acknowledges it.
+    pub redelivers: Option<bool>,
+    /// Nanoseconds after which a lock may expire.
+    pub lease: Option<u64>,
+    /// The isolation level.
+    pub isolation: Option<Isolation>,
 }
 
 /// How often a queue delivers an element.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Delivery {
     /// Nothing is lost.
+    #[default]
     AtLeastOnce,
     /// Nothing is duplicated.
     AtMostOnce,
@@ -49,7 +161,7 @@ pub enum Delivery {
 }
 
 /// An isolation level. Each forbids what the ones before it forbid.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Isolation {
     /// No G0, G1a, G1b or G1c.
@@ -57,51 +169,8 @@ pub enum Isolation {
     /// No G-single, G-nonadjacent or lost update.
     SnapshotIsolation,
     /// No G2-item.
+    #[default]
     Serializable,
     /// No cycle that includes real-time order.
     StrictSerializable,
-}
-
-impl Model {
-    /// Its name in experiment files.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Register => "register",
-            Self::Set { .. } => "set",
-            Self::Queue { .. } => "queue",
-            Self::Lock { .. } => "lock",
-            Self::Append { .. } => "append",
-        }
-    }
-}
-
-/// The name and the promise: `queue (exactly once, FIFO)`.
-impl fmt::Display for Model {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let promise = match *self {
-            Self::Register => "linearizable",
-            Self::Set {
-                read_your_writes: true,
-            } => "read your writes",
-            Self::Set { .. } => "eventually consistent",
-            Self::Queue { delivery, .. } => match delivery {
-                Delivery::AtLeastOnce => "at least once",
-                Delivery::AtMostOnce => "at most once",
-                Delivery::ExactlyOnce => "exactly once",
-            },
-            Self::Lock { .. } => "mutual exclusion",
-            Self::Append { isolation } => match isolation {
-                Isolation::ReadCommitted => "read committed",
-                Isolation::SnapshotIsolation => "snapshot isolation",
-                Isolation::Serializable => "serializable",
-                Isolation::StrictSerializable => "strict serializable",
-            },
-        };
-        let order = if matches!(self, Self::Queue { fifo: true, .. }) {
-            ", FIFO"
-        } else {
-            ""
-        };
-        write!(f, "{} ({promise}{order})", self.name())
-    }
 }

@@ -19,7 +19,7 @@ pub enum Anomaly {
     Unexpected,
     /// No order of a register's operations explains their results.
     Nonlinearizable,
-    /// A read of a set misses an element that a later read has.
+    /// A read before the final ones misses an acknowledged change.
     Stale,
     /// An element of a FIFO queue overtook another.
     Reordered,
@@ -37,6 +37,10 @@ pub enum Anomaly {
     IncompatibleOrder,
     /// Two transactions read the same version of a key, and both wrote it.
     LostUpdate,
+    /// The balances of a bank do not add up to its total.
+    WrongTotal,
+    /// The final balances of a bank do not follow from its transfers.
+    WrongBalance,
     /// A dependency cycle.
     Cycle {
         /// Adya's name, such as `G2-item`.
@@ -44,6 +48,31 @@ pub enum Anomaly {
         /// Whether it includes real-time order.
         realtime: bool,
     },
+}
+
+/// The metric under which expectations count an [`Anomaly`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Class {
+    /// Something that was acknowledged is gone.
+    Lost,
+    /// Something took effect more than once.
+    Duplicated,
+    /// A result that nothing explains.
+    Wrong,
+    /// Results that contradict each other.
+    Conflicting,
+}
+
+impl Anomaly {
+    /// See [`Class`].
+    pub const fn class(self) -> Class {
+        match self {
+            Self::Lost => Class::Lost,
+            Self::Duplicated => Class::Duplicated,
+            Self::Unexpected | Self::AbortedRead | Self::WrongTotal | Self::WrongBalance => Class::Wrong,
+            _ => Class::Conflicting,
+        }
+    }
 }
 
 impl fmt::Display for Anomaly {
@@ -62,6 +91,8 @@ impl fmt::Display for Anomaly {
             Self::Internal => "internal",
             Self::IncompatibleOrder => "incompatible-order",
             Self::LostUpdate => "lost-update",
+            Self::WrongTotal => "wrong-total",
+            Self::WrongBalance => "wrong-balance",
             Self::Cycle {
                 name,
                 realtime: false,

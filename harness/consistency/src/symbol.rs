@@ -7,7 +7,7 @@ use serde_json::Value;
 
 /// A key or a value. Small integers stand for themselves, and `7` equals `"7"`, as most protocols return numbers as text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Symbol(pub(crate) u32);
+pub struct Symbol(pub(crate) u32);
 
 const FIRST_TEXT: u32 = 1 << 31;
 
@@ -16,8 +16,9 @@ impl Symbol {
     pub(crate) const NIL: Self = Self(u32::MAX);
 }
 
+/// The texts of a history.
 #[derive(Debug, Default)]
-pub(crate) struct Symbols {
+pub struct Symbols {
     texts: Vec<Box<str>>,
     by_text: HashMap<Box<str>, Symbol>,
 }

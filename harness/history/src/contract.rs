@@ -1,7 +1,7 @@
 //! `contract.json` of a trial of a service: what its checkers have to examine, and what they may assume.
 
 use serde::{Deserialize, Serialize};
-pub use tally_consistency::unique::InitialState;
+pub use tally_consistency::InitialState;
 
 use crate::model::ModelContract;
 

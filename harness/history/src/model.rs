@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use tally_consistency::{Dependency, Model};
+use tally_consistency::{AnyModel, Dependency};
 
 use crate::is_default;
 
@@ -15,7 +15,7 @@ pub const FINAL_READS: &str = "final-reads.json";
 pub struct ModelContract {
     /// The model.
     #[serde(flatten)]
-    pub model: Model,
+    pub model: AnyModel,
     /// The longest that an operation can take, in nanoseconds.
     pub deadline: u64,
 }

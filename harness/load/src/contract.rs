@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tally_config::{Experiment, Feature, ModelFunction, Plan, Program, Service, has_placeholder};
+use tally_config::{Experiment, Feature, Plan, Program, Service, has_placeholder};
 use tally_core::{DiskFault, Moment, Primitive};
 use tally_history::{Contract, FaultRecord, InitialState};
 use tally_request::{Name, Template};
@@ -16,10 +16,7 @@ const MIN_OUTAGE_LIMIT: Duration = Duration::from_secs(10);
 pub fn contract(experiment: &Experiment, service: &Service, plan: &Plan) -> Contract {
     // A driver may fail to reconnect, a port-forward may break, and a lock with a fixed name may block all clients for good.
     let has_fixed_lock = service.loads.iter().any(|load| {
-        let acquire = load
-            .model
-            .as_ref()
-            .and_then(|model| model.position(ModelFunction::Acquire));
+        let acquire = load.model.as_ref().and_then(|model| model.position("acquire"));
         acquire.is_some_and(|at| !has_placeholder(&load.requests[at], "key"))
     });
     // After a one-way change, such as the loss of a quorum, a correct service may stay down.

@@ -1,10 +1,7 @@
 //! Loads with a `model`: generates their operations, sends them in the service's protocol, and records what they returned.
 
 mod behavior;
-mod call;
-mod contention;
 mod final_reads;
-mod generator;
 mod offline;
 mod result;
 mod timeline;
@@ -15,20 +12,19 @@ use std::time::Duration;
 use serde_json::json;
 use tally_base::nanos;
 use tally_clients::{Exchange, Failure, SendError, Sent};
-use tally_config::{Experiment, ModelFunction as Function, ModelSpec, Plan, Service, has_placeholder};
-use tally_consistency::Model;
-use tally_history::{Cause, InitialState, ModelInput, Op, Outcome, RequestRecord, Transcript};
+use tally_config::{Experiment, ModelSpec, Plan, RequestSpec, Service, has_placeholder};
+use tally_consistency::{Call, Ended, Generator, Moment, Offered, Reply, Timeline, Workload, variables};
+use tally_history::{
+    Cause, InitialState, ModelInput, ModelOutput, Op, Outcome, RequestRecord, Status, Transcript,
+};
 use tally_request::{Cell, CellType, Scope, Values};
 use tally_trial::TrialError;
 use tally_workloads::Stream;
 
 pub(crate) use self::behavior::ModelUsers;
-use self::call::Call;
 pub(crate) use self::final_reads::read_final_state;
-use self::generator::Generator;
 pub use self::offline::{Engine, run_models};
-use self::result::{Extractors, Reply};
-use self::timeline::Timeline;
+use self::result::Extractors;
 use crate::outcome::{completion, describe};
 use crate::protocol::PreparedRequest;
 use crate::requests::{BoundLoads, RequestPosition, flawed, model_scope};
@@ -45,13 +41,29 @@ pub(crate) struct ModelLoad<'a> {
     extractors: Vec<Extractors>,
     /// What its keys begin with, and those of no other load, trial or run. So they start empty.
     prefix: String,
-    /// Whether `release` names the owner, and so does no harm if the lock belongs to another.
-    names_owner: bool,
-    /// None unless the model is a lock.
-    lock: Option<contention::Settings>,
+
     /// See [`Service::late_grace`].
     pub(crate) grace: Duration,
-    generator: Mutex<Generator>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug)]
+struct State {
+    generator: Box<dyn Generator>,
+    timeline: Timeline,
+    /// The time of the latest request or response.
+    now: u64,
+    /// Above the number of every request so far.
+    next_number: u32,
+    was_last_unanswered: bool,
+}
+
+/// A request that has ended.
+struct Attempt {
+    record: RequestRecord,
+    reply: Option<Reply>,
+    /// The next operation of its iteration, and the pause before it in nanoseconds.
+    next: Option<(Call, u64)>,
 }
 
 /// Over how many nodes the requests are spread; 0 if they have no nodes, or follow a role.
@@ -62,19 +74,18 @@ fn spread_nodes(service: &Service) -> u16 {
     }
 }
 
-/// Fails if Tally's own requests could make a correct service look broken.
-fn refuse_hazards(
-    service: &Service,
-    name: &str,
-    spec: &ModelSpec,
-    names_owner: bool,
-) -> Result<(), TrialError> {
-    if matches!(spec.model, Model::Lock { .. }) && !names_owner && service.connection.attempts > 1 {
-        return Err(TrialError::input(
-            format!("a retry of `release` in the load `{name}` could release the lock of another client"),
-            "let it check the owner `{{ value }}`, or remove `attempts`",
-        ));
-    }
+fn offered(spec: &ModelSpec, load: &RequestSpec) -> Vec<Offered> {
+    let all = spec.functions().zip(&spec.operations).zip(&load.requests);
+    all.map(|((function, operation), request)| Offered {
+        name: function.name,
+        has_key: has_placeholder(request, "key") || request.body_file.is_some(),
+        has_value: has_placeholder(request, "value") || has_placeholder(request, "captured"),
+        captures: operation.capture.is_some(),
+    })
+    .collect()
+}
+
+fn refuse_read_backs(service: &Service, name: &str) -> Result<(), TrialError> {
     if let Some(check) = service.checks_of(name, true).next() {
         return Err(TrialError::input(
             format!(
@@ -105,91 +116,90 @@ impl<'a> ModelLoad<'a> {
             .zip(experiment.loads.iter().map(|load| &load.name))
         {
             let Some(spec) = &own.model else { continue };
-            let has = |function, name| {
-                spec.position(function).map(|at| {
-                    has_placeholder(&own.requests[at], name) || own.requests[at].body_file.is_some()
-                })
-            };
-            let lacks_key = [Function::Enqueue, Function::Dequeue, Function::Acquire]
-                .into_iter()
-                .find(|function| has(*function, "key") == Some(false));
-            let is_alone = spec.keys == 1 && service.loads.len() == 1;
-            if let Some(function) = lacks_key.filter(|function| {
-                !is_alone || (*function != Function::Acquire && initial != InitialState::Empty)
-            }) {
-                return Err(TrialError::input(
-                    format!(
-                        "`{}` of the load `{name}` does not send `{{{{ key }}}}`",
-                        function.name()
-                    ),
-                    "a fixed name needs `keys = 1` and a single load, and for a queue a program that starts empty in `{{ folder }}`",
-                ));
-            }
-            let names_owner = spec.position(Function::Release).is_some_and(|at| {
-                ["value", "captured"]
-                    .iter()
-                    .any(|name| has_placeholder(&own.requests[at], name))
+            let generator = spec.model.generator(&Workload {
+                name: name.clone(),
+                operations: offered(spec, own),
+                keys: spec.keys,
+                writes_per_key: spec.writes_per_key,
+                values: spec.values,
+                hold: nanos(spec.hold),
+                users: plan.loads[usize::from(load)].pattern.users(),
+                is_spread: spread_nodes(service) > 1,
+                is_alone: service.loads.len() == 1,
+                starts_empty: initial == InitialState::Empty,
+                has_retries: service.connection.attempts > 1,
             });
-            refuse_hazards(service, name, spec, names_owner)?;
-            let extractors = spec.operations.iter().zip(0..).map(|(operation, ordinal)| {
+            let generator = generator.map_err(|refusal| TrialError::input(refusal.message, refusal.help))?;
+            refuse_read_backs(service, name)?;
+            let operations = spec.operations.iter().zip(spec.functions());
+            let extractors = operations.zip(0..).map(|((operation, function), ordinal)| {
                 let commands = loads
                     .request(RequestPosition { load, ordinal, n: 0 })
                     .bound
                     .commands()
                     .len();
-                let bound = Extractors::bind(operation, service.syntax(), commands, &model_scope(own, scope));
-                bound.map_err(|error| {
-                    flawed(
-                        &format!("`{}` of the load `{name}`", operation.function.name()),
-                        error,
-                    )
-                })
+                let bound = Extractors::bind(
+                    operation,
+                    function,
+                    service.syntax(),
+                    commands,
+                    &model_scope(own, scope),
+                );
+                bound.map_err(|error| flawed(&format!("`{}` of the load `{name}`", function.name), error))
             });
-            let lock = match spec.model {
-                Model::Lock { lease } => Some(contention::Settings {
-                    keys: spec.keys,
-                    is_keyed: lacks_key.is_none(),
-                    hold: nanos(spec.hold),
-                    lease,
-                    users: plan.loads[usize::from(load)].pattern.users(),
-                    is_spread: spread_nodes(service) > 1,
-                }),
-                _ => None,
-            };
-            let timeline = Timeline::new(plan, load, own.think, nanos(spec.hold));
+            let timeline = timeline::of(plan, load, own.think, nanos(spec.hold));
             all.push(Self {
                 plan,
                 service,
-                lock,
                 grace: service.late_grace(spec, plan.phases.drain),
                 load,
                 loads,
                 spec,
                 extractors: extractors.collect::<Result<_, _>>()?,
                 prefix: format!("k{:010x}", Stream::new(0, &loads.tag, name).word() >> 24),
-                names_owner,
-                generator: Mutex::new(Generator::new(spec, timeline)),
+                state: Mutex::new(State {
+                    generator,
+                    timeline,
+                    now: 0,
+                    next_number: 0,
+                    was_last_unanswered: false,
+                }),
             });
         }
         Ok(all)
     }
 
-    fn generator(&self) -> MutexGuard<'_, Generator> {
-        self.generator.lock().unwrap_or_else(PoisonError::into_inner)
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Asks the generator on behalf of `user`. The time never goes back, so 0 stands for the latest one.
+    fn ask<T>(
+        &self,
+        user: Option<u32>,
+        now: u64,
+        ask: impl FnOnce(&mut dyn Generator, Moment<'_>) -> T,
+    ) -> T {
+        let state = &mut *self.state();
+        state.now = state.now.max(now);
+        ask(
+            &mut *state.generator,
+            Moment {
+                timeline: &state.timeline,
+                now: state.now,
+                user: user.unwrap_or(u32::MAX),
+            },
+        )
     }
 
     /// Notes that `count` faults have ended so far.
     pub(crate) fn on_faults_ended(&self, count: usize) {
-        self.generator().timeline.ended = count;
-    }
-
-    fn has(&self, function: Function) -> bool {
-        self.spec.position(function).is_some()
+        self.state().timeline.ended = count;
     }
 
     /// The index of the operation. A transaction that consists of several counts as the first.
     fn index(&self, call: &Call) -> usize {
-        self.spec.position(call.function).unwrap_or(0)
+        self.spec.position(call.function.name).unwrap_or(0)
     }
 
     fn which(&self, call: &Call, n: u32) -> RequestPosition {
@@ -206,28 +216,34 @@ impl<'a> ModelLoad<'a> {
 
     /// The operations whose commands make up the request of `call`.
     fn parts(&self, call: &Call) -> Vec<Call> {
-        if self.has(call.function) {
+        if self.spec.position(call.function.name).is_some() {
             return vec![call.clone()];
         }
-        let frame = |function| self.has(function).then(|| Call::new(function, 0, 0));
-        frame(Function::Begin)
+        let frame = |name| {
+            self.spec
+                .functions()
+                .find(|function| function.name == name)
+                .map(Call::bare)
+        };
+        frame("begin")
             .into_iter()
             .chain(call.steps.iter().cloned())
-            .chain(frame(Function::Commit))
+            .chain(frame("commit"))
             .collect()
     }
 
     fn with_values<T>(&self, call: &Call, n: u32, with: impl FnOnce(&Values<'_>) -> T) -> T {
         let key = |key| format!("{}-{key}", self.prefix);
-        let value = match call.function {
-            Function::Transaction => call.micro_ops(|number| key(number).into()).to_string(),
-            _ => call.value.to_string(),
+        let cell = |name: &&str| {
+            let json = match *name {
+                "key" => return Cell::new(key(call.key), CellType::String),
+                "value" if call.steps.is_empty() => call.value.to_string(),
+                "value" => call.micro_ops(|number| key(number).into()).to_string(),
+                name => call.operand(name).unwrap_or(0).to_string(),
+            };
+            Cell::new(json, CellType::Json)
         };
-        let variables = &[
-            Cell::new(key(call.key), CellType::String),
-            Cell::new(value, CellType::Json),
-            Cell::new(call.expected.to_string(), CellType::Json),
-        ];
+        let variables = &variables().iter().map(cell).collect::<Vec<_>>();
         self.loads.values(self.which(call, n), |values| {
             with(&Values {
                 variables,
@@ -262,14 +278,28 @@ impl<'a> ModelLoad<'a> {
         })
     }
 
-    /// The record of request `n`, and what its response shows.
-    fn complete(
+    /// Tells the generator how request `n` ended at `now`, and returns what follows it.
+    fn observe(
         &self,
         call: &Call,
         n: u32,
         client: Option<u32>,
-        exchange: &Exchange,
-    ) -> (RequestRecord, Option<Reply>) {
+        ended: &Ended,
+        now: u64,
+    ) -> Option<(Call, u64)> {
+        let mut state = self.state();
+        state.next_number = state.next_number.max(n + 1);
+        state.was_last_unanswered = ended.reply.is_none();
+        drop(state);
+        self.ask(client, now, |generator, at| {
+            let (next, pause) = generator.observe(at, call, ended)?;
+            // The generator counts a pause from its own time, which may be later.
+            Some((next, if pause > 0 { pause + (at.now - now) } else { 0 }))
+        })
+    }
+
+    /// The record of request `n`, and what its response shows.
+    fn complete(&self, call: &Call, n: u32, client: Option<u32>, exchange: &Exchange) -> Attempt {
         let (loads, sent) = (self.loads, &exchange.sent);
         let (done, _) = self.with_values(call, n, |values| {
             completion(loads, loads.load(self.load), self.request(call), values, exchange)
@@ -299,9 +329,17 @@ impl<'a> ModelLoad<'a> {
             }
             _ => None,
         };
-        let has_failed = done.outcome == Outcome::Fail;
-        self.generator()
-            .observe(call, n, reply.as_ref(), has_failed, sent.last_byte_ns);
+        let ended = Ended {
+            reply,
+            has_failed: done.outcome == Outcome::Fail,
+            has_response: done.status.is_some(),
+            may_be_temporary: done.status.is_some_and(Status::may_be_temporary),
+            repeats: done.attempts.saturating_sub(1) * u32::from(done.may_repeat),
+            sent: sent.sent_ns,
+            node: sent.node,
+        };
+        let next = self.observe(call, n, client, &ended, sent.last_byte_ns);
+        let reply = ended.reply;
         // For metrics a late completion is a timeout; only the model learns its result.
         let timed_out = client.and_then(|_| self.timed_out(sent));
         if let Some(timed_out) = &timed_out {
@@ -316,23 +354,26 @@ impl<'a> ModelLoad<'a> {
             });
         }
         op.node = sent.node;
-        if matches!(self.spec.model, Model::Append { .. }) {
-            call.function.name().clone_into(&mut op.function);
+        if self.spec.model.kind().has_transactions {
+            call.function.name.clone_into(&mut op.function);
         } else {
             op.step = Some(self.index(call) as u16);
         }
-        if let Some(input) = call.input(client) {
-            let is_open = call.function == Function::Dequeue
+        if let Some(f) = call.function.recorded_as {
+            let is_open = call.function.consumes()
                 && self.service.has_driver()
                 && (sent.indeterminate || sent.failure == Some(Failure::Timeout));
             op.input = Some(Box::new(json!(ModelInput {
                 until: timed_out.map(|_| sent.last_byte_ns),
                 is_open,
-                ..input
+                f: f.to_owned(),
+                key: call.steps.is_empty().then_some(call.key),
+                value: self.spec.model.argument(call),
+                client: client.map(u64::from),
+                since: call.since,
+                is_final: false,
             })));
-            done.output = reply
-                .as_ref()
-                .map(|reply| Box::new(json!(reply.output(call, self.spec.model))));
+            done.output = reply.as_ref().map(|reply| Box::new(json!(output(call, reply))));
         }
         let parts = self.parts(call).into_iter();
         let sent: Vec<_> = parts
@@ -342,6 +383,16 @@ impl<'a> ModelLoad<'a> {
             request: sent.join("; "),
             response: describe(exchange, self.request(call)),
         });
-        (record, reply)
+        Attempt { record, reply, next }
+    }
+}
+
+fn output(call: &Call, reply: &Reply) -> ModelOutput {
+    if reply.is_applied {
+        reply
+            .result(call)
+            .map_or(ModelOutput::Applied, ModelOutput::Value)
+    } else {
+        ModelOutput::NotApplied
     }
 }

@@ -3,6 +3,7 @@
 //! The status decides first. Checks come after it and can only make the outcome worse, unless one names the status as expected.
 //! What Tally cannot decode or evaluate is undecided: neither a success nor the service's fault.
 
+use std::sync::PoisonError;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -385,7 +386,7 @@ fn checked(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_>) -> (
     let judge = |took| {
         let judged = request.decode(response, took, |decoded| {
             let count = check.count.as_ref().map(|count| count.count(decoded, values));
-            weigh(check.that.judge(decoded, values), count)
+            weigh(judge_read_back(check, decoded, values), count)
         });
         judged.unwrap_or_else(|why| (Found::Unknown, why))
     };
@@ -393,6 +394,23 @@ fn checked(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_>) -> (
         // A slow response is no wrong value.
         (Found::Changed, why) if judge(Duration::ZERO).0 == Found::Kept => (Found::Unknown, why),
         judged => judged,
+    }
+}
+
+/// The absence of a header says something about a write only if the service is known to send that header.
+fn judge_read_back(check: &ReadBackCheck, view: &ResponseView<'_>, values: &Values<'_>) -> CheckOutcome {
+    let mut unseen = check
+        .unseen_headers
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner);
+    unseen.retain(|name| view.header(name).is_none());
+    match (check.that.judge(view, values), unseen.first()) {
+        (CheckOutcome::Gone(_) | CheckOutcome::Failed(_), Some(name))
+            if !check.that.fails_regardless(&unseen, view, values) =>
+        {
+            CheckOutcome::Undecided(format!("no response has had the header `{name}`"))
+        }
+        (judged, _) => judged,
     }
 }
 

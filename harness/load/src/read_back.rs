@@ -6,6 +6,7 @@ mod control;
 mod network;
 mod overwrites;
 mod reuse;
+mod rounds;
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -23,9 +24,8 @@ use crate::scenario::read_back as scenario;
 use control::EmptyReply;
 pub(crate) use network::Network;
 use overwrites::Overwrites;
+pub(crate) use rounds::Round;
 
-/// The pause between two rounds doubles from the first of these to the second.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(2));
 /// The most writes of a load that are read back after one fault.
 const RECENT: usize = 10_000;
 /// How often in a row a write that was missed must be found, if Tally cannot choose the node: behind a load balancer, one hit may
@@ -262,38 +262,46 @@ impl Reader<'_> {
             conclusive: Cell::new(self.transport.now()),
             ..Progress::default()
         };
-        let (stop, mut pause) = (|| self.must_stop(pass, &progress), PAUSES.0);
-        while !open.is_empty() && !stop() {
-            // Hits are confirmed at once, in a round of their own.
-            let confirms = open.iter().any(|pending| pending.was_hit);
-            let mut is_silent = !confirms;
-            for group in open.chunk_by_mut(|a, b| (a.node, a.was_hit) == (b.node, b.was_hit)) {
-                if group[0].was_hit == confirms && !stop() {
-                    is_silent &= self.round(pass, group, &progress)?;
-                }
-            }
-            let is_stuck = open.iter().all(|pending| !pending.was_read);
-            open.retain(|pending| !pending.is_settled);
-            // A round that was cut short goes on where it stopped.
-            open.sort_by_key(|pending| (pending.node, pending.was_hit, pending.was_read));
-            for pending in &mut open {
-                pending.was_read = false;
-            }
-            if scenario::log_in_again(self.loads, self.cx)? {
-                progress.conclusive.set(self.transport.now());
-                continue;
-            }
-            let now = self.transport.now();
-            if open.is_empty() || ((is_silent || is_stuck) && now >= pass.deadline) {
-                break;
-            }
-            if is_stuck || open.iter().all(|pending| !pending.was_hit) {
-                let left = Duration::from_nanos(pass.deadline.saturating_sub(now));
-                self.transport
-                    .sleep(if left.is_zero() { PAUSES.0 } else { pause.min(left) }, &stop);
-                pause = (pause * 2).min(PAUSES.1);
-            }
+        if open.is_empty() {
+            return Ok(Vec::new());
         }
+        let stop = || self.must_stop(pass, &progress);
+        self.in_rounds(
+            &|| (pass.progress)(progress.settled.get(), progress.total),
+            || {
+                // Hits are confirmed at once, in a round of their own.
+                let confirms = open.iter().any(|pending| pending.was_hit);
+                let mut is_silent = !confirms;
+                for group in open.chunk_by_mut(|a, b| (a.node, a.was_hit) == (b.node, b.was_hit)) {
+                    if group[0].was_hit == confirms && !stop() {
+                        is_silent &= self.round(pass, group, &progress)?;
+                    }
+                }
+                let is_stuck = open.iter().all(|pending| !pending.was_read);
+                open.retain(|pending| !pending.is_settled);
+                // A round that was cut short goes on where it stopped.
+                open.sort_by_key(|pending| (pending.node, pending.was_hit, pending.was_read));
+                for pending in &mut open {
+                    pending.was_read = false;
+                }
+                if scenario::log_in_again(self.loads, self.cx)? {
+                    progress.conclusive.set(self.transport.now());
+                    return Ok(Round::Again);
+                }
+                let now = self.transport.now();
+                Ok(
+                    if open.is_empty() || ((is_silent || is_stuck) && now >= pass.deadline) {
+                        Round::Done
+                    } else if is_stuck || open.iter().all(|pending| !pending.was_hit) {
+                        Round::Wait {
+                            deadline: pass.deadline,
+                        }
+                    } else {
+                        Round::Again
+                    },
+                )
+            },
+        )?;
         Ok(progress.kept.take())
     }
 

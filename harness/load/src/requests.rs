@@ -46,6 +46,8 @@ pub(crate) struct ReadBackCheck {
     pub(crate) is_constant: bool,
     /// Whether it searches the same response for every write, so that a failure is an absence.
     pub(crate) is_listing: bool,
+    /// The headers that it reads, and that no response has had so far.
+    pub(crate) unseen_headers: std::sync::Mutex<Vec<String>>,
 }
 
 impl ReadBackCheck {
@@ -81,7 +83,9 @@ impl ReadBackCheck {
             .chain(check.that.names())
             .chain(after.count.iter().flat_map(|count| count.names()))
             .collect();
+        let that = check.that.bind(scope)?;
         Ok(Some(Self {
+            unseen_headers: that.headers().into(),
             item: item.flat_map(Template::names).cloned().collect(),
             is_constant: names.iter().all(is_fixed),
             is_listing: after.request.templates().flat_map(Template::names).all(is_fixed)
@@ -93,7 +97,7 @@ impl ReadBackCheck {
             on_all_nodes: after.on_all_nodes,
             within: after.within.unwrap_or(plan.phases.drain),
             request: PreparedRequest::new(&after.request, service, scope, authority)?,
-            that: check.that.bind(scope)?,
+            that,
             count: after.count.as_ref().map(|count| count.bind(scope)).transpose()?,
         }))
     }
@@ -360,7 +364,7 @@ fn holds<'a>(
 pub(crate) fn model_scope(spec: &RequestSpec, scope: &Scope) -> Scope {
     let mut scope = scope.clone();
     if spec.model.is_some() {
-        (scope.variables, scope.captures) = (["key", "value", "expected"].map(str::to_owned).into(), true);
+        (scope.variables, scope.captures) = (spec.file_variables(0), true);
     }
     scope
 }

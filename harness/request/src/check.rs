@@ -2,6 +2,7 @@
 
 mod evaluate;
 mod expected;
+mod headers;
 mod parse;
 mod vacuity;
 mod value;

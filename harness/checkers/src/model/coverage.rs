@@ -1,6 +1,6 @@
 //! What has to occur in a load with a model for its pass to mean something.
 
-use tally_consistency::{Delivery, Model, Operation, Outcome, Report, exposure};
+use tally_consistency::{Exposure, Operation, Outcome, Report, exposure};
 use tally_history::{Coverage, Doubt};
 
 use super::recorded::Recorded;
@@ -12,50 +12,28 @@ const EARLY: i64 = SECOND / 4;
 /// This many writes in a row must have been in vain before a service counts as having stopped accepting them.
 const STALLED_WRITES: usize = 3;
 
-const LONGER: &str = "raise `rate` or lengthen the run, and check the causes of the failures";
-const CONCURRENT: &str = "raise `rate`, or use several `users` with little `think` time";
-
 /// The situations that test the model of `recorded`, whose check `found` no violation.
 pub(super) fn of(recorded: &Recorded, found: &Report, trial: &Trial<'_>) -> Vec<Coverage> {
-    let (model, exposure) = (recorded.history.model(), exposure(&recorded.history));
-    let (retained, remedy) = match model {
-        Model::Register => ("writes that were read back", LONGER),
-        Model::Set { .. } => ("adds that were read back", LONGER),
-        Model::Append { .. } => ("appends that were read back", LONGER),
-        Model::Queue { .. } => ("deliveries", LONGER),
-        Model::Lock { lease: None } => ("acquires while another client held the lock", CONCURRENT),
-        Model::Lock { .. } => (
-            "acquires while another client held the lock",
-            "send several requests per `lease`: raise `rate`, or use several `users`",
-        ),
-    };
+    let exposure = exposure(&recorded.history);
     let mut all = vec![Coverage::required(
-        retained,
+        exposure.name,
         exposure.retained.len() as u64,
-        remedy,
+        exposure.remedy,
     )];
-    all.extend(across_faults(recorded, &exposure.retained, trial));
-    all.extend(exposure.races.map(|count| match model {
-        Model::Set { .. } => Coverage::required("reads soon after an add", count, LONGER),
-        Model::Queue { .. } => Coverage::required("deliveries ahead of a younger element", count, LONGER),
-        _ => Coverage::required("concurrent transactions on a key", count, CONCURRENT),
-    }));
+    all.extend(across_faults(recorded, &exposure, trial));
     let contract = trial
         .contract
         .loads
         .iter()
         .find(|load| load.name == recorded.load);
     let has = |verb: &str| contract.is_some_and(|load| load.steps.iter().any(|step| step == verb));
-    for (situation, verb, outcome) in [
-        ("applied cas operations", "cas", Outcome::Ok),
-        ("rejected cas operations", "cas", Outcome::Mismatch),
-        ("deletes", "delete", Outcome::Ok),
-        ("releases", "release", Outcome::Ok),
-    ] {
-        let ops = recorded.history.operations().iter();
-        let own = ops.filter(|op| op.outcome == outcome && op.verb() == verb);
-        all.extend(has(verb).then(|| Coverage::required(situation, own.count() as u64, LONGER)));
-    }
+    let required = exposure
+        .situations
+        .iter()
+        .filter(|situation| situation.operation.is_none_or(has));
+    all.extend(
+        required.map(|situation| Coverage::required(situation.name, situation.count, situation.remedy)),
+    );
     all.extend(
         (found.undelivered > 0).then(|| Coverage::optional("elements never delivered", found.undelivered)),
     );
@@ -63,7 +41,7 @@ pub(super) fn of(recorded: &Recorded, found: &Report, trial: &Trial<'_>) -> Vec<
 }
 
 /// How much the service was seen to keep across the fault that was tested least.
-fn across_faults(recorded: &Recorded, retained: &[(i64, i64)], trial: &Trial<'_>) -> Option<Coverage> {
+fn across_faults(recorded: &Recorded, exposure: &Exposure, trial: &Trial<'_>) -> Option<Coverage> {
     let model = recorded.history.model();
     let written = recorded
         .history
@@ -71,7 +49,7 @@ fn across_faults(recorded: &Recorded, retained: &[(i64, i64)], trial: &Trial<'_>
         .iter()
         .filter(|op| op.is_acknowledged_write());
     let first = written.map(|op| op.end).min()?;
-    let (mut starts, mut ends): (Vec<_>, Vec<_>) = retained.iter().copied().unzip();
+    let (mut starts, mut ends): (Vec<_>, Vec<_>) = exposure.retained.iter().copied().unzip();
     starts.sort_unstable();
     ends.sort_unstable();
     let counts = trial.faults_under_load().filter_map(|fault| {
@@ -87,20 +65,11 @@ fn across_faults(recorded: &Recorded, retained: &[(i64, i64)], trial: &Trial<'_>
         };
         let count = starts.partition_point(|start| *start < before);
         let count = count.saturating_sub(ends.partition_point(|end| *end <= begin));
-        let is_optional = match model {
-            Model::Queue { delivery, .. } => delivery == Delivery::AtMostOnce,
-            // A lease that may well expire during the outage leaves nothing to keep.
-            Model::Lock { lease: Some(lease) } => lease as i64 / 2 < (healed - begin).saturating_add(SECOND),
-            _ => false,
-        };
+        let is_optional = !model.must_retain(healed - begin);
         Some((is_optional, count as u64, &fault.name))
     });
     let (is_optional, count, name) = counts.min()?;
-    let situation = match model {
-        Model::Lock { .. } => format!("acquires of a lock held across the fault `{name}`"),
-        Model::Queue { .. } => format!("elements queued across the fault `{name}`"),
-        _ => format!("writes from before the fault `{name}` read after it"),
-    };
+    let situation = exposure.across.replace("FAULT", &format!("the fault `{name}`"));
     Some(if is_optional {
         Coverage::optional(situation, count)
     } else {
@@ -116,7 +85,7 @@ pub(super) fn stall(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
         return None;
     }
     let (history, ops) = (&recorded.history, recorded.history.operations());
-    if matches!(history.model(), Model::Lock { .. }) {
+    if history.model().kind().has_holders {
         let mut locks = history.by_key().into_iter();
         return locks.find_map(|own| {
             stall_of(
@@ -135,7 +104,7 @@ fn stall_of(ops: &[&Operation], recorded: &Recorded, trial: &Trial<'_>) -> Optio
     let last = writes()
         .filter(|op| op.outcome == Outcome::Ok)
         .max_by_key(|op| op.end)?;
-    let is_lock = matches!(recorded.history.model(), Model::Lock { .. });
+    let is_lock = recorded.history.model().kind().has_holders;
     let mut releases = ops.iter().filter(|op| is_release(op) && op.client == last.client);
     let free = if is_lock {
         releases.find(|op| op.start >= last.end)?.start

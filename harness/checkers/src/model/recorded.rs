@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 use serde_json::Value;
-use tally_consistency::{Entry, History, Model, Outcome as ModelOutcome};
+use tally_consistency::{Entry, History, Outcome as ModelOutcome};
 use tally_history::{
-    Contract, Doubt, FINAL_READS, Line, ModelInput, ModelOutput, Observed, Outcome, Plugin, RegisterOp,
-    RequestRecord, Result, Tail, TrialReader, read_history,
+    Contract, Doubt, FINAL_READS, ModelInput, ModelOutput, Outcome, RequestRecord, Result, TrialReader,
 };
 
 /// The history of one load.
@@ -46,14 +45,16 @@ impl Recorded {
     /// A mistake in `applied` or `value` would make a correct service look as if it lost or invented every write.
     fn suspicion(&self) -> Option<Doubt> {
         let (load, history) = (&self.load, &self.history);
-        let has_read = matches!(history.model(), Model::Lock { .. })
-            || history.operations().iter().any(|op| op.has_read_a_value());
+        let has_read = history.model().has_plausible_reads(history);
         let (cause, key) = match self.applied.iter().find(|(_, is_applied)| !**is_applied) {
             Some((function, _)) => (
                 format!("no `{function}` of the load `{load}` was applied"),
                 "applied",
             ),
-            None if !has_read => (format!("no read of the load `{load}` returned a value"), "value"),
+            None if !has_read => (
+                format!("no read of the load `{load}` returned a value that reflects its writes"),
+                "value",
+            ),
             None => return None,
         };
         Some(Doubt {
@@ -137,7 +138,7 @@ impl Recordings {
     }
 }
 
-fn push(
+pub(super) fn push(
     history: &mut History,
     record: &RequestRecord,
     key: Value,
@@ -162,7 +163,9 @@ fn push(
         is_final: input.is_final,
     };
     if done.may_repeat {
-        (1..done.attempts).try_for_each(|_| history.push(&entry))?;
+        // A redirect can repeat a declared write within one attempt.
+        let attempts = done.attempts.max(if op.register.is_some() { 2 } else { 1 });
+        (1..attempts).try_for_each(|_| history.push(&entry))?;
     }
     match output {
         Some(ModelOutput::Value(value)) => (entry.outcome, entry.value) = (ModelOutcome::Ok, value),
@@ -172,52 +175,4 @@ fn push(
         None => {}
     }
     history.push(&entry)
-}
-
-/// Adds a request of a load with `reads` or `writes`.
-fn push_declared(history: &mut History, record: &RequestRecord) {
-    let (f, key, value, output) = match &record.op.register {
-        None => return,
-        Some(RegisterOp::Write { key, value }) => (
-            "write",
-            key,
-            value.as_str().into(),
-            record.done.is_acknowledged().then_some(ModelOutput::Applied),
-        ),
-        Some(RegisterOp::Read { key }) => {
-            let value = record.done.observed.as_ref().map(|observed| match observed {
-                Observed::Absent => Value::Null,
-                Observed::Value(value) => value.as_str().into(),
-            });
-            ("read", key, Value::Null, value.map(ModelOutput::Value))
-        }
-    };
-    let input = ModelInput {
-        f: f.to_owned(),
-        value,
-        ..ModelInput::default()
-    };
-    let pushed = push(history, record, key.as_str().into(), input, output);
-    debug_assert!(pushed.is_ok(), "a register takes any value");
-}
-
-/// The name and history of each load with a model, and whether it is misread; and the history of all `reads` and `writes`.
-pub(crate) fn histories(
-    reader: &TrialReader,
-    plugins: &[&dyn Plugin],
-) -> Result<(Vec<(String, History, bool)>, History)> {
-    let contract = reader.contract()?.unwrap_or_default();
-    let (mut recordings, mut declared) = (
-        Recordings::open(reader, &contract)?,
-        History::new(Model::Register),
-    );
-    let tail = read_history(&reader.history_path(), plugins, |line| {
-        if let Line::Request(record) = line {
-            recordings.add(record);
-            push_declared(&mut declared, record);
-        }
-    })?;
-    let recorded = recordings.close(tail != Tail::Clean).into_iter();
-    let recorded = recorded.map(|recorded| (recorded.load, recorded.history, recorded.is_misread));
-    Ok((recorded.collect(), declared))
 }

@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use clap::Args;
+use clap::builder::PossibleValuesParser;
 use serde_json::{Value, json};
 use tally_checkers::{Options, check_history, model_example, model_result};
 use tally_consistency::jepsen::{self, Conventions, Imported, Origin};
-use tally_consistency::{Delivery, Isolation, Model};
+use tally_consistency::{AnyModel, KINDS, Promises};
 use tally_history::{Doubt, Effect, FaultRecord, Validity};
 use tally_output::{Exit, Output};
 use tally_reports::chart::Clock;
@@ -24,7 +25,7 @@ const MAX_FILE: u64 = 2 << 30;
 #[command(next_help_heading = "Histories in files")]
 pub(crate) struct HistoryFlags {
     /// Check files with Jepsen's histories (EDN, JSON or log lines) against this model, instead of runs.
-    #[arg(long, requires = "runs", conflicts_with = "audit_all", value_parser = ["register", "set", "queue", "lock", "append"])]
+    #[arg(long, requires = "runs", conflicts_with = "audit_all", value_parser = PossibleValuesParser::new(KINDS.iter().map(|kind| kind.name)))]
     pub(crate) model: Option<String>,
     /// append: the promised isolation level. Default: serializable.
     #[arg(long, value_name = "LEVEL", value_parser = ["read-committed", "snapshot-isolation", "serializable", "strict-serializable"])]
@@ -35,10 +36,10 @@ pub(crate) struct HistoryFlags {
     /// queue: elements are delivered in order.
     #[arg(long)]
     fifo: bool,
-    /// set: every read contains what was acknowledged before it, not just the last read.
+    /// set, counter: every read contains what was acknowledged before it, not just the last read.
     #[arg(long)]
     read_your_writes: bool,
-    /// register: the value that each key starts with. Default: none.
+    /// register: the value that each key starts with. Default: none. bank: the total. Default: the most frequent one.
     #[arg(long, value_name = "VALUE")]
     initial: Option<String>,
     /// register: a read of nil says nothing, instead of saying that the key is empty.
@@ -63,66 +64,70 @@ fn page(text: &str) -> Result<PathBuf, &'static str> {
 
 impl HistoryFlags {
     /// The model, or the first flag that belongs to another.
-    pub(super) fn model(&self) -> Result<Option<Model>, String> {
-        let flags = [
-            ("isolation", "append", self.isolation.is_some()),
-            ("delivery", "queue", self.delivery.is_some()),
-            ("fifo", "queue", self.fifo),
-            ("read-your-writes", "set", self.read_your_writes),
-            ("initial", "register", self.initial.is_some()),
-            ("nil-is-unknown", "register", self.nil_is_unknown),
-            ("failed-cas-is-mismatch", "register", self.failed_cas_is_mismatch),
+    pub(super) fn model(&self) -> Result<Option<AnyModel>, String> {
+        let taking = |key| {
+            KINDS
+                .iter()
+                .filter(|kind| kind.takes(key))
+                .map(|kind| kind.name)
+                .collect()
+        };
+        let flags: [(_, Vec<&str>, _); 7] = [
+            ("isolation", taking("isolation"), self.isolation.is_some()),
+            ("delivery", taking("delivery"), self.delivery.is_some()),
+            ("fifo", taking("fifo"), self.fifo),
+            (
+                "read-your-writes",
+                taking("read_your_writes"),
+                self.read_your_writes,
+            ),
+            ("initial", vec!["register", "bank"], self.initial.is_some()),
+            ("nil-is-unknown", vec!["register"], self.nil_is_unknown),
+            (
+                "failed-cas-is-mismatch",
+                vec!["register"],
+                self.failed_cas_is_mismatch,
+            ),
         ];
-        let name = self.model.as_deref();
-        if let Some((flag, model, _)) = flags
+        let name = self.model.as_deref().unwrap_or_default();
+        if let Some((flag, models, _)) = flags
             .iter()
-            .find(|(_, model, is_given)| *is_given && name != Some(model))
+            .find(|(_, models, is_given)| *is_given && !models.contains(&name))
         {
-            return Err(format!("--{flag} has no effect here: it needs `--model {model}`"));
+            return Err(format!(
+                "--{flag} has no effect here: it needs `--model {}`",
+                models.join("` or `")
+            ));
         }
-        Ok(name.map(|name| match name {
-            "register" => Model::Register,
-            "set" => Model::Set {
-                read_your_writes: self.read_your_writes,
-            },
-            "queue" => Model::Queue {
-                delivery: serde_json::from_value(json!(self.delivery)).unwrap_or(Delivery::AtLeastOnce),
-                fifo: self.fifo,
-                redelivers: false,
-            },
-            "lock" => Model::Lock { lease: None },
-            _ => Model::Append {
-                isolation: serde_json::from_value(json!(self.isolation)).unwrap_or(Isolation::Serializable),
-            },
-        }))
+        if name == "bank"
+            && self
+                .initial
+                .as_ref()
+                .is_some_and(|total| total.parse::<i64>().is_err())
+        {
+            return Err("--initial is the total of a bank, and must be an integer".to_owned());
+        }
+        Ok(AnyModel::named(name))
     }
 
     /// The `chosen` model, with the promises of an exported run wherever no flag states another.
-    fn promised(&self, chosen: Model, origin: Option<Origin>) -> Model {
-        let Some(mut model) = origin
+    fn promised(&self, chosen: AnyModel, origin: Option<Origin>) -> AnyModel {
+        let exported = origin
             .map(|origin| origin.model)
-            .filter(|model| model.name() == chosen.name())
-        else {
-            return chosen;
-        };
-        match (&mut model, chosen) {
-            (Model::Set { read_your_writes, .. }, _) => *read_your_writes |= self.read_your_writes,
-            (Model::Queue { delivery, fifo, .. }, Model::Queue { delivery: stated, .. }) => {
-                *fifo |= self.fifo;
-                if self.delivery.is_some() {
-                    *delivery = stated;
-                }
-            }
-            (Model::Append { .. }, _) if self.isolation.is_some() => return chosen,
-            _ => {}
-        }
-        model
+            .filter(|model| model.kind().name == chosen.kind().name);
+        exported.unwrap_or(chosen).with(&Promises {
+            read_your_writes: self.read_your_writes,
+            delivery: serde_json::from_value(json!(self.delivery)).ok(),
+            fifo: self.fifo,
+            isolation: serde_json::from_value(json!(self.isolation)).ok(),
+            ..Promises::default()
+        })
     }
 }
 
 pub(super) fn run(
     files: &[String],
-    model: Model,
+    model: AnyModel,
     flags: &HistoryFlags,
     options: &Options,
     output: &Output,

@@ -66,8 +66,7 @@ impl Service {
     /// How long after `timeout` a completion of `model` is still awaited. A driver is not told of a timeout, so the element of a
     /// late dequeue would otherwise never be seen or acknowledged.
     pub fn late_grace(&self, model: &crate::ModelSpec, drain: std::time::Duration) -> std::time::Duration {
-        let is_queue = model.position(crate::ModelFunction::Dequeue).is_some();
-        drain * u32::from(is_queue && self.has_driver() && self.connection.attempts == 1)
+        drain * u32::from(model.consumes() && self.has_driver() && self.connection.attempts == 1)
     }
 
     /// Reports `key` of `table` unless the load goes to a cluster.

@@ -1,12 +1,15 @@
 //! `model` in `[[load]]`: the file says how each operation is sent, and Tally generates the operations.
 
+mod declared;
+
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tally_consistency::{Delivery, Isolation, Model};
+use tally_consistency::{AnyModel, Class, Delivery, Function, Isolation, Promises, variables};
 use tally_history::Metric;
 use tally_request::{Check, Name, Request, Syntax, Template};
 
+pub(super) use self::declared::FunctionKeys;
 use super::content::Content;
 use crate::diagnose::Diagnostics;
 use crate::document::Value;
@@ -17,7 +20,7 @@ use crate::{choices, keys};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ModelSpec {
     /// The model, with what the service promises.
-    pub model: Model,
+    pub model: AnyModel,
     /// One for each of the load's requests.
     pub operations: Vec<OperationSpec>,
     /// How many keys are in use at a time.
@@ -33,8 +36,8 @@ pub struct ModelSpec {
 /// How to read the response to an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OperationSpec {
-    /// What it does.
-    pub function: Function,
+    /// The name of its [`Function`].
+    pub function: String,
     /// Extracts its result.
     pub value: Option<Check>,
     /// Whether it took effect.
@@ -45,7 +48,7 @@ pub struct OperationSpec {
 
 impl ModelSpec {
     /// The index of an operation, and of its request.
-    pub fn position(&self, function: Function) -> Option<usize> {
+    pub fn position(&self, function: &str) -> Option<usize> {
         self.operations
             .iter()
             .position(|operation| operation.function == function)
@@ -53,114 +56,35 @@ impl ModelSpec {
 
     /// Whether its checker can count `metric`.
     pub(crate) fn detects(&self, metric: Metric) -> bool {
-        match (self.model, metric) {
-            (Model::Register | Model::Lock { .. }, metric) => metric == Metric::Conflicting,
-            (Model::Queue { delivery, .. }, Metric::Lost) => delivery != Delivery::AtMostOnce,
-            (Model::Queue { delivery, .. }, Metric::Duplicated) => delivery != Delivery::AtLeastOnce,
-            (Model::Queue { fifo, .. }, Metric::Conflicting) => fifo,
-            (Model::Set { read_your_writes }, Metric::Conflicting) => read_your_writes,
-            _ => true,
-        }
+        self.model.detects(match metric {
+            Metric::Lost => Class::Lost,
+            Metric::Duplicated => Class::Duplicated,
+            Metric::Wrong => Class::Wrong,
+            Metric::Conflicting => Class::Conflicting,
+            _ => return false,
+        })
+    }
+
+    /// The declaration of each operation.
+    pub fn functions(&self) -> impl Iterator<Item = &'static Function> {
+        self.operations
+            .iter()
+            .filter_map(|operation| self.model.kind().function(&operation.function))
+    }
+
+    /// Whether its reads take what they return.
+    pub fn consumes(&self) -> bool {
+        self.functions().any(Function::consumes)
     }
 
     /// The names under which results are reported.
     pub fn step_names(&self) -> Vec<String> {
-        match self.model {
-            Model::Append { .. } => Vec::new(),
-            _ => self
-                .operations
-                .iter()
-                .map(|operation| operation.function.name().to_owned())
-                .collect(),
-        }
+        let steps = self.functions().filter(|_| !self.model.kind().has_transactions);
+        steps.map(|function| function.name.to_owned()).collect()
     }
-}
-
-/// Declares each operation once: its key, its variant of [`Function`], its placeholders, and the keys of its table.
-macro_rules! functions {
-    ($($(#[doc = $help:literal])+ $key:ident: $variant:ident, $variables:expr, $results:expr;)+) => {
-        /// An operation of a model.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-        #[serde(rename_all = "lowercase")]
-        pub enum Function { $($(#[doc = $help])+ $variant,)+ }
-
-        impl Function {
-            /// Its key in `[[load]]`.
-            pub const fn name(self) -> &'static str {
-                match self { $(Self::$variant => stringify!($key),)+ }
-            }
-
-            /// The placeholders that its request may have. One that ends in `?` is optional.
-            const fn variables(self) -> &'static [&'static str] {
-                match self { $(Self::$variant => &$variables,)+ }
-            }
-
-            const fn results(self) -> &'static [&'static str] {
-                match self { $(Self::$variant => &$results,)+ }
-            }
-        }
-
-        keys! {
-            pub(crate) struct FunctionKeys in "[[load]]" { $($(#[doc = $help])+ $key: Option<Operation>;)+ }
-        }
-
-        impl FunctionKeys {
-            fn given(&self) -> Vec<(Function, &Operation)> {
-                [$((Function::$variant, &self.$key)),+].into_iter().filter_map(|(function, given)| Some((function, given.as_ref()?))).collect()
-            }
-        }
-    };
-}
-
-functions! {
-    /// register, set, append: reads the value or the elements of `{{ key }}`.
-    read: Read, ["key"], ["value"];
-    /// register: sets `{{ key }}` to `{{ value }}`.
-    write: Write, ["key", "value"], ["applied"];
-    /// register: sets `{{ key }}` to `{{ value }}` if it holds `{{ expected }}`.
-    cas: Cas, ["key", "value", "expected"], ["applied"];
-    /// register: removes `{{ key }}`.
-    delete: Delete, ["key"], ["applied"];
-    /// set: adds `{{ value }}` to `{{ key }}`.
-    add: Add, ["key", "value"], ["applied"];
-    /// queue: puts `{{ value }}` into `{{ key }}`.
-    enqueue: Enqueue, ["key?", "value"], ["applied"];
-    /// queue: takes one element from `{{ key }}`, or nothing if it is empty.
-    dequeue: Dequeue, ["key?"], ["value", "capture"];
-    /// queue: acknowledges the dequeued `{{ value }}`, which would otherwise be delivered again.
-    ack: Ack, ["key?", "value?"], [];
-    /// lock: is sent before each `acquire`, to create a lease or a session.
-    prepare: Prepare, ["key?", "value?"], ["capture"];
-    /// lock: takes `{{ key }}` for the owner `{{ value }}`.
-    acquire: Acquire, ["key?", "value?"], ["applied", "value", "capture"];
-    /// lock: is sent as soon as the lock is granted, to extend its lease.
-    renew: Renew, ["key?", "value?"], [];
-    /// lock: releases `{{ key }}`.
-    release: Release, ["key?", "value?"], [];
-    /// append: appends `{{ value }}` to the list `{{ key }}`, and creates it if necessary.
-    append: Append, ["key", "value"], [];
-    /// append: starts a transaction: `BEGIN ISOLATION LEVEL SERIALIZABLE`, `MULTI`.
-    begin: Begin, [], [];
-    /// append: ends a transaction: `COMMIT`, `EXEC`.
-    commit: Commit, [], [];
-    /// append: sends a whole transaction, instead of `read` and `append`. `{{ value }}` is its steps as JSON.
-    transaction: Transaction, ["value"], ["value", "applied"];
 }
 
 choices! {
-    pub(crate) enum ModelKind {
-        /// Reads, writes, compare-and-sets and deletes of each key are linearizable.
-        Register = "register",
-        /// Elements that were added are found, once, and no others.
-        Set = "set",
-        /// Elements are delivered as `delivery` and `fifo` promise.
-        Queue = "queue",
-        /// A lock never has two holders, and its fencing tokens grow.
-        Lock = "lock",
-        /// Transactions that read lists and append to them satisfy `isolation`.
-        Append = "append",
-    }
-
     pub(crate) enum DeliveryKind {
         /// No element is lost.
         AtLeast = "at-least-once",
@@ -186,16 +110,16 @@ choices! {
 keys! {
     pub(crate) struct ModelKeys in "[[load]]" {
         /// Tally generates the operations of this model, instead of sending `request`, and checks their history.
-        model: Option<ModelKind>;
+        model: Option<AnyModel>;
         /// How each operation is sent.
         functions: Flat<FunctionKeys>;
-        /// model: how many keys are in use at a time; fewer keys mean more contention. Default: 4, or 1 for a queue or a lock.
+        /// model: how many keys are in use at a time; fewer keys mean more contention. Default: 4 for registers, sets and lists, otherwise 1.
         keys: Option<u32> = Kind::integer(1, 10_000);
         /// register: write only the values from 1 to this number. By default all values are unique, which reveals more.
         values: Option<u32> = Kind::integer(2, 1_000_000);
         /// set, append: after how many acknowledged writes a key is replaced by a new one. Default: 256 for a set, otherwise 16.
         writes_per_key: Option<u32> = Kind::integer(1, 10_000);
-        /// set: every read must contain what was acknowledged before it, not just the read after the load.
+        /// set, counter: every read must contain what was acknowledged before it, not just the read after the load.
         read_your_writes: bool, default false;
         /// queue: how often an element is delivered.
         delivery: DeliveryKind, default "at-least-once";
@@ -284,22 +208,22 @@ pub fn has_placeholder(request: &Request, wanted: &str) -> bool {
 impl Operation {
     fn to_spec(
         &self,
-        function: Function,
+        function: &Function,
         has_capture: bool,
         load: &Reader,
         diagnostics: &mut Diagnostics,
     ) -> OperationSpec {
-        let name = function.name();
+        let name = function.name;
         let mut refuse = |message: String, help: &str| {
             load.invalid(name, "F0205", message, diagnostics)
                 .label("this operation")
                 .help(help.to_owned());
         };
-        for variable in ["key", "value", "expected"] {
+        for &variable in variables() {
             let declared = function
-                .variables()
+                .variables
                 .iter()
-                .find(|declared| declared.starts_with(variable));
+                .find(|declared| declared.trim_end_matches('?') == variable);
             match (has_placeholder(&self.request, variable), declared) {
                 (true, None) => refuse(format!("`{name}` has no `{variable}`"), "remove the placeholder"),
                 (false, Some(declared)) if *declared == variable && self.request.body_file.is_none() => {
@@ -312,7 +236,7 @@ impl Operation {
             }
         }
         let text = self.request.body.as_ref().map_or("", Template::text);
-        if function == Function::Acquire
+        if name == "acquire"
             && self.request.syntax == Some(Syntax::Sql)
             && text.to_lowercase().contains("_advisory_")
         {
@@ -327,8 +251,7 @@ impl Operation {
                 "add `capture` to `dequeue`, `prepare` or `acquire`",
             );
         }
-        if matches!(function, Function::Cas | Function::Acquire)
-            && !self.table.as_ref().is_some_and(|table| table.has("applied"))
+        if !function.declined_by.is_empty() && !self.table.as_ref().is_some_and(|table| table.has("applied"))
         {
             let help = format!(
                 "say which response means success: `{name} = {{ request = \"...\", applied = \"body == 1\" }}`"
@@ -337,13 +260,13 @@ impl Operation {
         }
         let check = |key: &str, of: fn(&OperationKeys) -> &Option<Check>, diagnostics: &mut Diagnostics| {
             let table = self.table.as_ref()?;
-            if !function.results().contains(&key) {
+            if !function.results.contains(&key) {
                 table.no_effect(&[key], &format!("for `{name}`"), "remove it", diagnostics);
             }
             of(&table.keys).clone()
         };
         OperationSpec {
-            function,
+            function: name.to_owned(),
             value: check("value", |keys| &keys.value, diagnostics),
             applied: check("applied", |keys| &keys.applied, diagnostics),
             capture: check("capture", |keys| &keys.capture, diagnostics),
@@ -361,7 +284,8 @@ impl ModelKeys {
     ) -> Option<(ModelSpec, Vec<Request>)> {
         let mut foreign: Vec<_> = Self::SECTION.all_keys(&[]).iter().map(|key| key.name).collect();
         load.only_with(&foreign, "model", diagnostics);
-        let kind = self.model?;
+        let model = self.model?.with(&self.promises(load));
+        let kind = model.kind();
         let others: Vec<_> = outer
             .all_keys(&[])
             .iter()
@@ -374,20 +298,9 @@ impl ModelKeys {
             "each operation has its own request; common headers go into [target]",
             diagnostics,
         );
-        let (required, optional): (&[&str], &[&str]) = match kind {
-            ModelKind::Register => (&["read", "write"], &["cas", "delete", "values"]),
-            ModelKind::Set => (&["add", "read"], &["read_your_writes", "writes_per_key"]),
-            ModelKind::Queue => (&["enqueue", "dequeue"], &["ack", "delivery", "fifo"]),
-            ModelKind::Lock => (&["acquire", "release"], &["prepare", "renew", "hold", "lease"]),
-            ModelKind::Append if load.has("transaction") => {
-                (&["transaction"], &["isolation", "writes_per_key"])
-            }
-            ModelKind::Append => (
-                &["read", "append"],
-                &["begin", "commit", "isolation", "writes_per_key"],
-            ),
-        };
-        let context = format!("for `model = \"{}\"`", kind.name());
+        let chosen = kind.forms.iter().rfind(|(required, _)| load.has(required[0]));
+        let (required, optional) = *chosen.or(kind.forms.first())?;
+        let context = format!("for `model = \"{}\"`", kind.name);
         let own = [required, optional, &["keys"]].concat();
         foreign.retain(|key| *key != "model" && !own.contains(key));
         load.no_effect(
@@ -405,24 +318,19 @@ impl ModelKeys {
         }
         self.check_combinations(load, diagnostics);
         let (mut operations, mut requests) = (Vec::<OperationSpec>::new(), Vec::new());
-        for (function, operation) in self.functions.0.given() {
+        for function in kind.functions {
+            let Some(operation) = self.functions.0.get(function.name) else {
+                continue;
+            };
             let has_capture = operations.iter().any(|earlier| earlier.capture.is_some());
             operations.push(operation.to_spec(function, has_capture, load, diagnostics));
             requests.push(operation.request.clone());
         }
         let spec = ModelSpec {
-            model: self.promise(kind),
+            model,
             operations,
-            keys: self
-                .keys
-                .unwrap_or(if matches!(kind, ModelKind::Queue | ModelKind::Lock) {
-                    1
-                } else {
-                    4
-                }),
-            writes_per_key: self
-                .writes_per_key
-                .unwrap_or(if kind == ModelKind::Set { 256 } else { 16 }),
+            keys: self.keys.unwrap_or(kind.keys),
+            writes_per_key: self.writes_per_key.unwrap_or(kind.writes_per_key),
             values: self.values,
             hold: self.hold,
         };
@@ -451,35 +359,23 @@ impl ModelKeys {
         }
     }
 
-    fn promise(&self, kind: ModelKind) -> Model {
-        match kind {
-            ModelKind::Register => Model::Register,
-            ModelKind::Set => Model::Set {
-                read_your_writes: self.read_your_writes,
-            },
-            ModelKind::Queue => Model::Queue {
-                delivery: match self.delivery {
-                    DeliveryKind::AtLeast => Delivery::AtLeastOnce,
-                    DeliveryKind::AtMost => Delivery::AtMostOnce,
-                    DeliveryKind::Exactly => Delivery::ExactlyOnce,
-                },
-                fifo: self.fifo,
-                redelivers: self.functions.0.ack.is_some(),
-            },
-            // The service's clock may run 1 % fast, and counts in whole milliseconds.
-            ModelKind::Lock => Model::Lock {
-                lease: self
-                    .lease
-                    .map(|lease| (lease.as_nanos() as u64 / 100 * 99).saturating_sub(2_000_000)),
-            },
-            ModelKind::Append => Model::Append {
-                isolation: match self.isolation {
-                    IsolationKind::ReadCommitted => Isolation::ReadCommitted,
-                    IsolationKind::Snapshot => Isolation::SnapshotIsolation,
-                    IsolationKind::Serializable => Isolation::Serializable,
-                    IsolationKind::Strict => Isolation::StrictSerializable,
-                },
-            },
+    fn promises(&self, load: &Reader) -> Promises {
+        Promises {
+            read_your_writes: self.read_your_writes,
+            delivery: Some(match self.delivery {
+                DeliveryKind::AtLeast => Delivery::AtLeastOnce,
+                DeliveryKind::AtMost => Delivery::AtMostOnce,
+                DeliveryKind::Exactly => Delivery::ExactlyOnce,
+            }),
+            fifo: self.fifo,
+            redelivers: Some(load.has("ack")),
+            lease: self.lease.map(tally_base::nanos),
+            isolation: Some(match self.isolation {
+                IsolationKind::ReadCommitted => Isolation::ReadCommitted,
+                IsolationKind::Snapshot => Isolation::SnapshotIsolation,
+                IsolationKind::Serializable => Isolation::Serializable,
+                IsolationKind::Strict => Isolation::StrictSerializable,
+            }),
         }
     }
 }

@@ -9,7 +9,7 @@ use tally_workloads::Fingerprint;
 use super::content::Content;
 use super::model::{ModelKeys, ModelSpec};
 use super::scenario::{self, Addressed, ResponseKeys, Scenario, ScenarioKeys};
-use super::variables::{OF_MODELS, counters, if_declared, located, require_in_request};
+use super::variables::{counters, if_declared, located, of_models, require_in_request};
 use crate::diagnose::Diagnostics;
 use crate::document::Value;
 use crate::keys::{Field, Flat, FromValue, Kind, Reader, Table};
@@ -84,7 +84,7 @@ impl RequestSpec {
     /// The variables that the `body_file` of the request with this `index` may use.
     pub fn file_variables(&self, index: usize) -> Vec<String> {
         if self.model.is_some() {
-            return OF_MODELS.map(str::to_owned).into();
+            return of_models();
         }
         let steps = self.scenario.iter().map(|scenario| &scenario.steps[index]);
         steps

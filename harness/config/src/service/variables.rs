@@ -7,7 +7,13 @@ use crate::document::{Node, Value};
 use crate::keys::Reader;
 
 /// The variables of a load with `model`.
-pub(super) const OF_MODELS: [&str; 3] = ["key", "value", "expected"];
+pub(super) fn of_models() -> Vec<String> {
+    tally_consistency::variables()
+        .iter()
+        .copied()
+        .map(str::to_owned)
+        .collect()
+}
 
 /// The variables that Tally sets, unless the load does: the number of the user, of the iteration in the load, and of the iteration of
 /// that user.
@@ -44,7 +50,7 @@ fn names_in<'a>(mut open: Vec<(&'a str, &'a Node)>) -> (Vec<String>, Vec<String>
                         ("capture" | "set" | "each", Value::Table(own)) => {
                             declared.extend(own.iter().map(|entry| entry.key.clone()))
                         }
-                        ("model", _) => declared.extend(OF_MODELS.map(str::to_owned)),
+                        ("model", _) => declared.extend(of_models()),
                         _ => {}
                     }
                     let inner = match key {

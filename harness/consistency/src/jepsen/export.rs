@@ -7,7 +7,6 @@ use serde_json::Value;
 
 use super::origin::{FUNCTION, Origin, Reservation};
 use crate::history::{Action, History, MicroOp, Operation, Outcome};
-use crate::model::Model;
 use crate::symbol::Symbol;
 
 /// The syntax of an exported history.
@@ -110,7 +109,7 @@ struct Processes<'a> {
 
 /// The client, where it matters.
 fn holder(history: &History, op: &Operation) -> Option<u64> {
-    op.client.filter(|_| matches!(history.model, Model::Lock { .. }))
+    op.client.filter(|_| history.model.kind().has_holders)
 }
 
 impl<'a> Processes<'a> {
@@ -154,6 +153,7 @@ struct Writer<'a> {
 impl Writer<'_> {
     fn keyword(&self, name: &str) -> String {
         match self.format {
+            Format::Edn if name.parse::<u64>().is_ok() => name.to_owned(),
             Format::Edn => format!(":{name}"),
             Format::Json => Value::from(name).to_string(),
         }
@@ -219,7 +219,7 @@ impl Writer<'_> {
         fields.extend(client.map(|client| ("tally/client", client.to_string())));
         fields.extend(error.map(|error| ("error", self.keyword(error))));
         fields.extend(
-            (op.is_final || matches!(op.action, Action::ReadSet(_)))
+            (op.is_final || (self.history.model.kind().is_last_read_final && !op.is_write()))
                 .then(|| ("final?", op.is_final.to_string())),
         );
         fields
@@ -248,6 +248,7 @@ impl Writer<'_> {
                 }
                 MicroOp::Read(key, list) => self.list([self.keyword("r"), symbol(key), result(list)]),
             })),
+            Action::Numeric(own) if own.is_write || has_result => self.data(&self.history.model.encode(own)),
             _ => symbol(&Symbol::NIL),
         }
     }

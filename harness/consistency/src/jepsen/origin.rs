@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::events::{Event, Events};
-use crate::model::Model;
+use crate::AnyModel;
 
 /// The function of the event that carries an [`Origin`]. It is the first, and the nemesis', which other checkers ignore.
 pub(super) const FUNCTION: &str = "tally/run";
@@ -12,7 +12,7 @@ pub(super) const FUNCTION: &str = "tally/run";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Origin {
     /// The model, with what the service promised.
-    pub model: Model,
+    pub model: AnyModel,
     /// Why the run could not tell.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub doubt: Option<Reservation>,

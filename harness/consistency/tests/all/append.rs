@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 use tally_consistency::Isolation::{
     self, ReadCommitted, Serializable, SnapshotIsolation, StrictSerializable,
 };
-use tally_consistency::{Budget, Model, Outcome};
+use tally_consistency::models::append::Append;
+use tally_consistency::{AnyModel, Budget, Outcome};
 
 use super::{Op, agrees, check, for_seeds, history, is_linearizable, names, op, random_op};
 
@@ -94,7 +95,7 @@ fn verdicts_match_exhaustive_search() {
             let is_valid = is_linearizable(&timed, &vec![Database::default()], &|states, txn| {
                 Vec::from_iter(commit(isolation, states, txn).map(|next| [&states[..], &[next]].concat()))
             });
-            agrees(rng, Model::Append { isolation }, &ops, is_valid)
+            agrees(rng, AnyModel::Append(Append { isolation }), &ops, is_valid)
         });
     }
 }
@@ -147,7 +148,7 @@ fn each_anomaly_has_its_name_from_the_level_that_forbids_it() {
         ("G-single-realtime", StrictSerializable, 2, "x+1 | y+1 | y=1 | x="),
     ] {
         for isolation in LEVELS.into_iter().filter(|isolation| *isolation <= level) {
-            let report = check(Model::Append { isolation }, &transactions(text));
+            let report = check(AnyModel::Append(Append { isolation }), &transactions(text));
             assert_eq!(
                 names(&report),
                 Vec::from_iter((isolation == level).then_some(name)),
@@ -170,9 +171,9 @@ fn a_final_read_shows_a_loss_at_any_level() {
     ops[2].is_final = true;
     assert_eq!(
         names(&check(
-            Model::Append {
+            AnyModel::Append(Append {
                 isolation: ReadCommitted
-            },
+            }),
             &ops
         )),
         ["lost"]
@@ -181,9 +182,9 @@ fn a_final_read_shows_a_loss_at_any_level() {
 
 #[test]
 fn repeated_elements_and_exhausted_budgets_are_undecided() {
-    let model = Model::Append {
+    let model = AnyModel::Append(Append {
         isolation: Serializable,
-    };
+    });
     let report = check(model, &transactions("x+1 | x+1 | x=11"));
     assert!(report.counts.is_empty() && report.undecided.is_some());
     let budget = Budget {

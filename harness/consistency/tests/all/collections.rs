@@ -3,7 +3,10 @@
 use rand::RngExt;
 use rand::seq::SliceRandom;
 use serde_json::{Value, json};
-use tally_consistency::{Delivery, Model, Outcome};
+use tally_consistency::models::append::Append;
+use tally_consistency::models::queue::Queue;
+use tally_consistency::models::set::Set;
+use tally_consistency::{AnyModel, Delivery, Outcome};
 
 use super::{Op, agrees, check, for_seeds, is_linearizable, names, op, random_op};
 
@@ -38,7 +41,7 @@ fn a_set_matches_exhaustive_search_for_each_element() {
                     )
                 })
             });
-            agrees(rng, Model::Set { read_your_writes }, &ops, is_valid)
+            agrees(rng, AnyModel::Set(Set { read_your_writes }), &ops, is_valid)
         });
     }
 }
@@ -99,11 +102,11 @@ fn a_queue_matches_exhaustive_search() {
             (is_valid || !may_miss)
                 && agrees(
                     rng,
-                    Model::Queue {
+                    AnyModel::Queue(Queue {
                         delivery,
                         fifo,
                         redelivers: false,
-                    },
+                    }),
                     &ops,
                     is_valid,
                 )
@@ -114,17 +117,19 @@ fn a_queue_matches_exhaustive_search() {
 #[test]
 fn a_loss_needs_a_final_read_and_no_other_explanation() {
     let set = check(
-        Model::Set {
+        AnyModel::Set(Set {
             read_your_writes: false,
-        },
+        }),
         &[op("add", 1, 0, 1), op("read", json!([]), 2, 3)],
     );
     assert!(set.counts.is_empty() && set.undecided.is_some());
 
-    let queue = |redelivers| Model::Queue {
-        delivery: Delivery::AtLeastOnce,
-        fifo: false,
-        redelivers,
+    let queue = |redelivers| {
+        AnyModel::Queue(Queue {
+            delivery: Delivery::AtLeastOnce,
+            fifo: false,
+            redelivers,
+        })
     };
     let mut ops = vec![
         op("enqueue", 1, 0, 1),
@@ -161,9 +166,9 @@ fn every_final_read_must_have_what_was_acknowledged_or_read() {
     ];
     assert_eq!(
         names(&check(
-            Model::Set {
+            AnyModel::Set(Set {
                 read_your_writes: false
-            },
+            }),
             &set
         )),
         ["lost"]
@@ -177,14 +182,17 @@ fn every_final_read_must_have_what_was_acknowledged_or_read() {
         final_op("txn", json!([["r", 1, []]]), 4),
     ];
     let isolation = tally_consistency::Isolation::ReadCommitted;
-    assert_eq!(names(&check(Model::Append { isolation }, &list)), ["lost"]);
+    assert_eq!(
+        names(&check(AnyModel::Append(Append { isolation }), &list)),
+        ["lost"]
+    );
 }
 
-const FIFO: Model = Model::Queue {
+const FIFO: AnyModel = AnyModel::Queue(Queue {
     delivery: Delivery::ExactlyOnce,
     fifo: true,
     redelivers: false,
-};
+});
 
 #[test]
 fn a_drain_shows_the_order_of_a_queue() {

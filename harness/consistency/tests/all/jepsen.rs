@@ -5,12 +5,16 @@ use std::path::Path;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use tally_consistency::jepsen::{Conventions, Format, Origin, Reservation, read, write};
-use tally_consistency::{Budget, Isolation, Model, Report};
+use tally_consistency::models::append::Append;
+use tally_consistency::models::lock::Lock;
+use tally_consistency::models::register::Register;
+use tally_consistency::models::set::Set;
+use tally_consistency::{AnyModel, Budget, Isolation, Report};
 
 use super::skip::skip;
 use super::{Op, history, op};
 
-pub(crate) fn check_text(text: &str, model: Model, conventions: &Conventions) -> Report {
+pub(crate) fn check_text(text: &str, model: AnyModel, conventions: &Conventions) -> Report {
     tally_consistency::check(
         &read(text, model, conventions).unwrap().history,
         &Budget::default(),
@@ -29,20 +33,20 @@ fn every_published_verdict_agrees() {
         for line in file("expected.tsv").lines().skip(1) {
             let row: Vec<_> = line.split('\t').collect();
             let model = match (row[1], row[3]) {
-                ("set" | "set-full", _) => Model::Set {
+                ("set" | "set-full", _) => AnyModel::Set(Set {
                     read_your_writes: false,
-                },
-                ("list-append", "snapshot-isolation") => Model::Append {
+                }),
+                ("list-append", "snapshot-isolation") => AnyModel::Append(Append {
                     isolation: Isolation::SnapshotIsolation,
-                },
-                ("list-append", note) if note.starts_with("strict") => Model::Append {
+                }),
+                ("list-append", note) if note.starts_with("strict") => AnyModel::Append(Append {
                     isolation: Isolation::StrictSerializable,
-                },
+                }),
                 // Without predicates, Adya's repeatable read is serializability.
-                ("list-append", _) => Model::Append {
+                ("list-append", _) => AnyModel::Append(Append {
                     isolation: Isolation::Serializable,
-                },
-                _ => Model::Register,
+                }),
+                _ => AnyModel::Register(Register {}),
             };
             let conventions = Conventions {
                 failed_cas_is_mismatch: true,
@@ -87,7 +91,7 @@ fn all_formats_give_the_same_result() {
         for newline in ["\n", "\r\n", "\r"] {
             let report = check_text(
                 &text.replace('\n', newline),
-                Model::Register,
+                AnyModel::Register(Register {}),
                 &Conventions::default(),
             );
             let sentence = &report.violations[0].sentence;
@@ -125,10 +129,10 @@ fn each_convention_changes_a_verdict() {
             },
         ),
     ] {
-        let found = |conventions| check_text(text, Model::Register, conventions).counts;
+        let found = |conventions| check_text(text, AnyModel::Register(Register {}), conventions).counts;
         assert_ne!(
             found(&conventions),
-            check_text(text, Model::Register, &default()).counts,
+            check_text(text, AnyModel::Register(Register {}), &default()).counts,
             "{text}"
         );
     }
@@ -172,20 +176,20 @@ fn a_malformed_history_is_refused_with_its_place() {
             "3:1: the value is not a `[key value]` pair",
         ),
     ] {
-        let found = read(text, Model::Register, &Conventions::default())
+        let found = read(text, AnyModel::Register(Register {}), &Conventions::default())
             .unwrap_err()
             .to_string();
         assert!(found.starts_with(error), "{found}");
     }
 }
 
-fn is_violated(text: &str, model: Model) -> bool {
+fn is_violated(text: &str, model: AnyModel) -> bool {
     !check_text(text, model, &Conventions::default()).counts.is_empty()
 }
 
-const SET: Model = Model::Set {
+const SET: AnyModel = AnyModel::Set(Set {
     read_your_writes: false,
-};
+});
 
 #[test]
 fn a_completion_can_say_that_a_read_is_not_final() {
@@ -207,15 +211,21 @@ fn a_read_invoked_with_nil_belongs_to_the_key_of_its_completion() {
              0 :invoke :{function} [2 6]\n0 :ok :{function} [2 6]\n0 :invoke :read nil\n0 :ok :read {result}"
         )
     };
-    assert!(!is_violated(&text("write", "[1 5]"), Model::Register));
-    assert!(is_violated(&text("write", "[1 6]"), Model::Register));
+    assert!(!is_violated(
+        &text("write", "[1 5]"),
+        AnyModel::Register(Register {})
+    ));
+    assert!(is_violated(
+        &text("write", "[1 6]"),
+        AnyModel::Register(Register {})
+    ));
     assert!(!is_violated(&text("add", "[1 #{5}]"), SET));
     assert!(is_violated(&text("add", "[1 #{}]"), SET));
     // One set, whose elements are pairs.
     assert!(!is_violated(&text("add", "[[1 5] [2 6]]"), SET));
 }
 
-fn exported(model: Model, ops: &[Op], doubt: Option<Reservation>, format: Format) -> String {
+fn exported(model: AnyModel, ops: &[Op], doubt: Option<Reservation>, format: Format) -> String {
     let mut text = Vec::new();
     write(&history(model, ops), &[], doubt, format, &mut text).unwrap();
     String::from_utf8(text).unwrap()
@@ -239,7 +249,7 @@ fn an_export_keeps_the_lease_the_holders_and_the_doubt() {
     });
     for format in [Format::Edn, Format::Json] {
         for (lease, is_broken) in [(500, false), (5_000, true)] {
-            let model = Model::Lock { lease: Some(lease) };
+            let model = AnyModel::Lock(Lock { lease: Some(lease) });
             let text = exported(model, &ops, doubt.clone(), format);
             assert_eq!(
                 Origin::of(&text),
@@ -265,13 +275,16 @@ fn what_a_run_did_not_know_is_no_violation() {
     };
     for (second, is_explained) in [("old", true), ("older", false)] {
         let mut history = history(
-            Model::Register,
+            AnyModel::Register(Register {}),
             &[op("read", "old", 1, 2), op("read", second, 3, 4)],
         );
         history.infer_initial_values();
         assert_eq!(is_valid(&history), is_explained);
     }
-    let mut history = history(Model::Register, &[op("read", 1, 10, 20), op("write", 1, 30, 40)]);
+    let mut history = history(
+        AnyModel::Register(Register {}),
+        &[op("read", 1, 10, 20), op("write", 1, 30, 40)],
+    );
     history.widen(|_| 4);
     assert!(!is_valid(&history));
     history.widen(|_| 1);
@@ -289,8 +302,8 @@ proptest! {
     fn any_value_survives_an_export(value in "(?s).{1,8}", is_json: bool) {
         let format = if is_json { Format::Json } else { Format::Edn };
         let ops = [op("write", value, 1, 2)];
-        let text = exported(Model::Register, &ops, None, format);
-        let (before, after) = (history(Model::Register, &ops), read(&text, Model::Register, &Conventions::default()).unwrap().history);
+        let text = exported(AnyModel::Register(Register {}), &ops, None, format);
+        let (before, after) = (history(AnyModel::Register(Register {}), &ops), read(&text, AnyModel::Register(Register {}), &Conventions::default()).unwrap().history);
         prop_assert_eq!(before.describe(&before.operations()[0]), after.describe(&after.operations()[0]));
     }
 
@@ -302,9 +315,9 @@ proptest! {
         is_json: bool,
     ) {
         let format = if is_json { Format::Json } else { Format::Edn };
-        let mut text = exported(Model::Register, &[op("write", "a", 1, 2), op("cas", vec![1, 2], 3, 4)], None, format);
+        let mut text = exported(AnyModel::Register(Register {}), &[op("write", "a", 1, 2), op("cas", vec![1, 2], 3, 4)], None, format);
         text.replace_range(at..at + length, &damage);
-        if let Err(error) = read(&text, Model::Register, &Conventions::default()) {
+        if let Err(error) = read(&text, AnyModel::Register(Register {}), &Conventions::default()) {
             prop_assert!(error.line <= text.lines().count() + 1 && error.message.len() < 300, "{error}");
         }
     }

@@ -2,7 +2,8 @@
 
 use rand::RngExt;
 use rand::seq::SliceRandom;
-use tally_consistency::{Model, Outcome, exposure};
+use tally_consistency::models::lock::Lock;
+use tally_consistency::{AnyModel, Outcome, exposure};
 
 use super::{Op, agrees, check, for_seeds, history, is_linearizable, names, op};
 
@@ -40,7 +41,7 @@ fn verdicts_match_exhaustive_search() {
                 _ => (*holder == op.client).then_some((None, *last)),
             })
         });
-        agrees(rng, Model::Lock { lease: None }, &ops, is_valid)
+        agrees(rng, AnyModel::Lock(Lock { lease: None }), &ops, is_valid)
     });
 }
 
@@ -48,7 +49,7 @@ fn verdicts_match_exhaustive_search() {
 fn an_expired_lease_excuses_a_second_holder_but_not_its_token() {
     let found = |lease, token| {
         names(&check(
-            Model::Lock { lease },
+            AnyModel::Lock(Lock { lease }),
             &[
                 hold(0, Some(5), &[0, 1, 20, 21]),
                 hold(1, token, &[10, 11, 12, 13]),
@@ -72,7 +73,9 @@ fn only_a_release_that_may_have_taken_effect_frees_the_lock() {
         let mut ops = [hold(0, None, &[0, 1, 2, 3]), hold(1, None, &[4, 5, 6, 7])].concat();
         ops[1].outcome = outcome;
         assert_eq!(
-            check(Model::Lock { lease: None }, &ops).counts.is_empty(),
+            check(AnyModel::Lock(Lock { lease: None }), &ops)
+                .counts
+                .is_empty(),
             is_valid
         );
     }
@@ -86,7 +89,7 @@ fn a_blocking_acquire_counts_as_contention_only_if_it_waited() {
             hold(1, None, &[start, 103, 110, 112]),
         ]
         .concat();
-        let found = exposure(&history(Model::Lock { lease: None }, &ops));
+        let found = exposure(&history(AnyModel::Lock(Lock { lease: None }), &ops));
         assert_eq!(found.retained.len(), count);
     }
 }

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "the helpers of tests fail by panicking")]
 
+mod amounts;
 mod append;
 mod collections;
 mod jepsen;
@@ -14,7 +15,7 @@ use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::Value;
 use tally_consistency::jepsen::{Conventions, Format};
-use tally_consistency::{Budget, Entry, History, Model, Outcome, Report};
+use tally_consistency::{AnyModel, Budget, Entry, History, Outcome, Report};
 
 type Op = Entry<'static>;
 
@@ -42,7 +43,7 @@ fn random_op(rng: &mut ChaCha8Rng, function: &'static str, value: impl Into<Valu
     }
 }
 
-fn history(model: Model, ops: &[Op]) -> History {
+fn history(model: AnyModel, ops: &[Op]) -> History {
     let mut history = History::new(model);
     for (op, id) in ops.iter().zip(0..) {
         history.push(&Op { id, ..op.clone() }).unwrap();
@@ -50,7 +51,7 @@ fn history(model: Model, ops: &[Op]) -> History {
     history
 }
 
-fn check(model: Model, ops: &[Op]) -> Report {
+fn check(model: AnyModel, ops: &[Op]) -> Report {
     tally_consistency::check(&history(model, ops), &Budget::default())
 }
 
@@ -71,7 +72,7 @@ fn for_seeds(mut case: impl FnMut(&mut ChaCha8Rng) -> bool) {
 }
 
 /// Asserts the checker's verdict, sometimes also after an export and an import.
-fn agrees(rng: &mut ChaCha8Rng, model: Model, ops: &[Op], is_valid: bool) -> bool {
+fn agrees(rng: &mut ChaCha8Rng, model: AnyModel, ops: &[Op], is_valid: bool) -> bool {
     let report = check(model, ops);
     assert_eq!(report.counts.is_empty(), is_valid, "{model}: {ops:?}: {report:?}");
     if let Some(format) = [Format::Edn, Format::Json].get(rng.random_range(0..30)) {

@@ -3,7 +3,8 @@
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
-use tally_consistency::{Budget, Model, Outcome};
+use tally_consistency::models::register::Register;
+use tally_consistency::{AnyModel, Budget, Outcome};
 
 use super::{Op, agrees, check, for_seeds, history, is_linearizable, names, op, random_op};
 
@@ -70,7 +71,7 @@ fn verdicts_match_exhaustive_search_and_explanations_are_proofs() {
                 let at = rng.random_range(0..ops.len());
                 ops[at] = random_op(rng, ops[at].function, ops[at].value.clone());
             }
-            for violation in check(Model::Register, &ops).violations {
+            for violation in check(AnyModel::Register(Register {}), &ops).violations {
                 let mut weakened = ops.clone();
                 for (at, op) in weakened.iter_mut().enumerate() {
                     op.is_final = !violation.operations.contains(&at) && op.outcome != Outcome::Unknown;
@@ -83,7 +84,7 @@ fn verdicts_match_exhaustive_search_and_explanations_are_proofs() {
             }
             agrees(
                 rng,
-                Model::Register,
+                AnyModel::Register(Register {}),
                 &ops,
                 is_linearizable(&ops, &json!(""), &step),
             )
@@ -138,14 +139,15 @@ fn a_stale_read_after_pauses_and_timeouts_is_shown_by_three_operations() {
             memory: 32 << 20,
             ..Budget::default()
         };
-        let report = tally_consistency::check(&history(Model::Register, &ops), &budget);
+        let report = tally_consistency::check(&history(AnyModel::Register(Register {}), &ops), &budget);
         assert_eq!((names(&report), report.undecided), (vec![], None), "seed {seed}");
         ops.extend([
             op("write", "a", 400_000, 400_001),
             op("write", "b", 400_002, 400_003),
             op("read", "a", 400_004, 400_005),
         ]);
-        let violation = &tally_consistency::check(&history(Model::Register, &ops), &budget).violations[0];
+        let violation =
+            &tally_consistency::check(&history(AnyModel::Register(Register {}), &ops), &budget).violations[0];
         assert_eq!(violation.operations, [3_002, 3_001, 3_000]);
         assert_eq!(
             violation.sentence,
@@ -172,7 +174,7 @@ fn a_search_beyond_its_budget_says_how_far_it_came_and_spares_other_keys() {
         ..Budget::default()
     };
     for (budget, limit) in [(time, "time"), (memory, "memory")] {
-        let report = tally_consistency::check(&history(Model::Register, &ops), &budget);
+        let report = tally_consistency::check(&history(AnyModel::Register(Register {}), &ops), &budget);
         assert_eq!(report.violations.len(), 1);
         let cause = report.undecided.unwrap().cause;
         assert!(
@@ -194,14 +196,20 @@ fn the_first_impossible_read_is_blamed_and_not_a_correct_one_after_it() {
         op("read", 1, 4, 5),
         op("read", 2, 6, 7),
     ];
-    assert_eq!(check(Model::Register, &ops).violations[0].operations, [2, 1, 0]);
+    assert_eq!(
+        check(AnyModel::Register(Register {}), &ops).violations[0].operations,
+        [2, 1, 0]
+    );
 }
 
 #[test]
 fn writes_without_a_later_read_test_nothing() {
     assert!(
-        check(Model::Register, &[op("read", "", 0, 1), op("write", 1, 2, 3)])
-            .undecided
-            .is_some()
+        check(
+            AnyModel::Register(Register {}),
+            &[op("read", "", 0, 1), op("write", 1, 2, 3)]
+        )
+        .undecided
+        .is_some()
     );
 }

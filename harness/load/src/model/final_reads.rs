@@ -5,30 +5,17 @@ use std::time::Duration;
 
 use serde_json::json;
 use tally_base::nanos;
-use tally_config::ModelFunction as Function;
-use tally_consistency::{Delivery, Model};
+use tally_consistency::{Call, Reply};
 use tally_core::Context;
 use tally_history::RequestRecord;
 use tally_trial::TrialError;
 
-use super::behavior::follow_up;
-use super::call::Call;
-use super::result::Reply;
-use super::{ModelLoad, spread_nodes};
+use super::{Attempt, ModelLoad, spread_nodes};
 use crate::contract::outage_timeout;
-use crate::read_back::{Pace, Reader, Transport};
+use crate::read_back::{Pace, Reader, Round, Transport};
 
-/// The pause after a round without progress.
-const PAUSE: Duration = Duration::from_millis(200);
 /// The most dequeues from one queue in a round; their acks wait for its end.
 const BATCH: usize = 64;
-/// No load uses the keys of locks from this one on.
-const UNUSED_KEYS: u32 = 1 << 30;
-
-struct Attempt {
-    record: RequestRecord,
-    reply: Option<Reply>,
-}
 
 /// Reads until everything is found, or nothing new has been for the drain phase. `progress` gets the settled keys and their total.
 ///
@@ -38,8 +25,8 @@ pub(crate) fn read_final_state(
     reader: &Reader<'_>,
     progress: &dyn Fn(usize, usize),
 ) -> Result<Vec<RequestRecord>, TrialError> {
-    if model.lock.is_some_and(|lock| lock.is_keyed) {
-        return await_lock_service(model, reader);
+    if model.state().generator.probe(0).is_some() {
+        return await_service(model, reader);
     }
     let (mut records, mut is_complete) = read_keys(model, reader, None, progress)?;
     let nodes = spread_nodes(model.service);
@@ -55,7 +42,7 @@ pub(crate) fn read_final_state(
         (own, is_complete) = read_keys(model, reader, Some(node), progress)?;
         // A dequeue counts whatever became of it.
         let counts = |record: &RequestRecord| {
-            model.has(Function::Dequeue)
+            model.spec.consumes()
                 || record
                     .op
                     .input
@@ -67,33 +54,33 @@ pub(crate) fn read_final_state(
     Ok(records)
 }
 
-/// A lock has no state to read. But if its load ended in an outage, this takes and releases new locks until the service responds.
+/// For a model without state to read: if its load ended in an outage, this probes the service until it responds.
 /// The records are no part of the model's history.
-fn await_lock_service(model: &ModelLoad<'_>, reader: &Reader<'_>) -> Result<Vec<RequestRecord>, TrialError> {
+fn await_service(model: &ModelLoad<'_>, reader: &Reader<'_>) -> Result<Vec<RequestRecord>, TrialError> {
     let (transport, cx) = (reader.transport, reader.cx);
     let end = transport.now() + nanos(outage_timeout(model.plan, reader.faults));
-    let first = if model.has(Function::Prepare) {
-        Function::Prepare
-    } else {
-        Function::Acquire
-    };
-    let (mut records, mut is_down) = (Vec::new(), model.generator().was_last_unanswered);
-    while is_down && !cx.is_cancelled() {
-        is_down = transport.now() < end;
-        let key = UNUSED_KEYS + records.len() as u32;
-        let mut next = Some(Call::new(first, key, key.into()));
+    let (mut records, mut is_down) = (Vec::new(), model.state().was_last_unanswered);
+    reader.in_rounds(&|| {}, || {
+        let mut next = model
+            .state()
+            .generator
+            .probe(records.len() as u32)
+            .filter(|_| is_down);
+        is_down &= transport.now() < end;
         while let Some(call) = next.take() {
-            for (call, Attempt { mut record, reply }) in send(model, &[call], transport, None, cx)? {
-                is_down &= record.done.outage().is_some();
-                next = reply.and_then(|reply| Some(follow_up(model, call, &record.done, Some(&reply))?.0));
-                record.op.input = None;
-                records.push(record);
+            for (_, mut attempt) in send(model, &[call], transport, None, cx)? {
+                is_down &= attempt.record.done.outage().is_some();
+                next = attempt.reply.and(attempt.next).map(|(call, _)| call);
+                attempt.record.op.input = None;
+                records.push(attempt.record);
             }
         }
-        if is_down {
-            transport.sleep(PAUSE, &|| cx.is_cancelled());
-        }
-    }
+        Ok(if is_down {
+            Round::Wait { deadline: end }
+        } else {
+            Round::Done
+        })
+    })?;
     Ok(records)
 }
 
@@ -107,19 +94,16 @@ fn read_keys(
     let (transport, cx, drain) = (reader.transport, reader.cx, model.plan.phases.drain);
     let outage_end = transport.now() + nanos(outage_timeout(model.plan, reader.faults));
     let mut is_complete = true;
-    let mut pending = model.generator().final_reads();
-    let (total, is_queue) = (pending.len(), model.has(Function::Dequeue));
-    let may_lose = matches!(
-        model.spec.model,
-        Model::Queue {
-            delivery: Delivery::AtMostOnce,
-            ..
-        }
-    );
+    let mut pending = model.state().generator.final_reads();
+    let (total, is_queue) = (pending.len(), model.spec.consumes());
+    let may_lose = model.state().generator.may_lose();
     // For each key: its latest attempt, and the fewest elements that have been missing.
     let (mut latest, mut fewest) = (BTreeMap::<u32, Attempt>::new(), BTreeMap::new());
     let (mut records, mut deadline) = (Vec::new(), transport.now() + nanos(drain));
-    while !pending.is_empty() && !cx.is_cancelled() {
+    if pending.is_empty() {
+        return Ok((records, true));
+    }
+    reader.in_rounds(&|| {}, || {
         progress(total - pending.len(), total);
         let is_last = transport.now() >= if fewest.is_empty() { outage_end } else { deadline };
         let calls = pending.iter().flat_map(|call| {
@@ -128,17 +112,19 @@ fn read_keys(
             vec![
                 call.clone();
                 if has_more {
-                    model.generator().missing(call.key, &[]).clamp(4, BATCH)
+                    model
+                        .state()
+                        .generator
+                        .missing(call.key, &Reply::default())
+                        .clamp(4, BATCH)
                 } else {
                     1
                 }
             ]
         });
         let (calls, mut acks): (Vec<_>, _) = (calls.collect(), Vec::new());
-        for (call, attempt) in send(model, &calls, transport, node, cx)? {
-            acks.extend(
-                follow_up(model, call, &attempt.record.done, attempt.reply.as_ref()).map(|(ack, _)| ack),
-            );
+        for (call, mut attempt) in send(model, &calls, transport, node, cx)? {
+            acks.extend(attempt.next.take().map(|(ack, _)| ack));
             records.extend(
                 latest
                     .insert(call.key, attempt)
@@ -152,11 +138,12 @@ fn read_keys(
             let Some(Attempt {
                 record,
                 reply: Some(reply),
+                ..
             }) = latest.get_mut(&call.key)
             else {
                 return node.is_none() || fewest.contains_key(&call.key);
             };
-            let missing = model.generator().missing(call.key, reply.elements());
+            let missing = model.state().generator.missing(call.key, reply);
             let fewest = fewest.entry(call.key).or_insert(usize::MAX);
             has_progress |= missing < *fewest;
             *fewest = missing.min(*fewest);
@@ -170,16 +157,20 @@ fn read_keys(
                 if let Some(Attempt {
                     record,
                     reply: Some(reply),
+                    ..
                 }) = latest.get_mut(&call.key)
                     && record.done.timing.sent >= Some(deadline)
                 {
                     mark_final(record, reply, is_queue);
                 }
             }
-        } else if !pending.is_empty() {
-            transport.sleep(PAUSE, &|| cx.is_cancelled());
         }
-    }
+        Ok(match (pending.is_empty(), has_progress) {
+            (true, _) => Round::Done,
+            (false, true) => Round::Again,
+            (false, false) => Round::Wait { deadline },
+        })
+    })?;
     records.extend(latest.into_values().map(|attempt| attempt.record));
     Ok((records, is_complete))
 }
@@ -205,26 +196,26 @@ fn send<'a>(
     cx: &dyn Context,
 ) -> Result<Vec<(&'a Call, Attempt)>, TrialError> {
     const READERS: u32 = 4;
-    let (first, mut attempts, silent) = (model.generator().next_number, Vec::new(), std::cell::Cell::new(0));
+    let (first, mut attempts, silent) = (model.state().next_number, Vec::new(), std::cell::Cell::new(0));
     if !calls.is_empty() {
         transport.send(
             calls.len(),
             &|index, out| model.write(&calls[index], first + index as u32, out),
             // One consumer sees the order of a queue.
             Pace {
-                readers: if model.has(Function::Dequeue) { 1 } else { READERS },
+                readers: if model.spec.consumes() { 1 } else { READERS },
                 think: Duration::ZERO,
                 node,
             },
             &mut |exchange| {
                 let call = &calls[exchange.sent.n as usize];
-                let (record, reply) = model.complete(call, first + exchange.sent.n as u32, None, exchange);
+                let attempt = model.complete(call, first + exchange.sent.n as u32, None, exchange);
                 silent.set(if exchange.response.is_some() {
                     0
                 } else {
                     silent.get() + 1
                 });
-                attempts.push((call, Attempt { record, reply }));
+                attempts.push((call, attempt));
             },
             &|| cx.is_cancelled() || silent.get() >= READERS,
         )?;

@@ -6,15 +6,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Value, json};
 use tally_clients::Response;
-use tally_config::{ModelFunction as Function, OperationSpec};
-use tally_consistency::Model;
-use tally_history::{Completion, ModelOutput};
+use tally_config::OperationSpec;
+use tally_consistency::{Call, Function, Reply, Returns};
+use tally_history::Completion;
 use tally_request::{
     BoundCheck, Check, CheckOutcome, Headers, ParseError, ResponseView, Scope, Status, Syntax,
 };
 
 use super::ModelLoad;
-use super::call::Call;
 use crate::transcript::excerpt;
 
 /// See [`OperationSpec`].
@@ -28,12 +27,16 @@ pub(super) struct Extractors {
 impl Extractors {
     pub(super) fn bind(
         spec: &OperationSpec,
+        function: &Function,
         syntax: Option<Syntax>,
         commands: usize,
         scope: &Scope,
     ) -> Result<Self, ParseError> {
-        let value = match (&spec.value, spec.function) {
-            (None, Function::Read | Function::Dequeue | Function::Transaction) if commands > 1 => {
+        let value = match (
+            &spec.value,
+            function.is_read() || function.returns == Returns::Steps,
+        ) {
+            (None, true) if commands > 1 => {
                 let help = "say which one has the result: `value = \"json('$[1]')\"`".to_owned();
                 return Err(ParseError {
                     start: 0,
@@ -42,13 +45,11 @@ impl Extractors {
                     help,
                 });
             }
-            (None, Function::Read | Function::Dequeue | Function::Transaction) => {
-                Some(Check::parse(if syntax == Some(Syntax::Sql) {
-                    "json('$.rows[*].*')"
-                } else {
-                    "body"
-                })?)
-            }
+            (None, true) => Some(Check::parse(if syntax == Some(Syntax::Sql) {
+                "json('$.rows[*].*')"
+            } else {
+                "body"
+            })?),
             (value, _) => value.clone(),
         };
         let bind = |check: Option<&Check>| check.map(|check| check.bind(scope)).transpose();
@@ -57,51 +58,6 @@ impl Extractors {
             applied: bind(spec.applied.as_ref())?,
             capture: bind(spec.capture.as_ref())?,
         })
-    }
-}
-
-/// What a response shows.
-#[derive(Debug, Default)]
-pub(super) struct Reply {
-    pub(super) is_applied: bool,
-    /// The elements of each read. A value or a token is a list of at most one.
-    pub(super) reads: Vec<Vec<u64>>,
-    pub(super) captured: Option<String>,
-}
-
-impl Reply {
-    const fn applied(reads: Vec<Vec<u64>>) -> Self {
-        Self {
-            is_applied: true,
-            reads,
-            captured: None,
-        }
-    }
-
-    pub(super) fn elements(&self) -> &[u64] {
-        self.reads.first().map_or(&[], Vec::as_slice)
-    }
-
-    pub(super) fn output(&self, call: &Call, model: Model) -> ModelOutput {
-        match model {
-            _ if !self.is_applied => ModelOutput::NotApplied,
-            _ if self.reads.is_empty() => ModelOutput::Applied,
-            Model::Set { .. } => ModelOutput::Value(json!(self.elements())),
-            Model::Append { .. } => {
-                let mut steps = call.micro_ops(Value::from);
-                for (step, list) in steps
-                    .as_array_mut()
-                    .into_iter()
-                    .flatten()
-                    .filter(|step| step[0] == "r")
-                    .zip(&self.reads)
-                {
-                    step[2] = json!(list);
-                }
-                ModelOutput::Value(steps)
-            }
-            _ => ModelOutput::Value(json!(self.elements().first())),
-        }
     }
 }
 
@@ -117,12 +73,13 @@ pub(super) fn reply(
     let status = request.protocol.status(response);
     match parts[0].function {
         _ if done.cause == Some(tally_history::Cause::Check) => Ok(None),
-        Function::Read | Function::Dequeue if status.is_gone() || status == Status::Http(204) => {
+        function if function.is_read() && (status.is_gone() || status == Status::Http(204)) => {
             Ok(Some(Reply::applied(vec![Vec::new()])))
         }
-        Function::Delete if status.is_gone() => Ok(Some(Reply::applied(Vec::new()))),
-        Function::Cas if status == Status::Http(412) => Ok(Some(Reply::default())),
-        Function::Acquire if matches!(status, Status::Http(409 | 412 | 423)) => Ok(Some(Reply::default())),
+        function if function.removes && status.is_gone() => Ok(Some(Reply::applied(Vec::new()))),
+        function if matches!(status, Status::Http(code) if function.declined_by.contains(&code)) => {
+            Ok(Some(Reply::default()))
+        }
         _ if !done.is_acknowledged() => Ok(None),
         _ => request
             .decode(response, Duration::ZERO, |view| match &parts[..] {
@@ -147,21 +104,24 @@ fn single(model: &ModelLoad<'_>, call: &Call, n: u32, view: &ResponseView<'_>) -
             }
             Some(CheckOutcome::Passed) | None => {}
         }
-        let mut reply = Reply::applied(
-            match extractors
-                .value
-                .as_ref()
-                .map(|value| value.extract_all(view, values))
-                .transpose()?
-            {
-                None => Vec::new(),
-                Some(text) if call.function == Function::Transaction => completed_steps(call, &text)?,
-                Some(text) => vec![numbers(&text)?],
-            },
-        );
-        match (model.spec.model, reply.reads.first().map(Vec::len)) {
-            (Model::Set { .. } | Model::Append { .. }, _) => {}
-            (Model::Lock { .. }, Some(0)) => return Err("`value` finds no fencing token".to_owned()),
+        let (mut reply, returns) = (Reply::applied(Vec::new()), call.function.returns);
+        let text = extractors
+            .value
+            .as_ref()
+            .map(|value| value.extract_all(view, values))
+            .transpose()?;
+        match (&text, returns) {
+            (None, _) => {}
+            (Some(text), Returns::Steps) => reply.reads = completed_steps(call, text)?,
+            (Some(text), Returns::Amount | Returns::Amounts) => reply.amounts = numbers(text)?,
+            (Some(text), _) => reply.reads = vec![numbers(text)?],
+        }
+        match (
+            returns,
+            text.map(|_| reply.elements().len() + reply.amounts.len()),
+        ) {
+            (Returns::List | Returns::Steps | Returns::Amounts, _) => {}
+            (Returns::Token, Some(0)) => return Err("`value` finds no fencing token".to_owned()),
             (_, Some(count @ 2..)) => {
                 return Err(format!("`value` finds {count} numbers where one is needed"));
             }
@@ -207,7 +167,7 @@ fn composite(
     for step in steps {
         let own;
         (own, results) = results.split_at(commands(step));
-        if step.function == Function::Read {
+        if step.function.is_read() {
             let body = if let [one] = own {
                 one.to_string()
             } else {
@@ -229,7 +189,7 @@ fn completed_steps(call: &Call, text: &str) -> Result<Vec<Vec<u64>>, String> {
             steps
                 .iter()
                 .map(|step| step.0 == "r")
-                .eq(call.steps.iter().map(|step| step.function == Function::Read))
+                .eq(call.steps.iter().map(|step| step.function.is_read()))
         });
     let steps = steps.ok_or_else(|| {
         format!(
@@ -245,10 +205,13 @@ fn completed_steps(call: &Call, text: &str) -> Result<Vec<Vec<u64>>, String> {
 }
 
 /// The numbers of a JSON or SQL array, or of a text with separators. Each may be in Base64, which never begins with a digit here.
-fn numbers(text: &str) -> Result<Vec<u64>, String> {
+fn numbers<T: std::str::FromStr>(text: &str) -> Result<Vec<T>, String> {
     let words = text.split(|c: char| c.is_whitespace() || "[]{},\"".contains(c));
     let numbers = words.filter(|word| !["", "null"].contains(word)).map(|word| {
-        word.parse()
+        // A decimal column returns `7.00`.
+        let whole = word.trim_end_matches('0').strip_suffix('.').unwrap_or(word);
+        whole
+            .parse()
             .ok()
             .or_else(|| String::from_utf8(STANDARD.decode(word).ok()?).ok()?.parse().ok())
     });
@@ -277,9 +240,10 @@ mod tests {
         ] {
             assert_eq!(numbers(text), Ok(vec![1, 23]), "{text}");
         }
-        assert_eq!(numbers("[null]"), Ok(vec![]));
+        assert_eq!(numbers::<u64>("[null]"), Ok(vec![]));
+        assert_eq!(numbers("-70.00 100"), Ok(vec![-70, 100]));
         for text in ["{\"value\": 1}", "{\"1\": 2}", "1.5", "OK"] {
-            assert!(numbers(text).is_err(), "{text}");
+            assert!(numbers::<u64>(text).is_err(), "{text}");
         }
     }
 }

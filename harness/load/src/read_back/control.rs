@@ -8,7 +8,7 @@ use tally_history::{Found, ReadBack, Transcript};
 use tally_request::{Cell, CheckOutcome, Code, Headers, Name, ResponseView, Status, Values};
 use tally_trial::TrialError;
 
-use super::{PAUSES, Pace, Pass, Reader};
+use super::{Pace, Pass, Reader, Round};
 use crate::empty_reply::Empty;
 use crate::outcome::{describe, found};
 use crate::requests::{ReadBackCheck, RequestPosition};
@@ -134,11 +134,9 @@ impl Reader<'_> {
         let mut request = Vec::new();
         check.request.write(values, &mut request);
         let stop = || self.cx.is_cancelled();
-        for attempt in 0..TRIES {
-            if attempt > 0 {
-                self.transport.sleep(PAUSES.0, &stop);
-            }
-            let mut answered = None;
+        let (mut answered, mut tries) = (None, 0);
+        self.in_rounds(&|| {}, || {
+            tries += 1;
             self.transport.send(
                 1,
                 &|_, bytes| bytes.extend_from_slice(&request),
@@ -154,11 +152,13 @@ impl Reader<'_> {
                 },
                 &stop,
             )?;
-            if answered.is_some() {
-                return Ok(answered);
-            }
-        }
-        Ok(None)
+            Ok(if answered.is_some() || tries == TRIES {
+                Round::Done
+            } else {
+                Round::Wait { deadline: 0 }
+            })
+        })?;
+        Ok(answered)
     }
 
     fn judge_control(

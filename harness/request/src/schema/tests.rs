@@ -146,7 +146,7 @@ fn a_method_is_found_or_the_reason_given() {
     }
     let why = Schema::decode(&descriptors(false)).unwrap_err();
     assert!(
-        matches!(&why, crate::SchemaError::MissingImport(why) if why.contains("timestamp.proto")),
+        matches!(&why, SchemaError::MissingImport(why) if why.contains("timestamp.proto")),
         "{why}"
     );
 }

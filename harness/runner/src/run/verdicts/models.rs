@@ -33,6 +33,13 @@ const LOCK: &str = "model = 'lock'
     release = { request = 'PUT /release/{{ key }}', body = '{{ value }}' }";
 const APPEND: &str = "model = 'append'
     transaction = { request = 'POST /txn/all', body = '{{ value }}' }";
+const BANK: &str = "model = 'bank'
+    write = { request = 'PUT /open/{{ key }}', body = '[{{ account }}, {{ value }}]' }
+    transfer = { request = 'POST /transfer/{{ key }}', body = '[{{ from }}, {{ to }}, {{ value }}]' }
+    read = 'GET /balances/{{ key }}'";
+const COUNTER: &str = "model = 'counter'
+    add = 'POST /increment/{{ key }}'
+    read = 'GET /count/{{ key }}'";
 
 /// Requests per second, the length of the load in milliseconds, and the number of seeds.
 const RATES: [(u32, u64, u64); 3] = [(2, 12_000, 3), (20, 3_000, 2), (200, 1_500, 1)];
@@ -122,8 +129,32 @@ fn broken_transactions_never_pass() {
 }
 
 #[test]
+fn a_broken_bank_never_passes() {
+    holds(BANK, &[Forgets, Duplicates, GrantsEverything, Diverges], &[]);
+}
+
+#[test]
+fn a_broken_counter_never_passes() {
+    holds(COUNTER, &[Forgets, Duplicates, GrantsEverything, Diverges], &[]);
+}
+
+#[test]
+fn a_bank_or_counter_without_contention_or_with_a_mistaken_request_cannot_be_judged() {
+    for keys in [
+        format!("users = 1\nthink = '50ms'\n{BANK}"),
+        format!("users = 1\nthink = '50ms'\n{COUNTER}"),
+        format!("rate = '20/s'\n{}", BANK.replace("/balances/", "/count/")),
+        format!("rate = '20/s'\n{}", BANK.replace("/transfer/", "/transfer/other")),
+        format!("rate = '20/s'\n{}", COUNTER.replace("/count/", "/count/other")),
+    ] {
+        let found = run(&keys, 3_000, 1, None);
+        assert_eq!(found.exit, Exit::Inconclusive, "{keys}: {:?}", found.warnings);
+    }
+}
+
+#[test]
 fn a_recovery_that_outlasts_the_load_is_no_violation() {
-    for model in [REGISTER, SET, QUEUE, LOCK, APPEND] {
+    for model in [REGISTER, SET, QUEUE, LOCK, APPEND, BANK, COUNTER] {
         let found = run(
             &format!("rate = '20/s'\n{model}"),
             3_000,

@@ -34,6 +34,13 @@ name = "e"
 rate = "5/s"
 model = "append"
 transaction = "POST /transaction/{{ value }}"
+[[load]]
+name = "f"
+rate = "5/s"
+model = "bank"
+write = "PUT /{{ key }}/{{ account }}/{{ value }}"
+transfer = "POST /transfer/{{ key }}/{{ from }}/{{ to }}/{{ value }}"
+read = "GET /{{ key }}"
 "#;
 
 const RESP: &str = r#"
@@ -94,6 +101,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("load.hold", "\"lock\"", "\nhold = '1s'"),
     ("load.lease", "\"lock\"", "\nlease = '1s'"),
     ("load.transaction", "/transaction", "2"),
+    ("load.transfer", "/transfer", "2"),
     ("load.isolation", "\"append\"", "\nisolation = 'read-committed'"),
     ("load.append", "RPUSH", "X"),
     ("load.begin", "MULTI", "; PING"),

@@ -22,7 +22,7 @@ pub(super) enum Defect {
     Duplicates,
     /// New elements go to the front, and a write takes effect only when the next one arrives.
     Reorders,
-    /// Every cas and acquire succeeds, and transactions read the state of a moment ago.
+    /// Every cas and acquire succeeds, transactions read the state of a moment ago, and concurrent updates are lost.
     GrantsEverything,
     /// After the crash the nodes no longer replicate.
     Diverges,
@@ -112,6 +112,21 @@ impl Subject {
                     json!(self.change(key) >> u8::from(self.has(Defect::Duplicates))),
                 );
             }
+            "count" => return (200, json!(list.len())),
+            "increment" if grants && list.last().is_some_and(|(_, at)| now < at + MILLISECOND) => {}
+            "increment" => return self.apply(lists, "push", key, body, now),
+            "open" => list.push((body[1].as_u64().unwrap(), 0)),
+            "balances" => return (200, list.iter().rev().map(|(balance, _)| *balance).collect()),
+            "transfer" if list.is_empty() => {}
+            "transfer" => {
+                let (from, to, mut amount): (usize, usize, u64) =
+                    serde_json::from_value(body.take()).unwrap();
+                amount <<= u8::from(self.has(Defect::Duplicates) && self.change(key) % 2 == 1);
+                if !grants || now >= list[from].1 + MILLISECOND {
+                    list[from] = (list[from].0 - amount, now);
+                }
+                list[to].0 += amount;
+            }
             "release" => list.retain(|(owner, _)| *owner != element.0),
             _ => {
                 for step in body.as_array_mut().unwrap() {
@@ -163,8 +178,9 @@ impl Subject {
         }
         let (head, body) = str::from_utf8(request).unwrap().split_once("\r\n\r\n").unwrap();
         let words: Vec<_> = head.splitn(5, [' ', '/']).collect();
-        let is_write =
-            ["put", "cas", "delete", "push", "acquire"].contains(&words[2]) || body.contains("append");
+        let is_write = ["put", "cas", "delete", "push", "acquire", "increment", "transfer"]
+            .contains(&words[2])
+            || body.contains("append");
         let (status, body) = match self.defect.filter(|_| is_after) {
             Some(Defect::RefusesWrites) if words[2] == "acquire" => (409, Value::Null),
             Some(Defect::RefusesWrites) if is_write => (503, Value::Null),

@@ -23,7 +23,7 @@ impl Hold {
     }
 }
 
-pub(crate) fn check(history: &History, lease: Option<u64>, report: &mut Report) {
+pub(super) fn check(history: &History, lease: Option<u64>, report: &mut Report) {
     let mut is_tested = false;
     for indices in history.by_key() {
         let holds = holds(history, indices, lease);
@@ -71,7 +71,7 @@ fn holds(history: &History, mut indices: Vec<usize>, lease: Option<u64>) -> Vec<
 }
 
 /// For each acquire that had to yield to another client: when that client was granted the lock, and when it was seen to hold it.
-pub(crate) fn contention(history: &History, indices: &[usize], lease: Option<u64>) -> Vec<(i64, i64)> {
+pub(super) fn contention(history: &History, indices: &[usize], lease: Option<u64>) -> Vec<(i64, i64)> {
     let ops = &history.operations;
     let mut holds = holds(history, indices.to_vec(), lease);
     holds.retain(Hold::is_certain);

@@ -1,28 +1,25 @@
 //! Checks that each key is a linearizable register. Keys are independent (Herlihy and Wing's locality), so time is linear in their
 //! number.
 
-mod explain;
-mod lists;
-mod search;
-mod states;
-pub mod unique;
-
 use rustc_hash::FxHashSet;
 
-use self::search::{Call, Decision, Limit, Solver};
-use self::states::Effect;
+use super::search::{Call, Decision, Limit, Solver};
+use super::states::Effect;
+use super::{declared, explain, search, unique};
 use crate::budget::Budget;
 use crate::history::{Action, History, Outcome};
 use crate::report::{Anomaly, Report};
 use crate::symbol::Symbol;
 
-pub(crate) fn check(history: &History, budget: &Budget<'_>, report: &mut Report) {
+const UNTESTED: &str = "no key was read after a write to it had been acknowledged";
+
+pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report) {
     let solver = Solver {
         symbols: &history.symbols,
         initial: history.initial,
         budget,
     };
-    let keys = history.by_key();
+    let (keys, mut bad_reads) = (history.by_key(), Vec::new());
     let (mut is_tested, mut hard, mut undecided) = (false, Vec::new(), Vec::new());
     let violated = |calls: &[Call], report: &mut Report| {
         report.add(Anomaly::Nonlinearizable, || {
@@ -42,8 +39,8 @@ pub(crate) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
                 && call.effect.compared().is_some()
                 && written.is_some_and(|end| end < call.start)
         });
-        if has_unique_values(history, &calls) {
-            check_unique(history, calls, report);
+        if history.declared.is_some() || has_unique_values(history, &calls) {
+            check_unique(history, calls, &mut bad_reads, report);
             continue;
         }
         match solver.decide(&calls, search::short(calls.len())) {
@@ -55,6 +52,7 @@ pub(crate) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
             Decision::Stopped { limit, ordered } => undecided.push((calls, limit, ordered)),
         }
     }
+    declared::blame(history, bad_reads, report);
     for calls in hard {
         match solver.decide(&calls, u64::MAX) {
             Decision::Linearizable => {}
@@ -75,8 +73,13 @@ pub(crate) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
             "use more keys or fewer clients, or run `tally check` with a higher `--time-limit` or `--memory-limit`",
         );
     }
-    if !is_tested {
-        report.untested("no key was read after a write to it had been acknowledged");
+    if !is_tested && history.declared.is_some() {
+        report.cannot_tell(
+            UNTESTED.to_owned(),
+            "check the causes of the failures, and let `reads` and `writes` use the same keys",
+        );
+    } else if !is_tested {
+        report.untested(UNTESTED);
     }
 }
 
@@ -110,23 +113,54 @@ fn has_unique_values(history: &History, calls: &[Call]) -> bool {
     })
 }
 
-fn check_unique(history: &History, mut calls: Vec<Call>, report: &mut Report) {
+/// The violations of a declared history go to `bad_reads`.
+fn check_unique(
+    history: &History,
+    mut calls: Vec<Call>,
+    bad_reads: &mut Vec<unique::Violation>,
+    report: &mut Report,
+) {
+    // The attempts of a retried write are one write that may have taken effect several times.
+    let (id_of, mut repeated) = (
+        |call: &Call| history.operations[call.index].id,
+        FxHashSet::default(),
+    );
+    if history.declared.is_some() {
+        calls.sort_by_key(|call| (id_of(call), call.end));
+        calls.dedup_by(|later, first| {
+            let is_same = id_of(later) == id_of(first);
+            repeated.extend(is_same.then_some(first.index));
+            is_same
+        });
+    }
     calls.sort_by_key(|call| call.end);
     let mark = |value: Symbol| (value != history.initial).then(|| u128::from(value.0).to_le_bytes());
     let accesses = calls.iter().zip(0..).map(|(call, id)| unique::Access {
         id,
-        key: unique::Mark::default(),
+
         value: call.effect.needs().or(call.effect.stores()).and_then(mark),
         kind: if call.effect.is_pure() {
             unique::Kind::Read
+        } else if repeated.contains(&call.index) {
+            unique::Kind::Repeated
         } else {
             unique::Kind::Write
         },
         start: call.start,
         end: call.end,
     });
-    for violation in unique::check_key(&accesses.collect::<Vec<_>>(), unique::InitialState::Empty).violations
-    {
+    let checked = unique::check_key(
+        &accesses.collect::<Vec<_>>(),
+        history.declared.unwrap_or_default(),
+    );
+    if let Some((at, problem)) = checked.problem {
+        declared::doubt(history, calls[at as usize].index, problem, report);
+    }
+    for violation in checked.violations {
+        if history.declared.is_some() {
+            bad_reads.push(declared::locate(violation, &calls));
+            continue;
+        }
         report.add(Anomaly::Nonlinearizable, || {
             let others = violation
                 .ops

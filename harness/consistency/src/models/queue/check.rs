@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::Queue as Promise;
 use crate::history::{Action, History, Outcome};
 use crate::model::Delivery;
 use crate::report::{Anomaly, Report, Undecided};
@@ -9,14 +10,6 @@ use crate::symbol::Symbol;
 
 /// A valid history has at most one undelivered element among this many, as after a crash with a few dequeues in flight.
 const UNDELIVERED_ONE_IN: u64 = 100;
-
-/// See [`crate::Model::Queue`].
-#[derive(Clone, Copy)]
-pub(crate) struct Promise {
-    pub(crate) delivery: Delivery,
-    pub(crate) fifo: bool,
-    pub(crate) redelivers: bool,
-}
 
 /// The operations on one element, each list in the order of their starts.
 #[derive(Default)]
@@ -36,7 +29,7 @@ struct Queue<'a> {
     drains: Vec<usize>,
 }
 
-pub(crate) fn check(history: &History, promise: Promise, report: &mut Report) {
+pub(super) fn check(history: &History, promise: Promise, report: &mut Report) {
     let (mut has_delivered, mut is_plausible) = (false, true);
     for indices in history.by_key() {
         let queue = Queue::new(history, indices);

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::timeline::{MILLISECOND, Timeline};
+use crate::timeline::{MILLISECOND, Timeline};
 
 /// The time from the release of one guard to the next guard.
 const INTERVAL: u64 = 250 * MILLISECOND;

@@ -1,10 +1,114 @@
-//! Checks sets that only grow, in time linear in the size of the reads.
+//! Sets that only grow. The check takes time linear in the size of the reads.
 
 use std::collections::BTreeMap;
 
-use crate::history::{Action, History, Outcome};
-use crate::report::{Anomaly, Report};
-use crate::symbol::Symbol;
+use serde::{Deserialize, Serialize};
+
+use crate::budget::Budget;
+use crate::call::{Call, Ended, Reply};
+use crate::exposure::Exposure;
+use crate::function::{Function, Returns};
+use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
+use crate::history::{Action, Entry, History, Outcome, element, list};
+use crate::keys::Collections;
+use crate::model::{Kind, Model, Promises};
+use crate::report::{Anomaly, Class, Report};
+use crate::symbol::{Symbol, Symbols};
+
+const READ: &Function = &Function::read(Returns::List);
+const ADD: &Function = &Function::write(
+    "add",
+    "set: adds `{{ value }}` to `{{ key }}`. counter: adds 1 to `{{ key }}`.",
+);
+
+pub(crate) const KIND: &Kind = &Kind {
+    functions: &[READ, ADD],
+    forms: &[(&["add", "read"], &["read_your_writes", "writes_per_key"])],
+    writes_per_key: 256,
+    is_last_read_final: true,
+    ..Kind::new("set", "Elements that were added are found, once, and no others.")
+};
+
+/// Each key is a set that only grows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Set {
+    /// Every read, not just the final one, contains what was acknowledged before it began.
+    pub read_your_writes: bool,
+}
+
+impl Model for Set {
+    fn promise(&self) -> String {
+        if self.read_your_writes {
+            "read your writes"
+        } else {
+            "eventually consistent"
+        }
+        .to_owned()
+    }
+
+    fn accept(&mut self, stated: &Promises) {
+        self.read_your_writes |= stated.read_your_writes;
+    }
+
+    fn detects(&self, class: Class) -> bool {
+        class != Class::Conflicting || self.read_your_writes
+    }
+
+    fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal> {
+        Ok(Box::new(Clients {
+            sets: Collections::new(workload, ADD, &[(READ, true)]),
+            limit: workload.writes_per_key,
+        }))
+    }
+
+    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, String> {
+        Ok(match entry.function {
+            "add" => Some(Action::Add(element(symbols, &entry.value)?)),
+            "read" => Some(Action::ReadSet(list(symbols, entry.result())?)),
+            _ => None,
+        })
+    }
+
+    fn check(&self, history: &History, _: &Budget<'_>, report: &mut Report) {
+        check(history, self.read_your_writes, report);
+    }
+
+    fn exposure(&self, history: &History) -> Exposure {
+        Exposure::of_accumulation("adds that were read back", history, self.read_your_writes)
+    }
+}
+
+#[derive(Debug)]
+struct Clients {
+    sets: Collections,
+    limit: u32,
+}
+
+impl Generator for Clients {
+    fn next(&mut self, _: Moment<'_>, draw: &mut Draw<'_>) -> Call {
+        let (function, key) = match self.sets.opening(None) {
+            Some(((function, _), key)) => (function, key),
+            None => (
+                if draw(99) < 80 { ADD } else { READ },
+                self.sets.draw_below(self.limit, draw),
+            ),
+        };
+        self.sets.call(function, key)
+    }
+
+    fn observe(&mut self, _: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
+        self.sets.apply(call, ended.applied()?.elements());
+        None
+    }
+
+    fn final_reads(&self) -> Vec<Call> {
+        self.sets.each(READ)
+    }
+
+    fn missing(&self, key: u32, reply: &Reply) -> usize {
+        self.sets.missing(key, reply)
+    }
+}
 
 #[derive(Default)]
 struct Element {
@@ -13,7 +117,7 @@ struct Element {
     seen: Vec<u32>,
 }
 
-pub(crate) fn check(history: &History, read_your_writes: bool, report: &mut Report) {
+fn check(history: &History, read_your_writes: bool, report: &mut Report) {
     let ops = &history.operations;
     for mut indices in history.by_key() {
         indices.sort_by_key(|index| ops[*index].start);

@@ -10,27 +10,14 @@
 
 use std::collections::HashMap;
 
-use serde::{Deserialize, Serialize};
+use crate::history::InitialState;
 
-/// What is known about the data of the service before the first request.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum InitialState {
-    /// Tally started the service in a new data directory.
-    #[default]
-    Empty,
-    /// Tally started the service, but does not know where it keeps its data.
-    PresumedEmpty,
-    /// The service was running already: each key may hold any value.
-    Unknown,
-}
-
-/// A digest of a key or a value; equal texts have equal marks.
-pub type Mark = [u8; 16];
+/// Stands for a value; equal values have equal marks.
+pub(super) type Mark = [u8; 16];
 
 /// What an access does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub(super) enum Kind {
     /// A read.
     Read,
     /// A write.
@@ -41,24 +28,23 @@ pub enum Kind {
 
 /// A read that returned a result, or a write that may have taken effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Access {
+pub(super) struct Access {
     /// The id of the operation.
-    pub id: u64,
-    /// Its key.
-    pub key: Mark,
+    pub(super) id: u64,
+
     /// None stands for an absent key.
-    pub value: Option<Mark>,
+    pub(super) value: Option<Mark>,
     /// What it does.
-    pub kind: Kind,
+    pub(super) kind: Kind,
     /// When it was sent.
-    pub start: i64,
+    pub(super) start: i64,
     /// `i64::MAX` for a write without an acknowledgement, which may take effect at any time after its start.
-    pub end: i64,
+    pub(super) end: i64,
 }
 
 /// What is wrong with a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Anomaly {
+pub(super) enum Anomaly {
     /// No write has its value.
     Unwritten,
     /// It ended before the write of its value began.
@@ -72,18 +58,18 @@ pub enum Anomaly {
 
 /// A read that no order explains.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Violation {
+pub(super) struct Violation {
     /// Its id.
-    pub read: u64,
+    pub(super) read: u64,
     /// What is wrong with it.
-    pub anomaly: Anomaly,
+    pub(super) anomaly: Anomaly,
     /// The operations that prove it by themselves, the read included.
-    pub ops: Vec<u64>,
+    pub(super) ops: Vec<u64>,
 }
 
 /// A broken precondition: the history may hide violations, but the ones found are real.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Problem {
+pub(super) enum Problem {
     /// A value was written twice, or was there before it was written.
     RepeatedValue,
     /// A service that was presumed empty had a value before the first write.
@@ -92,13 +78,13 @@ pub enum Problem {
 
 /// The result for one key.
 #[derive(Debug, Default)]
-pub struct Checked {
+pub(super) struct Checked {
     /// In the order in which the reads ended.
-    pub violations: Vec<Violation>,
+    pub(super) violations: Vec<Violation>,
     /// With an operation that shows it.
-    pub problem: Option<(u64, Problem)>,
+    pub(super) problem: Option<(u64, Problem)>,
     /// Some read began after a write had been acknowledged.
-    pub is_tested: bool,
+    pub(super) is_tested: bool,
 }
 
 /// How a value came into the register.
@@ -224,7 +210,7 @@ fn sources(
 }
 
 /// Checks the accesses of one key, which are in the order of their ends.
-pub fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
+pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
     let (mut sources, problem) = sources(accesses, initial);
     let mut checked = Checked {
         problem,
@@ -315,7 +301,6 @@ mod tests {
     fn access(id: u64, kind: Kind, value: u8, start: i64, end: i64) -> Access {
         Access {
             id,
-            key: [0; 16],
             value: (value > 0).then_some([value; 16]),
             kind,
             start,

@@ -3,10 +3,8 @@
 //! Each element is appended once, so a read of a list reveals the order of its versions. That gives Adya's dependencies between
 //! transactions, and each isolation level forbids certain cycles of them.
 
-mod graph;
-mod versions;
-
-use self::graph::{Edge, Graph, Kind, Rule};
+use super::graph::{Edge, Graph, Kind, Rule};
+use super::versions;
 use crate::budget::Budget;
 use crate::history::History;
 use crate::model::Isolation;
@@ -22,7 +20,7 @@ const RULES: [(Isolation, Rule); 5] = [
     (Isolation::StrictSerializable, Rule::UpTo(Kind::RealTime)),
 ];
 
-pub(crate) fn check(history: &History, isolation: Isolation, budget: &Budget<'_>, report: &mut Report) {
+pub(super) fn check(history: &History, isolation: Isolation, budget: &Budget<'_>, report: &mut Report) {
     let mut edges = versions::dependencies(history, isolation, budget, report);
     if isolation == Isolation::StrictSerializable {
         add_real_time(history, &mut edges);

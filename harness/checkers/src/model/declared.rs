@@ -1,0 +1,158 @@
+//! Hands the loads with `reads` and `writes` to the register model, as one history.
+
+use serde_json::Value;
+use tally_consistency::models::register::Register;
+use tally_consistency::{AnyModel, History, exposure};
+use tally_history::{
+    CheckResult, Coverage, Line, Metric, ModelInput, ModelOutput, Observed, Outcome, RegisterOp,
+    RequestRecord, Result,
+};
+
+use super::recorded::push;
+use super::{check_history, count, examples, model_result};
+use crate::checker::{Checker, Trial, step};
+use crate::report::CheckReport;
+
+/// Two clocks drift apart by at most one part in this many: 100 ppm, twice the tolerance of a common quartz.
+const DRIFT: u64 = 10_000;
+
+/// How far from the truth a `time` may be that agents took with this `uncertainty`.
+pub(crate) const fn margin(uncertainty: u64, time: i64) -> i64 {
+    (uncertainty + time as u64 / DRIFT) as i64
+}
+
+pub(super) fn empty() -> History {
+    History::new(AnyModel::Register(Register {}))
+}
+
+/// Adds a request, with its key and value as `text` gives them.
+pub(super) fn add(history: &mut History, record: &RequestRecord, text: fn(&str) -> String) {
+    let (f, key, value, output) = match &record.op.register {
+        None => return,
+        Some(RegisterOp::Write { key, value }) => (
+            "write",
+            key,
+            text(value).into(),
+            record.done.is_acknowledged().then_some(ModelOutput::Applied),
+        ),
+        Some(RegisterOp::Read { key }) => {
+            let value = record.done.observed.as_ref().map(|observed| match observed {
+                Observed::Absent => Value::Null,
+                Observed::Value(value) => text(value).into(),
+            });
+            ("read", key, Value::Null, value.map(ModelOutput::Value))
+        }
+    };
+    let input = ModelInput {
+        f: f.to_owned(),
+        value,
+        ..ModelInput::default()
+    };
+    let pushed = push(history, record, text(key).into(), input, output);
+    debug_assert!(pushed.is_ok(), "a register takes any value");
+}
+
+/// The start of a long text and a digest of it, so that memory does not grow with the size of values.
+fn abridged(text: &str) -> String {
+    const LONGEST: usize = 80;
+    match text.char_indices().nth(LONGEST) {
+        Some((at, _)) => format!(
+            "{}... #{:.32}",
+            &text[..at],
+            blake3::hash(text.as_bytes()).to_hex().as_str()
+        ),
+        None => text.to_owned(),
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Declared {
+    history: History,
+    reads: u64,
+    writes: u64,
+}
+
+impl Default for Declared {
+    fn default() -> Self {
+        Self {
+            history: empty(),
+            reads: 0,
+            writes: 0,
+        }
+    }
+}
+
+impl Checker for Declared {
+    fn observe(&mut self, line: Line<'_>) {
+        let Line::Request(record) = line else { return };
+        match record.op.register {
+            Some(RegisterOp::Write { .. }) if record.done.outcome != Outcome::Fail => self.writes += 1,
+            Some(RegisterOp::Read { .. }) if record.done.observed.is_some() => self.reads += 1,
+            _ => return,
+        }
+        add(&mut self.history, record, abridged);
+    }
+
+    fn finish(self: Box<Self>, trial: &Trial<'_>, report: &mut CheckReport) -> Result<Option<CheckResult>> {
+        let Self {
+            mut history,
+            reads,
+            writes,
+        } = *self;
+        if reads == 0 && trial.contract.loads.iter().all(|load| !load.reads_keys) {
+            return Ok(None);
+        }
+        report.reads += reads;
+        history.declare(trial.contract.initial);
+        history.sort();
+        let acknowledged = history
+            .operations()
+            .iter()
+            .filter(|op| op.is_acknowledged_write());
+        let (first, coverage) = (
+            acknowledged.map(|op| op.end as u64).min(),
+            coverage(&history, trial),
+        );
+        if let Some(uncertainty) = trial.contract.clock_uncertainty {
+            history.widen(|time| margin(uncertainty, time));
+        }
+        let found = check_history(&history, trial.options, &|| {});
+        let (mut examples, cited) = examples(&history, &found);
+        let lines = trial.fetch(&cited)?;
+        for cited in examples.iter_mut().flat_map(|(_, example)| &mut example.evidence) {
+            if let Some(RequestRecord { op, done }) =
+                lines.get(&cited.op).and_then(|lines| lines.record.as_ref())
+            {
+                *cited = step(if cited.action == "read" { "read" } else { "write" }, op, done);
+            }
+        }
+        count(&found, examples, report);
+        let doubt = model_result("register", &found, None)
+            .doubt
+            .or_else(|| trial.untested_fault(first?));
+        let result = CheckResult::new(
+            "register",
+            &[Metric::Wrong, Metric::Conflicting],
+            reads + writes,
+            !found.counts.is_empty(),
+            doubt,
+        );
+        Ok(Some(result.covering(coverage)))
+    }
+}
+
+/// A write proves something only if a read returned it after it was acknowledged; about a fault, only if that read came later.
+fn coverage(history: &History, trial: &Trial<'_>) -> Vec<Coverage> {
+    let retained = exposure(history).retained;
+    let found = retained.iter().map(|(end, read)| (*end as u64, *read as u64));
+    let mut coverage = vec![Coverage::required(
+        "writes that a later read returned",
+        retained.len() as u64,
+        "raise the rate of the load with `reads`",
+    )];
+    coverage.extend(trial.fault_coverage(
+            found,
+            "use more keys, or read more often than you write, so that a key is read after the fault before it is overwritten",
+        ));
+    coverage
+}

@@ -1,0 +1,79 @@
+//! Derives the values of `model`, and a key for each operation, from the declarations of the models.
+
+use std::collections::BTreeMap;
+
+use tally_consistency::{AnyModel, KINDS};
+
+use super::Operation;
+use crate::diagnose::Diagnostics;
+use crate::keys::{Field, FromValue, Key, Kind, Section, optional};
+
+const MODELS: [(&str, &str); KINDS.len()] = {
+    let (mut all, mut at) = ([("", ""); KINDS.len()], 0);
+    while at < all.len() {
+        all[at] = (KINDS[at].name, KINDS[at].help);
+        at += 1;
+    }
+    all
+};
+
+/// The keys and their number. More operations than fit do not compile.
+const OPERATIONS: &([Key; 64], usize) = &{
+    let (mut keys, mut count, mut kinds) = ([optional("", Operation::KIND, ""); 64], 0, KINDS);
+    while let [kind, other_kinds @ ..] = kinds {
+        let mut functions = kind.functions;
+        while let [function, others @ ..] = functions {
+            let mut at = 0;
+            while at < count && !keys[at].name.eq_ignore_ascii_case(function.name) {
+                at += 1;
+            }
+            if at == count {
+                keys[at] = optional(function.name, Operation::KIND, function.help);
+                count += 1;
+            }
+            functions = others;
+        }
+        kinds = other_kinds;
+    }
+    (keys, count)
+};
+
+impl FromValue for AnyModel {
+    const KIND: Kind = Kind::Choice {
+        of: &MODELS,
+        aliases: &[],
+        instead: &[],
+    };
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        Self::named(field.choice(diagnostics)?)
+    }
+}
+
+/// The operations that a load has.
+pub(crate) struct FunctionKeys(BTreeMap<&'static str, Operation>);
+
+impl FunctionKeys {
+    pub(crate) const SECTION: &'static Section = &Section {
+        title: "[[load]]",
+        keys: OPERATIONS.0.split_at(OPERATIONS.1).0,
+        instead: &[],
+    };
+
+    pub(super) fn get(&self, name: &str) -> Option<&Operation> {
+        self.0.get(name)
+    }
+}
+
+impl FromValue for FunctionKeys {
+    const KIND: Kind = Kind::Table(Self::SECTION);
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let table = field.table(Self::SECTION, diagnostics)?;
+        let given = Self::SECTION
+            .keys
+            .iter()
+            .filter_map(|key| Some((key.name, table.field(key, diagnostics)?)));
+        Some(Self(given.collect()))
+    }
+}

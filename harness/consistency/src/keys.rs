@@ -1,0 +1,152 @@
+//! What generators share: the keys in use, unique values, and the opening of a load.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use crate::call::{Call, Reply};
+use crate::function::Function;
+use crate::generator::{Draw, Workload};
+
+/// How often an operation of the opening is tried, before it is left to the mix.
+const MAX_TRIES: u8 = 8;
+/// How many of the most recently written keys are remembered.
+const RECENT: usize = 8;
+
+/// An operation that has to be applied once, or to be declined if the flag is false.
+pub(crate) type Goal = (&'static Function, bool);
+
+/// The keys of a load, each with a state `S`.
+#[derive(Debug)]
+pub(crate) struct Keys<S> {
+    /// Each with its place among the keys in use.
+    all: Vec<(S, Option<usize>)>,
+    pub(crate) active: Vec<u32>,
+    /// The keys in use that were written last and hold something, the latest first.
+    pub(crate) written: VecDeque<u32>,
+    /// The write that the opening begins with.
+    first: Goal,
+    /// The goals of the opening that are still open, each with the tries that it has left.
+    goals: Vec<(Goal, u8)>,
+    last_value: u64,
+}
+
+impl<S: Default> Keys<S> {
+    /// The opening is `write`, and then the `goals` on a key that holds something.
+    pub(crate) fn new(workload: &Workload, write: &'static Function, goals: &[Goal]) -> Self {
+        let first = (write, true);
+        Self {
+            all: (0..workload.keys as usize)
+                .map(|slot| (S::default(), Some(slot)))
+                .collect(),
+            active: (0..workload.keys).collect(),
+            written: VecDeque::new(),
+            first,
+            goals: [first]
+                .iter()
+                .chain(goals)
+                .map(|goal| (*goal, MAX_TRIES))
+                .collect(),
+            last_value: 0,
+        }
+    }
+
+    pub(crate) fn state(&self, key: u32) -> &S {
+        &self.all[key as usize].0
+    }
+
+    pub(crate) fn state_mut(&mut self, key: u32) -> &mut S {
+        &mut self.all[key as usize].0
+    }
+
+    pub(crate) fn is_active(&self, key: u32) -> bool {
+        self.all[key as usize].1.is_some()
+    }
+
+    pub(crate) const fn has_replaced(&self) -> bool {
+        self.all.len() > self.active.len()
+    }
+
+    pub(crate) fn draw(&self, draw: &mut Draw<'_>) -> u32 {
+        self.active[draw(self.active.len() as u64 - 1) as usize]
+    }
+
+    /// Puts a new key in the place of `key`, and returns it.
+    pub(crate) fn replace(&mut self, key: u32) -> u32 {
+        let (slot, new) = (self.all[key as usize].1.take(), self.all.len() as u32);
+        if let Some(slot) = slot {
+            self.active[slot] = new;
+        }
+        self.all.push((S::default(), slot));
+        new
+    }
+
+    /// A call with a new value, if it writes one.
+    pub(crate) fn call(&mut self, function: &'static Function, key: u32) -> Call {
+        self.last_value += u64::from(function.variables.contains(&"value"));
+        Call::new(function, key, self.last_value)
+    }
+
+    /// The next goal of the opening that is not `postponed`, and its key.
+    pub(crate) fn opening(&mut self, postponed: Option<&Function>) -> Option<(Goal, u32)> {
+        let written = self.written.front().copied();
+        let (goal, tries) = self.goals.iter_mut().find(|(goal, tries)| {
+            *tries > 0 && (*goal == self.first || written.is_some()) && Some(goal.0) != postponed
+        })?;
+        *tries -= 1;
+        Some((*goal, written.unwrap_or(self.active[0])))
+    }
+
+    pub(crate) fn reach(&mut self, goal: Goal) {
+        self.goals.retain(|(open, _)| *open != goal);
+    }
+
+    /// Notes that `key` holds something new.
+    pub(crate) fn wrote(&mut self, key: u32) {
+        if self.is_active(key) {
+            self.written.retain(|other| *other != key);
+            self.written.push_front(key);
+            self.written.truncate(RECENT);
+        }
+    }
+
+    /// `function` on each key that has been in use.
+    pub(crate) fn each(&self, function: &'static Function) -> Vec<Call> {
+        (0..self.all.len() as u32)
+            .map(|key| Call::new(function, key, 0))
+            .collect()
+    }
+}
+
+/// Collections that only grow, each with the elements that it is known to have.
+pub(crate) type Collections = Keys<BTreeSet<u64>>;
+
+impl Collections {
+    /// A key with fewer than `limit` elements.
+    pub(crate) fn draw_below(&mut self, limit: u32, draw: &mut Draw<'_>) -> u32 {
+        let key = self.draw(draw);
+        if self.state(key).len() >= limit as usize {
+            self.replace(key)
+        } else {
+            key
+        }
+    }
+
+    /// Notes that `call` took effect, and what it has `read`.
+    pub(crate) fn apply(&mut self, call: &Call, read: &[u64]) {
+        if !call.function.is_read() {
+            self.state_mut(call.key).insert(call.value);
+            self.wrote(call.key);
+        } else if read.is_empty() {
+            // Only a read of something shows that reads work.
+            return;
+        }
+        self.state_mut(call.key).extend(read);
+        self.reach((call.function, true));
+    }
+
+    /// How many elements of `key` are not in `reply`.
+    pub(crate) fn missing(&self, key: u32, reply: &Reply) -> usize {
+        self.state(key)
+            .difference(&reply.elements().iter().copied().collect())
+            .count()
+    }
+}

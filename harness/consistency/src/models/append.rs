@@ -1,0 +1,252 @@
+//! Transactions that read lists and append to them, at an isolation level.
+
+mod check;
+mod graph;
+mod versions;
+
+use rustc_hash::FxHashMap;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::budget::Budget;
+use crate::call::{Call, Ended, Reply};
+use crate::exposure::{CONCURRENT, Exposure};
+use crate::function::{Function, Returns};
+use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
+use crate::history::{Action, Entry, History, MicroOp, Outcome, element, list};
+use crate::keys::Collections;
+use crate::model::{Isolation, Kind, Model, Promises};
+use crate::report::{Class, Report};
+use crate::symbol::{Symbol, Symbols};
+
+const READ: &Function = &Function::read(Returns::List);
+const APPEND: &Function = &Function {
+    results: &[],
+    ..Function::write(
+        "append",
+        "append: appends `{{ value }}` to the list `{{ key }}`, and creates it if necessary.",
+    )
+};
+const BEGIN: &Function = &Function {
+    variables: &[],
+    ..Function::auxiliary(
+        "begin",
+        "append: starts a transaction: `BEGIN ISOLATION LEVEL SERIALIZABLE`, `MULTI`.",
+    )
+};
+const COMMIT: &Function = &Function {
+    variables: &[],
+    ..Function::auxiliary("commit", "append: ends a transaction: `COMMIT`, `EXEC`.")
+};
+const TRANSACTION: &Function = &Function {
+    variables: &["value"],
+    results: &["value", "applied"],
+    returns: Returns::Steps,
+    recorded_as: Some("txn"),
+    ..Function::write(
+        "transaction",
+        "append: sends a whole transaction, instead of `read` and `append`. `{{ value }}` is its steps as JSON.",
+    )
+};
+
+pub(crate) const KIND: &Kind = &Kind {
+    functions: &[READ, APPEND, BEGIN, COMMIT, TRANSACTION],
+    forms: &[
+        (
+            &["read", "append"],
+            &["begin", "commit", "isolation", "writes_per_key"],
+        ),
+        (&["transaction"], &["isolation", "writes_per_key"]),
+    ],
+    has_transactions: true,
+    needs_final_reads: true,
+    ..Kind::new(
+        "append",
+        "Transactions that read lists and append to them satisfy `isolation`.",
+    )
+};
+
+/// The most steps of a transaction. Longer ones mostly abort.
+const MAX_STEPS: u64 = 4;
+
+/// Transactions read lists and append to them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Append {
+    /// The promised isolation level.
+    pub isolation: Isolation,
+}
+
+impl Model for Append {
+    fn promise(&self) -> String {
+        match self.isolation {
+            Isolation::ReadCommitted => "read committed",
+            Isolation::SnapshotIsolation => "snapshot isolation",
+            Isolation::Serializable => "serializable",
+            Isolation::StrictSerializable => "strict serializable",
+        }
+        .to_owned()
+    }
+
+    fn accept(&mut self, stated: &Promises) {
+        self.isolation = stated.isolation.unwrap_or(self.isolation);
+    }
+
+    fn detects(&self, _: Class) -> bool {
+        true
+    }
+
+    fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal> {
+        Ok(Box::new(Clients {
+            lists: Collections::new(workload, APPEND, &[(READ, true)]),
+            limit: workload.writes_per_key,
+            has_steps: workload.has(BEGIN) || workload.has(TRANSACTION),
+        }))
+    }
+
+    fn argument(&self, call: &Call) -> Value {
+        call.micro_ops(Value::from)
+    }
+
+    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, String> {
+        if !matches!(entry.function, "txn" | "") {
+            return Ok(None);
+        }
+        let steps = entry
+            .value
+            .as_array()
+            .ok_or("the value of a transaction must be a list")?;
+        let steps = steps.iter().map(|step| micro_op(symbols, step));
+        Ok(Some(Action::Transaction(steps.collect::<Result<_, _>>()?)))
+    }
+
+    fn check(&self, history: &History, budget: &Budget<'_>, report: &mut Report) {
+        check::check(history, self.isolation, budget, report);
+    }
+
+    fn exposure(&self, history: &History) -> Exposure {
+        let mut found = Exposure::new("appends that were read back");
+        // An abort is one way to pass the test of a race.
+        let ops = history
+            .operations
+            .iter()
+            .filter(|op| op.outcome != Outcome::Unknown);
+        let mut ops: Vec<_> = ops.collect();
+        ops.sort_by_key(|op| op.start);
+        // For each key: the start of its last read, and the latest ends of its commits and of all its transactions.
+        let (mut read, mut ends) = (FxHashMap::default(), FxHashMap::<Symbol, (i64, i64)>::default());
+        let key_of = |step: &MicroOp| {
+            let (MicroOp::Append(key, _) | MicroOp::Read(key, _)) = *step;
+            key
+        };
+        let mut races = 0;
+        for op in &ops {
+            let mut earlier = op.micro_ops().iter().filter_map(|step| ends.get(&key_of(step)));
+            races +=
+                u64::from(earlier.any(|(commit, any)| op.start <= if op.is_ok() { *any } else { *commit }));
+            for step in op.micro_ops() {
+                let (commit, any) = ends.entry(key_of(step)).or_insert((i64::MIN, i64::MIN));
+                *any = op.end.max(*any);
+                if op.is_ok() {
+                    *commit = op.end.max(*commit);
+                    read.extend(matches!(step, MicroOp::Read(..)).then_some((key_of(step), op.start)));
+                }
+            }
+        }
+        for op in ops.iter().filter(|op| op.is_ok()) {
+            let appends = op
+                .micro_ops()
+                .iter()
+                .filter(|step| matches!(step, MicroOp::Append(..)));
+            found
+                .retained
+                .extend(appends.filter_map(|step| Some((op.end, *read.get(&key_of(step))?))));
+        }
+        // Transactions of one step cannot interleave.
+        let has_steps = history.operations.iter().any(|op| op.micro_ops().len() > 1);
+        if has_steps {
+            found.require("concurrent transactions on a key", races, CONCURRENT);
+        }
+        found
+    }
+}
+
+fn micro_op(symbols: &mut Symbols, step: &Value) -> Result<MicroOp, String> {
+    match step.as_array().map(Vec::as_slice) {
+        Some([f, key, value]) if f == "append" => {
+            Ok(MicroOp::Append(symbols.intern(key), element(symbols, value)?))
+        }
+        Some([f, key, value]) if f == "r" => Ok(MicroOp::Read(symbols.intern(key), list(symbols, value)?)),
+        _ => Err("each step of a transaction must be `[:append key element]` or `[:r key list]`".to_owned()),
+    }
+}
+
+fn transaction(steps: Vec<Call>) -> Call {
+    Call {
+        steps,
+        ..Call::bare(TRANSACTION)
+    }
+}
+
+#[derive(Debug)]
+struct Clients {
+    lists: Collections,
+    limit: u32,
+    /// Whether a transaction can have several steps.
+    has_steps: bool,
+}
+
+impl Generator for Clients {
+    fn next(&mut self, _: Moment<'_>, draw: &mut Draw<'_>) -> Call {
+        if let Some(((function, _), key)) = self.lists.opening(None) {
+            return transaction(vec![self.lists.call(function, key)]);
+        }
+        let more = if self.has_steps { draw(MAX_STEPS - 1) } else { 0 };
+        let steps = (0..=more).map(|_| {
+            let (function, key) = (
+                [READ, APPEND][draw(1) as usize],
+                self.lists.draw_below(self.limit, draw),
+            );
+            self.lists.call(function, key)
+        });
+        transaction(steps.collect())
+    }
+
+    fn observe(&mut self, _: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
+        let mut reads = ended.applied()?.reads.iter().map(Vec::as_slice);
+        for step in &call.steps {
+            let read = step.function.is_read().then(|| reads.next()).flatten();
+            self.lists.apply(step, read.unwrap_or_default());
+        }
+        None
+    }
+
+    /// Each reads what the other appends to: a lost update on one key, or a write skew on two.
+    fn race(&mut self, number: u32, draw: &mut Draw<'_>) -> Option<[Call; 2]> {
+        let first = self.has_steps.then(|| self.lists.draw_below(self.limit, draw))?;
+        let mut others = self.lists.active.iter().copied();
+        let second = others
+            .find(|key| *key != first && !number.is_multiple_of(2))
+            .unwrap_or(first);
+        Some([(first, second), (second, first)].map(|(read, appended)| {
+            transaction(vec![
+                self.lists.call(READ, read),
+                self.lists.call(APPEND, appended),
+            ])
+        }))
+    }
+
+    fn final_reads(&self) -> Vec<Call> {
+        self.lists
+            .each(READ)
+            .into_iter()
+            .map(|read| Call {
+                key: read.key,
+                ..transaction(vec![read])
+            })
+            .collect()
+    }
+
+    fn missing(&self, key: u32, reply: &Reply) -> usize {
+        self.lists.missing(key, reply)
+    }
+}

@@ -1,0 +1,433 @@
+//! Banks: transfers between the accounts of a key keep their total, and in the end the balances follow from the transfers.
+//!
+//! A read may list the balances in any order, as a query without `ORDER BY` does.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::budget::Budget;
+use crate::call::{Call, Ended, Reply};
+use crate::exposure::{CONCURRENT, Exposure, races};
+use crate::function::{Function, Returns};
+use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
+use crate::history::{Action, Entry, History, Numeric, Operation, Outcome, integer};
+use crate::model::{Kind, Model};
+use crate::report::{Anomaly, Class, Report};
+use crate::symbol::Symbols;
+
+const READ: &Function = &Function::read(Returns::Amounts);
+const WRITE: &Function = &Function {
+    variables: &["key", "value", "account"],
+    ..Function::write(
+        "write",
+        "bank: creates `{{ account }}` in `{{ key }}` with the balance `{{ value }}`.",
+    )
+};
+const TRANSFER: &Function = &Function {
+    variables: &["key", "value", "from", "to"],
+    ..Function::write(
+        "transfer",
+        "bank: moves `{{ value }}` from the account `{{ from }}` of `{{ key }}` to the account `{{ to }}`.",
+    )
+};
+
+pub(crate) const KIND: &Kind = &Kind {
+    functions: &[READ, WRITE, TRANSFER],
+    forms: &[(&["write", "transfer", "read"], &[])],
+    keys: 1,
+    needs_final_reads: true,
+    ..Kind::new(
+        "bank",
+        "Transfers between accounts keep the total, and each takes effect once.",
+    )
+};
+
+/// Few enough that most pairs of transfers share one.
+const ACCOUNTS: u64 = 5;
+/// With these, an overdraft takes some hundred million transfers, and the total fits a 32-bit column.
+const OPENING_BALANCE: u64 = 1_000_000;
+const MAX_AMOUNT: u64 = 100;
+/// The most transfers that are shown with a bad read.
+const CITED: usize = 4;
+
+/// Each key is a group of accounts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bank {}
+
+/// The keys of a write's value, in the order of its numbers.
+fn fields(function: &str) -> &'static [&'static str] {
+    if function == TRANSFER.name {
+        &["amount", "from", "to"]
+    } else {
+        &["amount", "account"]
+    }
+}
+
+fn numbers(call: &Call) -> [i64; 3] {
+    [call.value, call.operands[0], call.operands[1]].map(u64::cast_signed)
+}
+
+fn to_map(function: &str, numbers: &[i64]) -> Value {
+    fields(function)
+        .iter()
+        .copied()
+        .zip(numbers.iter().copied())
+        .collect()
+}
+
+impl Model for Bank {
+    fn promise(&self) -> String {
+        "constant total".to_owned()
+    }
+
+    fn detects(&self, class: Class) -> bool {
+        class == Class::Wrong
+    }
+
+    fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal> {
+        Ok(Box::new(Clients {
+            wanted: workload.keys as usize,
+            ..Clients::default()
+        }))
+    }
+
+    fn argument(&self, call: &Call) -> Value {
+        if call.function == READ {
+            Value::Null
+        } else {
+            to_map(call.function.name, &numbers(call))
+        }
+    }
+
+    fn decode(&self, entry: &Entry<'_>, _: &mut Symbols) -> Result<Option<Action>, String> {
+        let Some(function) = KIND.function(entry.function) else {
+            return Ok(None);
+        };
+        let numbers = if function == READ {
+            let balances = match entry.result() {
+                Value::Null => Some(Vec::new()),
+                Value::Array(all) => all.iter().map(integer).collect(),
+                Value::Object(all) => all
+                    .values()
+                    .filter(|balance| !balance.is_null())
+                    .map(integer)
+                    .collect(),
+                _ => None,
+            };
+            balances.ok_or("a read must return a map or a list of integer balances")?
+        } else {
+            let names = fields(function.name);
+            let numbers: Option<_> = names.iter().map(|name| integer(&entry.value[name])).collect();
+            numbers.ok_or_else(|| {
+                format!(
+                    "the value of `{}` must be a map with the integers `{}`",
+                    function.name,
+                    names.join("`, `")
+                )
+            })?
+        };
+        Ok(Some(Action::numeric(function, numbers)))
+    }
+
+    fn encode(&self, operation: &Numeric) -> Value {
+        if operation.is_write {
+            return to_map(operation.function, &operation.numbers);
+        }
+        operation
+            .numbers
+            .iter()
+            .enumerate()
+            .map(|(at, balance)| (at.to_string(), *balance))
+            .collect()
+    }
+
+    fn describe(&self, operation: &Numeric) -> String {
+        match (operation.is_write, &operation.numbers[..]) {
+            (true, [amount, from, to]) => format!("transfer {amount} from {from} to {to}"),
+            (true, [amount, account]) => format!("open account {account} with {amount}"),
+            (_, balances) => format!("read: {} in {} account(s)", sum(balances), balances.len()),
+        }
+    }
+
+    fn check(&self, history: &History, _: &Budget<'_>, report: &mut Report) {
+        let mut is_tested = false;
+        for indices in history.by_key() {
+            is_tested |= check_key(history, &indices, report);
+        }
+        if !is_tested {
+            report.untested("no bank was read after a transfer, with a total to compare with");
+        }
+    }
+
+    fn exposure(&self, history: &History) -> Exposure {
+        let mut found = Exposure {
+            across: "transfers from before FAULT read after it",
+            ..Exposure::new("transfers that were read back")
+        };
+        for ops in history.successes_by_key() {
+            if let Some(last) = ops.iter().rfind(|op| op.is_final) {
+                found.retained.extend(
+                    ops.iter()
+                        .filter(|op| is_transfer(op))
+                        .map(|op| (op.end, last.start)),
+                );
+            }
+        }
+        let sharing = races(history, |a, b| {
+            is_transfer(a)
+                && is_transfer(b)
+                && a.numbers()[1..]
+                    .iter()
+                    .any(|account| b.numbers()[1..].contains(account))
+        });
+        found.require("concurrent transfers on an account", sharing, CONCURRENT);
+        let reading = races(history, |a, b| {
+            a.is_write() != b.is_write() && (is_transfer(a) || is_transfer(b))
+        });
+        found.require("reads during a transfer", reading, CONCURRENT);
+        found
+    }
+
+    fn has_plausible_reads(&self, history: &History) -> bool {
+        history
+            .operations
+            .iter()
+            .any(|op| !op.is_write() && shows_transfer(op.numbers()))
+    }
+}
+
+/// Whether a read of a generated bank has one balance for each account, and not all of them are the same.
+fn shows_transfer(balances: &[i64]) -> bool {
+    balances.len() as u64 == ACCOUNTS && balances.iter().any(|balance| *balance != balances[0])
+}
+
+fn is_transfer(op: &Operation) -> bool {
+    op.function() == TRANSFER.name
+}
+
+fn sum(balances: &[i64]) -> i128 {
+    balances.iter().copied().map(i128::from).sum()
+}
+
+/// The lowest and the highest balance that each account can have.
+#[derive(Debug, Default)]
+struct Ledger(BTreeMap<i64, (i128, i128)>);
+
+impl Ledger {
+    fn credit(&mut self, account: i64, amount: i128, is_certain: bool) {
+        let (low, high) = self.0.entry(account).or_default();
+        *low += if is_certain { amount } else { amount.min(0) };
+        *high += if is_certain { amount } else { amount.max(0) };
+    }
+
+    /// Enters a transfer, or the opening of an account.
+    fn enter(&mut self, numbers: &[i64], is_certain: bool) {
+        if let [amount, .., to] = *numbers {
+            self.credit(to, amount.into(), is_certain);
+        }
+        if let [amount, from, _] = *numbers {
+            self.credit(from, -i128::from(amount), is_certain);
+        }
+    }
+
+    /// An account for which none of `balances` is left, with its range. If the ranges choose in the order of their ends, and each
+    /// takes the lowest balance that fits, this finds an assignment whenever there is one.
+    fn unexplained(&self, balances: &[i64]) -> Option<(i64, (i128, i128))> {
+        let mut left: BTreeSet<(i128, usize)> = balances.iter().copied().map(i128::from).zip(0..).collect();
+        let mut accounts = Vec::from_iter(self.0.clone());
+        accounts.sort_by_key(|(_, (_, high))| *high);
+        accounts.into_iter().find(|(_, (low, high))| {
+            let fitting = left.range((*low, 0)..=(*high, usize::MAX)).next().copied();
+            fitting.and_then(|fitting| left.take(&fitting)).is_none()
+        })
+    }
+}
+
+/// Returns whether a violation could have shown.
+fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool {
+    let all = || {
+        indices
+            .iter()
+            .map(|at| (*at, &history.operations[*at]))
+            .filter(|(_, op)| op.outcome != Outcome::Fail)
+    };
+    let reads = || all().filter(|(_, op)| op.is_ok() && !op.is_write());
+    let openings = || all().map(|(_, op)| op).filter(|op| op.function() == WRITE.name);
+    let opened: Vec<i64> = openings().map(|op| op.numbers()[0]).collect();
+    let total = if opened.is_empty() {
+        stated_total(history).or_else(|| usual_total(reads().map(|(_, op)| op)))
+    } else {
+        openings().all(Operation::is_ok).then(|| sum(&opened))
+    };
+    let Some(total) = total else { return false };
+    let (mut ledger, untouched) = (Ledger::default(), BTreeSet::from_iter(&opened));
+    let end = reads()
+        .filter(|(_, op)| op.is_final)
+        .map(|(_, op)| op.start)
+        .min();
+    for (_, op) in all().filter(|(_, op)| op.is_write() && !opened.is_empty()) {
+        ledger.enter(op.numbers(), Some(op.end) < end);
+    }
+    for (read, op) in reads() {
+        let (balances, found) = (op.numbers(), sum(op.numbers()));
+        // A replica that lags may not have all accounts yet, but then it has no transfer either.
+        if !op.is_final
+            && balances.len() < opened.len()
+            && balances.iter().all(|balance| untouched.contains(balance))
+        {
+            continue;
+        }
+        let names = || (history.name(read), history.subject(read));
+        if found != total {
+            report.add(Anomaly::WrongTotal, || {
+                let ((name, bank), count) = (names(), balances.len());
+                let latest = all()
+                    .rev()
+                    .filter(|(_, other)| is_transfer(other) && other.start <= op.end);
+                (
+                    format!(
+                        "{name} found a total of {found} in {count} account(s) of {bank}, instead of {total}"
+                    ),
+                    [read]
+                        .into_iter()
+                        .chain(latest.take(CITED).map(|(at, _)| at))
+                        .collect(),
+                )
+            });
+        } else if op.is_final
+            && let Some((account, (low, high))) = ledger.unexplained(balances)
+        {
+            report.add(Anomaly::WrongBalance, || {
+let (name, bank) = names();
+let range = if low == high { low.to_string() } else { format!("{low} to {high}") };
+let why = format!("its transfers leave account {account} with {range}: one was lost, repeated or wrongly applied");
+(format!("{name} found other balances in {bank} at the end, although {why}"), vec![read])
+});
+        }
+    }
+    let first = all()
+        .filter(|(_, op)| is_transfer(op))
+        .map(|(_, op)| op.end)
+        .min();
+    first.is_some_and(|first| reads().any(|(_, op)| first < op.start))
+}
+
+fn stated_total(history: &History) -> Option<i128> {
+    history.symbols.text(history.initial).parse().ok()
+}
+
+/// Jepsen's histories do not have the total, so it is taken to be the most frequent one. That needs two reads.
+fn usual_total<'a>(reads: impl Iterator<Item = &'a Operation>) -> Option<i128> {
+    let mut totals: Vec<_> = reads.map(|op| sum(op.numbers())).collect();
+    totals.get(1)?;
+    totals.sort_unstable();
+    Some(totals.chunk_by(PartialEq::eq).max_by_key(|same| same.len())?[0])
+}
+
+#[derive(Debug, Default)]
+struct Clients {
+    wanted: usize,
+    /// The banks whose accounts were all created.
+    open: Vec<u32>,
+    ledgers: BTreeMap<u32, Ledger>,
+    next_key: u32,
+    has_read_transfer: bool,
+    iterations: u64,
+}
+
+impl Clients {
+    fn transfer(&self, draw: &mut Draw<'_>) -> Option<Call> {
+        let (key, from) = (
+            self.open[draw(self.open.len().checked_sub(1)? as u64) as usize],
+            draw(ACCOUNTS - 1),
+        );
+        Some(Call {
+            operands: [from, (from + 1 + draw(ACCOUNTS - 2)) % ACCOUNTS],
+            ..Call::new(TRANSFER, key, 1 + draw(MAX_AMOUNT - 1))
+        })
+    }
+}
+
+impl Generator for Clients {
+    fn next(&mut self, _: Moment<'_>, draw: &mut Draw<'_>) -> Call {
+        let opens = self.open.len() < self.wanted && draw(1) == 0;
+        let Some(transfer) = self.transfer(draw).filter(|_| !opens) else {
+            self.next_key += 1;
+            return Call::new(WRITE, self.next_key - 1, OPENING_BALANCE);
+        };
+        self.iterations += 1;
+        // The two take turns until a read has shown a transfer.
+        let reads = if self.has_read_transfer {
+            draw(2) == 0
+        } else {
+            self.iterations % 2 == 1
+        };
+        if reads {
+            Call::new(READ, transfer.key, 0)
+        } else {
+            transfer
+        }
+    }
+
+    fn observe(&mut self, _: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
+        match call.function {
+            READ => self.has_read_transfer |= shows_transfer(&ended.applied()?.amounts),
+            TRANSFER => {
+                let ledger = self.ledgers.get_mut(&call.key)?;
+                for _ in 0..ended.repeats + u32::from(ended.is_unknown()) {
+                    ledger.enter(&numbers(call), false);
+                }
+                ended.applied()?;
+                ledger.enter(&numbers(call), true);
+            }
+            // A write that may yet take effect would reset a balance, so its bank is never used.
+            _ if ended.applied().is_none() || ended.repeats > 0 || self.open.len() == self.wanted => {}
+            _ if call.operands[0] + 1 < ACCOUNTS => {
+                return Some((
+                    Call {
+                        operands: [call.operands[0] + 1, 0],
+                        ..call.clone()
+                    },
+                    0,
+                ));
+            }
+            _ => {
+                self.open.push(call.key);
+                let ledger = self.ledgers.entry(call.key).or_default();
+                for account in 0..ACCOUNTS {
+                    ledger.credit(account.cast_signed(), OPENING_BALANCE.into(), true);
+                }
+            }
+        }
+        None
+    }
+
+    /// In turn, two transfers from one account to different ones, and a transfer with a read.
+    fn race(&mut self, number: u32, draw: &mut Draw<'_>) -> Option<[Call; 2]> {
+        let first = self.transfer(draw)?;
+        let other = (0..ACCOUNTS).find(|account| !first.operands.contains(account))?;
+        let second = if number.is_multiple_of(2) {
+            Call::new(READ, first.key, 0)
+        } else {
+            Call {
+                operands: [first.operands[0], other],
+                ..first.clone()
+            }
+        };
+        Some([first, second])
+    }
+
+    fn final_reads(&self) -> Vec<Call> {
+        self.open.iter().map(|key| Call::new(READ, *key, 0)).collect()
+    }
+
+    fn missing(&self, key: u32, reply: &Reply) -> usize {
+        self.ledgers
+            .get(&key)
+            .and_then(|ledger| ledger.unexplained(&reply.amounts))
+            .is_some()
+            .into()
+    }
+}

@@ -1,0 +1,281 @@
+//! Counters: a read lies between the adds that certainly took effect and those that may have. The check takes O(n log n).
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::budget::Budget;
+use crate::call::{Call, Ended, Reply};
+use crate::exposure::{CONCURRENT, Exposure, races};
+use crate::function::{Function, Returns};
+use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
+use crate::history::{Action, Entry, History, Operation, Outcome, integer};
+use crate::keys::Keys;
+use crate::model::{Kind, Model, Promises};
+use crate::report::{Anomaly, Class, Report};
+use crate::symbol::Symbols;
+
+const READ: &Function = &Function::read(Returns::Amount);
+const ADD: &Function = &Function {
+    variables: &["key", "value?"],
+    ..Function::write("add", "counter: adds 1 to `{{ key }}`.")
+};
+
+pub(crate) const KIND: &Kind = &Kind {
+    functions: &[READ, ADD],
+    forms: &[(&["add", "read"], &["read_your_writes"])],
+    keys: 1,
+    is_last_read_final: true,
+    ..Kind::new("counter", "Every increment counts exactly once.")
+};
+
+/// Each key is a counter that starts at 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Counter {
+    /// Every read, not just the final one, includes what was acknowledged or read before it began.
+    pub read_your_writes: bool,
+}
+
+impl Model for Counter {
+    fn promise(&self) -> String {
+        if self.read_your_writes {
+            "read your writes"
+        } else {
+            "eventually consistent"
+        }
+        .to_owned()
+    }
+
+    fn accept(&mut self, stated: &Promises) {
+        self.read_your_writes |= stated.read_your_writes;
+    }
+
+    fn detects(&self, class: Class) -> bool {
+        class != Class::Conflicting || self.read_your_writes
+    }
+
+    fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal> {
+        Ok(Box::new(Clients(Keys::new(workload, ADD, &[(READ, true)]))))
+    }
+
+    fn argument(&self, call: &Call) -> Value {
+        (call.function == ADD).then_some(call.value).into()
+    }
+
+    fn decode(&self, entry: &Entry<'_>, _: &mut Symbols) -> Result<Option<Action>, String> {
+        let number = || integer(&entry.value).ok_or("the value of a counter's operation must be an integer");
+        Ok(Some(match entry.function {
+            "add" => Action::numeric(ADD, vec![number()?]),
+            "read" if entry.outcome != Outcome::Ok => Action::numeric(READ, Vec::new()),
+            "read" => Action::numeric(READ, vec![if entry.value.is_null() { 0 } else { number()? }]),
+            _ => return Ok(None),
+        }))
+    }
+
+    fn check(&self, history: &History, _: &Budget<'_>, report: &mut Report) {
+        for indices in history.by_key() {
+            self.check_key(history, &indices, report);
+        }
+        if !history.operations.iter().any(Operation::is_acknowledged_write) {
+            report.untested("no add was acknowledged");
+        }
+    }
+
+    fn exposure(&self, history: &History) -> Exposure {
+        let mut found = Exposure::of_accumulation("adds that were read back", history, self.read_your_writes);
+        found.require(
+            "concurrent adds",
+            races(history, |a, b| a.is_write() && b.is_write()),
+            CONCURRENT,
+        );
+        found
+    }
+}
+
+fn amount(op: &Operation) -> i128 {
+    op.numbers().first().map_or(0, |number| (*number).into())
+}
+
+/// Running totals of adds, in the order of a time.
+struct Sums(Vec<Sum>);
+
+#[derive(Clone, Copy, Default)]
+struct Sum {
+    time: i64,
+    increments: i128,
+    decrements: i128,
+    last: Option<usize>,
+}
+
+impl Sums {
+    fn new(ops: &[Operation], mut adds: Vec<usize>, time: fn(&Operation) -> i64) -> Self {
+        adds.sort_by_key(|add| time(&ops[*add]));
+        let sums = adds.into_iter().scan(Sum::default(), |sum, add| {
+            sum.increments += amount(&ops[add]).max(0);
+            sum.decrements += amount(&ops[add]).min(0);
+            (sum.time, sum.last) = (time(&ops[add]), Some(add));
+            Some(*sum)
+        });
+        Self(sums.collect())
+    }
+
+    fn before(&self, time: i64) -> Sum {
+        self.0[..self.0.partition_point(|sum| sum.time < time)]
+            .last()
+            .copied()
+            .unwrap_or_default()
+    }
+}
+
+impl Counter {
+    fn check_key(self, history: &History, indices: &[usize], report: &mut Report) {
+        let ops = &history.operations;
+        let effective = indices
+            .iter()
+            .copied()
+            .filter(|at| ops[*at].outcome != Outcome::Fail);
+        let (adds, mut reads): (Vec<_>, Vec<_>) = effective.partition(|at| ops[*at].is_write());
+        reads.retain(|read| ops[*read].is_ok());
+        reads.sort_by_key(|read| ops[*read].end);
+        let step = adds.iter().map(|add| amount(&ops[*add]).abs()).fold(1, i128::max);
+        let (begun, acknowledged) = (
+            Sums::new(ops, adds.clone(), |op| op.start),
+            Sums::new(ops, adds, |op| op.end),
+        );
+        let only_grows = begun.before(i64::MAX).decrements == 0;
+        // For each prefix of `reads`: the highest possible value among them, and its read.
+        let mut highest = vec![(0, None)];
+        // One lost add spoils all later reads, so each anomaly is reported for the read that is off by the most.
+        let mut worst = BTreeMap::new();
+        for (at, &read) in reads.iter().enumerate() {
+            let (op, value) = (&ops[read], amount(&ops[read]));
+            let (possible, certain) = (
+                begun.before(op.end.saturating_add(1)),
+                acknowledged.before(op.start),
+            );
+            let is_possible = (possible.decrements..=possible.increments).contains(&value);
+            highest.push(if is_possible && value > highest[at].0 {
+                (value, Some(read))
+            } else {
+                highest[at]
+            });
+            let seen = highest[reads[..at].partition_point(|other| ops[*other].end < op.start)];
+            let low = (certain.increments + possible.decrements, certain.last);
+            let low = if only_grows && seen.0 > low.0 { seen } else { low };
+            let high = (possible.increments + certain.decrements, certain.last);
+            let behind = if op.is_final {
+                Anomaly::Lost
+            } else {
+                Anomaly::Stale
+            };
+            let (anomaly, (bound, witness)) = match value {
+                _ if value > possible.increments => {
+                    (Anomaly::Duplicated, (possible.increments, possible.last))
+                }
+                _ if !is_possible => (Anomaly::Unexpected, (possible.decrements, None)),
+                _ if !op.is_final && !self.read_your_writes => continue,
+                _ if value < low.0 => (behind, low),
+                _ if value > high.0 => (behind, high),
+                _ => continue,
+            };
+            let found = (value.abs_diff(bound), read, bound, witness);
+            let known = worst.entry(anomaly).or_insert(found);
+            if found.0 > known.0 {
+                *known = found;
+            }
+        }
+        for (anomaly, (distance, read, bound, witness)) in worst {
+            report.add(anomaly, || explain(history, read, bound, witness));
+            if matches!(anomaly, Anomaly::Lost | Anomaly::Duplicated) {
+                // At least this many adds are affected.
+                let further = u32::try_from((distance - 1) / step.unsigned_abs()).unwrap_or(u32::MAX);
+                *report.counts.entry(anomaly).or_default() += u64::from(further);
+            }
+        }
+        if let Sum {
+            time,
+            last: Some(add),
+            ..
+        } = acknowledged.before(i64::MAX)
+            && !reads
+                .iter()
+                .any(|read| ops[*read].is_final && time < ops[*read].start)
+        {
+            report.cannot_tell(
+                format!(
+                    "{} has no final read after {}",
+                    history.subject(add),
+                    history.name(add)
+                ),
+                "the service has to be available after the last add, so that the counter can be read",
+            );
+        }
+    }
+}
+
+fn explain(history: &History, read: usize, bound: i128, witness: Option<usize>) -> (String, Vec<usize>) {
+    let (op, name, counter) = (
+        &history.operations[read],
+        history.name(read),
+        history.subject(read),
+    );
+    let (value, when) = (amount(op), if op.is_final { " at the end" } else { "" });
+    let why = match witness {
+        Some(other) if !history.operations[other].is_write() => {
+            format!("{} had returned {bound}", history.name(other))
+        }
+        _ if value < bound => format!("the adds until then come to at least {bound}"),
+        _ => format!("the adds until then come to at most {bound}"),
+    };
+    (
+        format!("{name} found {value} in {counter}{when}, although {why}"),
+        [read].into_iter().chain(witness).collect(),
+    )
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    acknowledged: i64,
+    highest_read: i64,
+}
+
+/// Every add is 1, so that a plain increment will do and a difference is a number of adds.
+#[derive(Debug)]
+struct Clients(Keys<Known>);
+
+impl Generator for Clients {
+    fn next(&mut self, _: Moment<'_>, draw: &mut Draw<'_>) -> Call {
+        match self.0.opening(None) {
+            Some(((function, _), key)) => Call::new(function, key, 1),
+            None => Call::new(if draw(99) < 80 { ADD } else { READ }, self.0.draw(draw), 1),
+        }
+    }
+
+    fn observe(&mut self, _: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
+        let (reply, known) = (ended.applied()?, self.0.state_mut(call.key));
+        if call.function == ADD {
+            known.acknowledged += 1;
+            self.0.wrote(call.key);
+        } else {
+            known.highest_read = known
+                .highest_read
+                .max(*reply.amounts.first().filter(|value| **value > 0)?);
+        }
+        self.0.reach((call.function, true));
+        None
+    }
+
+    fn race(&mut self, _: u32, draw: &mut Draw<'_>) -> Option<[Call; 2]> {
+        Some([self.0.draw(draw); 2].map(|key| Call::new(ADD, key, 1)))
+    }
+
+    fn final_reads(&self) -> Vec<Call> {
+        self.0.each(READ)
+    }
+
+    fn missing(&self, key: u32, reply: &Reply) -> usize {
+        let (known, found) = (self.0.state(key), reply.amounts.first().copied().unwrap_or(0));
+        usize::try_from(known.acknowledged.max(known.highest_read).saturating_sub(found)).unwrap_or(0)
+    }
+}

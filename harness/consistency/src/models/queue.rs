@@ -1,0 +1,247 @@
+//! Queues: elements are delivered as often, and in the order, that the service promises.
+
+mod check;
+
+use std::collections::BTreeSet;
+
+use rustc_hash::FxHashMap;
+use serde::{Deserialize, Serialize};
+
+use crate::budget::Budget;
+use crate::call::{Call, Ended, Reply};
+use crate::exposure::{Exposure, LONGER};
+use crate::function::{Function, Returns};
+use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
+use crate::history::{Action, Entry, History, Operation, element, list};
+use crate::keys::Keys;
+use crate::model::{Delivery, Kind, Model, Promises};
+use crate::report::{Class, Report};
+use crate::symbol::Symbols;
+
+const ENQUEUE: &Function = &Function {
+    variables: &["key?", "value"],
+    ..Function::write("enqueue", "queue: puts `{{ value }}` into `{{ key }}`.")
+};
+const DEQUEUE: &Function = &Function {
+    variables: &["key?"],
+    results: &["value", "capture"],
+    returns: Returns::Value,
+    removes: true,
+    ..Function::write(
+        "dequeue",
+        "queue: takes one element from `{{ key }}`, or nothing if it is empty.",
+    )
+};
+const ACK: &Function = &Function::auxiliary(
+    "ack",
+    "queue: acknowledges the dequeued `{{ value }}`, which would otherwise be delivered again.",
+);
+
+pub(crate) const KIND: &Kind = &Kind {
+    functions: &[ENQUEUE, DEQUEUE, ACK],
+    forms: &[(&["enqueue", "dequeue"], &["ack", "delivery", "fifo"])],
+    keys: 1,
+    ..Kind::new(
+        "queue",
+        "Elements are delivered as `delivery` and `fifo` promise.",
+    )
+};
+
+/// The elements that a queue keeps around a fault.
+const BACKLOG: i64 = 2;
+
+/// Each key is a queue.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Queue {
+    /// How often an element is delivered.
+    pub delivery: Delivery,
+    /// Elements are delivered in the order in which they were enqueued.
+    pub fifo: bool,
+    /// An element stays until its consumer acknowledges it, so a dequeue without a response cannot explain a loss.
+    pub redelivers: bool,
+}
+
+impl Model for Queue {
+    fn promise(&self) -> String {
+        let delivery = match self.delivery {
+            Delivery::AtLeastOnce => "at least once",
+            Delivery::AtMostOnce => "at most once",
+            Delivery::ExactlyOnce => "exactly once",
+        };
+        format!("{delivery}{}", if self.fifo { ", FIFO" } else { "" })
+    }
+
+    fn accept(&mut self, stated: &Promises) {
+        self.delivery = stated.delivery.unwrap_or(self.delivery);
+        self.fifo |= stated.fifo;
+        self.redelivers = stated.redelivers.unwrap_or(self.redelivers);
+    }
+
+    fn detects(&self, class: Class) -> bool {
+        match class {
+            Class::Lost => self.delivery != Delivery::AtMostOnce,
+            Class::Duplicated => self.delivery != Delivery::AtLeastOnce,
+            Class::Conflicting => self.fifo,
+            Class::Wrong => true,
+        }
+    }
+
+    fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal> {
+        workload.is_keyed(ENQUEUE, workload.starts_empty)?;
+        workload.is_keyed(DEQUEUE, workload.starts_empty)?;
+        Ok(Box::new(Clients {
+            queues: Keys::new(workload, ENQUEUE, &[(DEQUEUE, true)]),
+            has_ack: workload.has(ACK),
+            may_lose: !self.detects(Class::Lost),
+        }))
+    }
+
+    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, String> {
+        Ok(match entry.function {
+            "enqueue" => Some(Action::Enqueue(element(symbols, &entry.value)?)),
+            "dequeue" => Some(Action::Dequeue(symbols.intern(entry.result()))),
+            "drain" => Some(Action::Drain(list(symbols, entry.result())?)),
+            _ => None,
+        })
+    }
+
+    fn check(&self, history: &History, _: &Budget<'_>, report: &mut Report) {
+        check::check(history, *self, report);
+    }
+
+    fn exposure(&self, history: &History) -> Exposure {
+        let mut found = Exposure {
+            across: "elements queued across FAULT",
+            ..Exposure::new("deliveries")
+        };
+        let races = history
+            .successes_by_key()
+            .map(|ops| expose(&ops, &mut found))
+            .sum();
+        if self.fifo {
+            found.require("deliveries ahead of a younger element", races, LONGER);
+        }
+        found
+    }
+
+    fn must_retain(&self, _: i64) -> bool {
+        self.detects(Class::Lost)
+    }
+}
+
+/// Returns the number of deliveries while a younger element was waiting.
+fn expose(ops: &[&Operation], found: &mut Exposure) -> u64 {
+    let (mut enqueues, mut deliveries) = (Vec::new(), FxHashMap::default());
+    for op in ops {
+        let delivered = match &op.action {
+            Action::Enqueue(value) => {
+                enqueues.push((*value, *op));
+                continue;
+            }
+            Action::Dequeue(value) => std::slice::from_ref(value),
+            Action::Drain(values) => &values[..],
+            _ => continue,
+        };
+        for value in delivered {
+            deliveries.entry(*value).or_insert(op.start);
+        }
+    }
+    // The earliest acknowledgement among the enqueues from each place on.
+    let mut earliest = vec![i64::MAX; enqueues.len() + 1];
+    for (place, (_, op)) in enqueues.iter().enumerate().rev() {
+        earliest[place] = earliest[place + 1].min(op.end);
+    }
+    let mut races = 0;
+    for (value, op) in &enqueues {
+        let Some(&taken) = deliveries.get(value) else {
+            continue;
+        };
+        found.retained.push((op.end, taken));
+        let younger = enqueues.partition_point(|(_, other)| other.start <= op.end);
+        races += u64::from(earliest[younger] < taken);
+    }
+    races
+}
+
+#[derive(Debug, Default)]
+struct Contents {
+    /// The acknowledged elements that are not yet delivered.
+    expected: BTreeSet<u64>,
+    /// The elements that were delivered before their enqueue was acknowledged.
+    delivered: BTreeSet<u64>,
+    /// How many elements there are at least.
+    backlog: i64,
+}
+
+#[derive(Debug)]
+struct Clients {
+    queues: Keys<Contents>,
+    has_ack: bool,
+    may_lose: bool,
+}
+
+impl Generator for Clients {
+    fn next(&mut self, at: Moment<'_>, draw: &mut Draw<'_>) -> Call {
+        let (dequeues, key) = if let Some(((function, _), key)) = self.queues.opening(None) {
+            // Concurrent dequeues of the opening must not use up the backlog.
+            (
+                function == DEQUEUE && self.queues.state(key).backlog >= BACKLOG,
+                key,
+            )
+        } else {
+            // A backlog builds up, so that a fault has something to lose.
+            let (share, key) = (draw(99), self.queues.draw(draw));
+            let is_short = self.queues.state(key).backlog <= BACKLOG && at.timeline.is_near(at.now);
+            (share >= 53 && !is_short, key)
+        };
+        self.queues.state_mut(key).backlog -= i64::from(dequeues);
+        self.queues.call(if dequeues { DEQUEUE } else { ENQUEUE }, key)
+    }
+
+    fn observe(&mut self, _: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
+        let (queue, reply) = (self.queues.state_mut(call.key), ended.applied());
+        match (call.function, reply.map(Reply::elements)) {
+            (ENQUEUE, Some(_)) => {
+                queue
+                    .expected
+                    .extend((!queue.delivered.remove(&call.value)).then_some(call.value));
+                queue.backlog += 1;
+                // It takes two elements to show their order.
+                if queue.backlog >= BACKLOG {
+                    self.queues.reach((ENQUEUE, true));
+                }
+                self.queues.wrote(call.key);
+            }
+            (DEQUEUE, Some(&[value, ..])) => {
+                queue
+                    .delivered
+                    .extend((!queue.expected.remove(&value)).then_some(value));
+                self.queues.reach((DEQUEUE, true));
+                return self.has_ack.then(|| {
+                    (
+                        Call {
+                            value,
+                            ..call.then(ACK, reply)
+                        },
+                        0,
+                    )
+                });
+            }
+            (DEQUEUE, _) => queue.backlog += i64::from(!ended.is_unknown()),
+            _ => {}
+        }
+        None
+    }
+
+    fn final_reads(&self) -> Vec<Call> {
+        self.queues.each(DEQUEUE)
+    }
+
+    fn missing(&self, key: u32, _: &Reply) -> usize {
+        self.queues.state(key).expected.len()
+    }
+
+    fn may_lose(&self) -> bool {
+        self.may_lose
+    }
+}

@@ -1,0 +1,239 @@
+//! Registers: the reads, writes, compare-and-sets and deletes of each key are linearizable.
+
+mod check;
+mod declared;
+mod explain;
+mod lists;
+mod search;
+mod states;
+mod unique;
+
+use std::collections::VecDeque;
+
+use rustc_hash::FxHashMap;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::budget::Budget;
+use crate::call::{Call, Ended};
+use crate::exposure::Exposure;
+use crate::function::{Function, Returns};
+use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
+use crate::history::{Action, Entry, History, Operation, Outcome};
+use crate::keys::Keys;
+use crate::model::{Kind, Model};
+use crate::report::{Class, Report};
+use crate::symbol::{Symbol, Symbols};
+
+const READ: &Function = &Function::read(Returns::Value);
+const WRITE: &Function = &Function::write(
+    "write",
+    "register: sets `{{ key }}` to `{{ value }}`. bank: creates `{{ account }}` in `{{ key }}` with the balance `{{ value }}`.",
+);
+const CAS: &Function = &Function {
+    variables: &["key", "value", "expected"],
+    declined_by: &[412],
+    ..Function::write(
+        "cas",
+        "register: sets `{{ key }}` to `{{ value }}` if it holds `{{ expected }}`.",
+    )
+};
+const DELETE: &Function = &Function {
+    variables: &["key"],
+    removes: true,
+    ..Function::write("delete", "register: removes `{{ key }}`.")
+};
+
+pub(crate) const KIND: &Kind = &Kind {
+    functions: &[READ, WRITE, CAS, DELETE],
+    forms: &[(&["read", "write"], &["cas", "delete", "values"])],
+    needs_final_reads: true,
+    ..Kind::new(
+        "register",
+        "Reads, writes, compare-and-sets and deletes of each key are linearizable.",
+    )
+};
+
+/// Each key is a linearizable register.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Register {}
+
+impl Model for Register {
+    fn promise(&self) -> String {
+        "linearizable".to_owned()
+    }
+
+    fn detects(&self, class: Class) -> bool {
+        class == Class::Conflicting
+    }
+
+    fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal> {
+        let mut goals = vec![(READ, true), (CAS, true), (CAS, false), (DELETE, true)];
+        goals.retain(|(function, _)| workload.has(function));
+        Ok(Box::new(Clients {
+            keys: Keys::new(workload, WRITE, &goals),
+            workload: workload.clone(),
+            unread: VecDeque::new(),
+            epoch: [0; 3],
+            felt: 0,
+        }))
+    }
+
+    fn argument(&self, call: &Call) -> Value {
+        if call.function == CAS {
+            json!([call.operands[0], call.value])
+        } else {
+            call.written()
+        }
+    }
+
+    fn decode(&self, entry: &Entry<'_>, symbols: &mut Symbols) -> Result<Option<Action>, String> {
+        Ok(Some(match entry.function {
+            "read" | "get" => Action::Read(symbols.intern(entry.result())),
+            "write" | "put" => Action::Write(symbols.intern(&entry.value)),
+            "delete" => Action::Write(Symbol::NIL),
+            "append" => Action::Concat(symbols.intern(&entry.value)),
+            "cas" => match entry.value.as_array().map(Vec::as_slice) {
+                Some([expected, new]) => Action::Cas(symbols.intern(expected), symbols.intern(new)),
+                _ => return Err("the value of `cas` must be `[expected new]`".to_owned()),
+            },
+            _ => return Ok(None),
+        }))
+    }
+
+    fn check(&self, history: &History, budget: &Budget<'_>, report: &mut Report) {
+        check::check(history, budget, report);
+    }
+
+    fn exposure(&self, history: &History) -> Exposure {
+        let mut found = Exposure::new("writes that were read back");
+        for ops in history.successes_by_key() {
+            expose(&ops, &mut found);
+        }
+        found.require_outcome("applied cas operations", history, "cas", Outcome::Ok);
+        found.require_outcome("rejected cas operations", history, "cas", Outcome::Mismatch);
+        found.require_outcome("deletes", history, "delete", Outcome::Ok);
+        found
+    }
+}
+
+fn expose(ops: &[&Operation], found: &mut Exposure) {
+    // For each value, the place of its latest write in `retained`.
+    let mut places = FxHashMap::<Symbol, usize>::default();
+    for op in ops {
+        if let Action::Read(value) | Action::Cas(value, _) = op.action
+            && let Some(place) = places.get(&value)
+        {
+            found.retained[*place].1 = op.start;
+        }
+        if let Action::Write(value) | Action::Cas(_, value) = op.action
+            && value != Symbol::NIL
+        {
+            places.insert(value, found.retained.len());
+            found.retained.push((op.end, op.end));
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Clients {
+    workload: Workload,
+    /// Each with its value, as far as responses show.
+    keys: Keys<Option<u64>>,
+    /// The retired registers that have not been read since the faults ended.
+    unread: VecDeque<u32>,
+    /// How many faults had been announced, had started and had ended when registers were last retired.
+    epoch: [usize; 3],
+    /// How many faults had started when a request last failed.
+    felt: usize,
+}
+
+impl Clients {
+    /// Replaces the registers that were written last, so that no write hides what a fault does to them.
+    fn retire(&mut self) {
+        while let Some(key) = self.keys.written.pop_front() {
+            self.keys.replace(key);
+            self.unread.push_back(key);
+        }
+    }
+
+    /// A cas that `mismatches` expects a value that the register is unlikely to hold.
+    fn call(&mut self, function: &'static Function, key: u32, mismatches: bool, draw: &mut Draw<'_>) -> Call {
+        let mut call = self.keys.call(function, key);
+        if let Some(values) = self.workload.values {
+            call.value = 1 + draw(u64::from(values) - 1);
+        }
+        match (function, self.keys.state(key)) {
+            (CAS, None) => call.function = WRITE,
+            (CAS, Some(latest)) => call.operands[0] = latest.saturating_sub(mismatches.into()),
+            _ => {}
+        }
+        call
+    }
+}
+
+impl Generator for Clients {
+    fn next(&mut self, at: Moment<'_>, draw: &mut Draw<'_>) -> Call {
+        let Moment { timeline, now, .. } = at;
+        let epoch = [timeline.announced(now), timeline.started(now), timeline.ended];
+        if std::mem::replace(&mut self.epoch, epoch) != epoch {
+            self.retire();
+        }
+        // A delete could leave the first fault nothing to lose.
+        let must_keep =
+            self.keys.written.len() <= 1 && !self.keys.has_replaced() && timeline.is_imminent(now);
+        if let Some(((function, applies), key)) = self.keys.opening(must_keep.then_some(DELETE)) {
+            return self.call(function, key, !applies, draw);
+        }
+        let (share, mut key) = (draw(99), self.keys.draw(draw));
+        let function = match share {
+            _ if self.keys.written.is_empty() && timeline.is_imminent(now) => WRITE,
+            0..20 if self.workload.has(CAS) => CAS,
+            20..25 if self.workload.has(DELETE) && !must_keep => DELETE,
+            0..50 => WRITE,
+            75.. if !self.unread.is_empty() => {
+                key = self.unread[0];
+                self.unread.rotate_left(1);
+                READ
+            }
+            _ => READ,
+        };
+        // One cas in four is meant to fail, so that comparisons fail without contention too.
+        let mismatches = function == CAS && draw(3) == 0;
+        self.call(function, key, mismatches, draw)
+    }
+
+    fn observe(&mut self, at: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
+        // A fault takes effect a little after its planned start, and what was written until then is most at risk.
+        if ended.reply.is_none() && self.felt < at.timeline.started(at.now) {
+            self.felt = at.timeline.started(at.now);
+            self.retire();
+        }
+        let (reply, key) = (ended.reply.as_ref()?, call.key);
+        match call.function {
+            _ if !reply.is_applied => {}
+            READ => {
+                *self.keys.state_mut(key) = reply.elements().first().copied();
+                if !self.keys.is_active(key) && at.timeline.ended >= at.timeline.announced(at.now) {
+                    self.unread.retain(|other| *other != key);
+                }
+            }
+            DELETE => {
+                *self.keys.state_mut(key) = None;
+                self.keys.written.retain(|other| *other != key);
+            }
+            _ => {
+                *self.keys.state_mut(key) = Some(call.value);
+                self.keys.wrote(key);
+            }
+        }
+        if call.function != READ || !reply.elements().is_empty() {
+            self.keys.reach((call.function, reply.is_applied));
+        }
+        None
+    }
+
+    fn final_reads(&self) -> Vec<Call> {
+        self.keys.each(READ)
+    }
+}
