@@ -184,3 +184,23 @@ fn a_frame_without_whole_headers_is_not_parsed_as_a_segment() {
         assert!(Packet::parse(&whole[..length]).is_none_or(|packet| packet.segment.is_none()));
     }
 }
+
+#[test]
+fn an_undeclared_port_stays_with_its_first_listener_unless_nodes_are_separate_hosts() {
+    for (are_separate_hosts, receivers) in [(false, [1, 1]), (true, [1, 0])] {
+        let mut flows = Flows::new(Layout {
+            are_separate_hosts,
+            ..Layout::default()
+        });
+        let connect = |from: u16| {
+            let flow = Flow {
+                protocol: TCP,
+                source: ([127, 0, 0, 1], 40_000 + from).into(),
+                destination: ([127, 0, 0, 1], 4369).into(),
+            };
+            let packet = Packet::parse(&empty_segment(&flow, SYN, 0, 0)).unwrap();
+            flows.track(from.into(), &packet, |_| true).unwrap().path.to
+        };
+        assert_eq!([1, 0].map(connect), receivers);
+    }
+}
