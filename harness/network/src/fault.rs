@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
+use serde::{Deserialize, Serialize};
 
 use crate::flows::Path;
 
@@ -17,7 +18,7 @@ const MIN_BACKLOG: u64 = 1 << 20;
 const LANES: usize = 31;
 
 /// The properties of a slow link; they can be combined.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Slow {
     /// How much longer a round trip takes: half of it in each direction, or all of it in the only one that is affected.
     pub delay: Duration,
@@ -30,7 +31,7 @@ pub struct Slow {
 }
 
 /// What a fault does.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Action {
     /// Packets are delayed or dropped.
     Slow(Slow),
@@ -45,7 +46,7 @@ pub enum Action {
 }
 
 /// Selects traffic that one node opens to another.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rule {
     /// The node that connects, or sends the first datagram.
     pub client: usize,
@@ -60,7 +61,7 @@ pub struct Rule {
 }
 
 /// What a fault did to the packets from one node to another.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counts {
     /// Packets that it delayed.
     pub delayed: u64,

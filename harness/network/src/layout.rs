@@ -42,6 +42,8 @@ pub struct Layout {
     pub hosts: Vec<Host>,
     /// Loopback ports on which the caller listens in every namespace.
     pub relayed: Vec<u16>,
+    /// Further addresses, each with its node.
+    pub aliases: Vec<(IpAddr, usize)>,
     /// Whether undeclared loopback ports are private to each node, as in containers. Otherwise they are shared, as on one host.
     pub are_separate_hosts: bool,
 }
@@ -52,6 +54,7 @@ impl Layout {
         self.hosts
             .iter()
             .position(|host| address == host.address || address == host.ipv6())
+            .or_else(|| Some(self.aliases.iter().find(|(alias, _)| *alias == address)?.1))
     }
 
     /// The nodes that declare `port`.

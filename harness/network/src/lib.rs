@@ -15,6 +15,7 @@ mod queue;
 mod setup;
 mod sockets;
 mod switch;
+mod tap;
 mod wire;
 
 pub use fault::{Action, Counts, Rule, Slow};
@@ -22,3 +23,4 @@ pub use layout::{Host, Layout};
 pub use names::Names;
 pub use namespace::{NAMESPACES_NEED, Namespace, enter, is_holder, serve};
 pub use network::{Injected, Network, Probe, check};
+pub use tap::{Tap, TapReport, TapSpec};

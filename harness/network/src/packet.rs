@@ -150,6 +150,16 @@ fn parse_ip(packet: &[u8]) -> Option<(Flow, &[u8])> {
     Some((flow, payload))
 }
 
+/// A frame around an IP packet.
+pub(crate) fn framed(packet: &[u8]) -> Vec<u8> {
+    let kind = if packet.first().is_some_and(|first| first >> 4 == 4) {
+        IPV4
+    } else {
+        IPV6
+    };
+    [&[0; ETHER_TYPE][..], &kind, packet].concat()
+}
+
 /// A frame with a TCP segment that has no options and no data.
 pub(crate) fn empty_segment(flow: &Flow, flags: u8, sequence: u32, acknowledged: u32) -> Vec<u8> {
     const HEADER: u8 = 20;

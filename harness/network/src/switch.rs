@@ -36,7 +36,7 @@ pub(crate) struct Switch<W> {
     pub(crate) overflows: u64,
     /// By id.
     pub(crate) faults: BTreeMap<u64, Fault>,
-    wires: W,
+    pub(crate) wires: W,
     flows: Flows,
     delayed: Delayed,
     stalled: Stalled,
@@ -93,6 +93,16 @@ impl<W: Wires> Switch<W> {
             }
             Some(_) => self.deliver(path, frame),
             None => {}
+        }
+    }
+
+    /// Tracks both ends of a connection that is older than the switch, from a packet of one of them.
+    pub(crate) fn adopt(&mut self, from: usize, packet: &Packet) {
+        if let Some(segment) = packet.segment.filter(|segment| segment.is_bare_ack())
+            && let Some(end) = self.flows.track(from, packet, |_| false)
+            && let Some(other) = self.flows.end(end.path.reversed())
+        {
+            other.expects.get_or_insert(segment.sequence);
         }
     }
 

@@ -93,6 +93,7 @@ fn layout(service: &Service, scope: &Scope) -> Layout {
             .iter()
             .filter_map(|port| port.fixed)
             .collect(),
+        aliases: Vec::new(),
         are_separate_hosts: service.separate_host().is_some(),
     }
 }

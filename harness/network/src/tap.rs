@@ -1,0 +1,281 @@
+//! Injects a fault into a network namespace that somebody else has set up, such as that of a container.
+//!
+//! Netfilter hands the packets from and to some peers to the switch. Its rules belong to a socket of this process, so the kernel
+//! removes them however the process ends. That needs Linux 5.12 and `CAP_NET_ADMIN`, but no netem and no program in the container.
+
+mod netfilter;
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use serde::{Deserialize, Serialize};
+use socket2::{Domain, Socket, Type};
+
+use crate::fault::{Action, Counts, Fault, Rule};
+use crate::layout::{Host, Layout};
+use crate::packet::{Flow, IP, Packet, SYN, TCP, empty_segment, framed};
+use crate::switch::{Switch, Wires};
+use netfilter::Queue;
+
+/// How soon the thread notices that the fault is to end.
+const TICK: Duration = Duration::from_millis(10);
+/// Packets that are read before the delayed ones get their turn.
+const BURST: usize = 64;
+/// More than the largest packet with its netlink headers.
+const BUFFER: usize = 128 << 10;
+
+/// The part of a fault that one namespace carries out.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct TapSpec {
+    /// The node of this namespace.
+    pub node: usize,
+    /// Its addresses and those of the peers in `rules`, each with its node.
+    pub addresses: Vec<(IpAddr, usize)>,
+    /// Ports that are known to be those of servers.
+    pub ports: Vec<u16>,
+    /// What happens to the packets.
+    pub action: Action,
+    /// Which packets.
+    pub rules: Vec<Rule>,
+    /// Determines its random draws.
+    pub seed: u64,
+}
+
+/// What a tap has done.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct TapReport {
+    /// By sender and receiver.
+    pub counts: Vec<((usize, usize), Counts)>,
+    /// Packets that it dropped although the fault did not ask for it.
+    pub overflows: u64,
+}
+
+/// A fault in the network namespace of the thread that opened it.
+#[derive(Debug)]
+pub struct Tap {
+    shared: Arc<Shared>,
+    thread: JoinHandle<io::Result<()>>,
+}
+
+#[derive(Debug, Default)]
+struct Shared {
+    is_over: AtomicBool,
+    report: Mutex<TapReport>,
+}
+
+impl Shared {
+    fn report(&self) -> MutexGuard<'_, TapReport> {
+        self.report.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Tap {
+    /// Returns once the fault is in effect. It ends by itself after `limit`.
+    ///
+    /// # Errors
+    /// If the kernel lacks a feature, or this process a capability.
+    pub fn open(spec: &TapSpec, limit: Duration) -> io::Result<Self> {
+        let peers = spec.addresses.iter().filter(|(_, node)| *node != spec.node);
+        let queue = Queue::open(&peers.map(|(address, _)| *address).collect::<Vec<_>>())?;
+        let host = Host {
+            name: String::new(),
+            address: Ipv4Addr::UNSPECIFIED,
+            ports: spec.ports.clone(),
+        };
+        let nodes = spec.addresses.iter().map(|(_, node)| node + 1).max().unwrap_or(0);
+        let layout = Layout {
+            hosts: vec![host; nodes],
+            aliases: spec.addresses.clone(),
+            ..Layout::default()
+        };
+        let mut worker = Worker {
+            switch: Switch::new(layout.clone(), RawSockets::open(queue.mark())?),
+            layout,
+            queue,
+            buffer: vec![0; BUFFER],
+            start: Instant::now(),
+        };
+        if matches!(spec.action, Action::Refuse | Action::Reset | Action::HalfOpen) {
+            worker.find_connections(spec.node)?;
+        }
+        let id = worker
+            .switch
+            .inject(Fault::new(spec.action, &spec.rules, spec.seed));
+        let shared = Arc::<Shared>::default();
+        let served = Arc::clone(&shared);
+        let thread = std::thread::Builder::new()
+            .name("tap".into())
+            .spawn(move || worker.run(id, limit, &served))?;
+        Ok(Self { shared, thread })
+    }
+
+    /// What it has done so far.
+    pub fn report(&self) -> TapReport {
+        self.shared.report().clone()
+    }
+
+    /// Ends the fault, and returns when the kernel has confirmed that its rules are gone.
+    ///
+    /// # Errors
+    /// If it failed before its end.
+    pub fn close(self) -> io::Result<TapReport> {
+        self.shared.is_over.store(true, Ordering::Release);
+        self.thread
+            .join()
+            .map_err(|_| io::Error::other("its thread panicked"))??;
+        Ok(self.shared.report().clone())
+    }
+}
+
+/// Sends the packets that the switch has held or made.
+struct RawSockets {
+    /// For IPv4 and, if the kernel has it, IPv6.
+    sockets: [Option<Socket>; 2],
+    /// The id of the packet that awaits a verdict, until the switch lets it pass. A frame begins with its id.
+    pending: Option<[u8; 4]>,
+}
+
+impl RawSockets {
+    fn open(mark: u32) -> io::Result<Self> {
+        let open = |domain| {
+            let socket = Socket::new(domain, Type::RAW, Some(nix::libc::IPPROTO_RAW.into()))?;
+            socket.set_mark(mark).map(|()| socket)
+        };
+        Ok(Self {
+            sockets: [Some(open(Domain::IPV4)?), open(Domain::IPV6).ok()],
+            pending: None,
+        })
+    }
+}
+
+impl Wires for RawSockets {
+    fn send(&mut self, _: usize, flow: &Flow, frame: &mut [u8]) -> bool {
+        if self.pending.take_if(|id| frame.starts_with(id)).is_some() {
+            return true;
+        }
+        let to = SocketAddr::new(flow.destination.ip(), 0);
+        self.sockets[usize::from(to.is_ipv6())]
+            .as_ref()
+            .is_some_and(|socket| {
+                // A container that has been killed has no routes.
+                socket.send_to(&frame[IP..], &to.into()).map_or_else(
+                    |error| error.kind() == io::ErrorKind::NetworkUnreachable,
+                    |_| true,
+                )
+            })
+    }
+
+    fn receives(&self, _: usize, _: &Flow) -> bool {
+        false
+    }
+}
+
+struct Worker {
+    queue: Queue,
+    switch: Switch<RawSockets>,
+    layout: Layout,
+    buffer: Vec<u8>,
+    start: Instant,
+}
+
+impl Worker {
+    fn run(mut self, id: u64, limit: Duration, shared: &Shared) -> io::Result<()> {
+        let publish = |counts: &BTreeMap<_, _>, overflows| {
+            *shared.report() = TapReport {
+                counts: counts.clone().into_iter().collect(),
+                overflows,
+            };
+        };
+        while !shared.is_over.load(Ordering::Acquire) && self.start.elapsed() < limit {
+            let due = self.switch.advance(self.start.elapsed());
+            self.queue
+                .wait(due.map_or(TICK, |due| due.saturating_sub(self.start.elapsed()).min(TICK)))?;
+            self.forward()?;
+            publish(&self.switch.faults[&id].counts, self.switch.overflows);
+        }
+        self.queue.remove_rules()?;
+        let counts = self.switch.heal(id).unwrap_or_default();
+        while self.forward()? {}
+        publish(&counts, self.switch.overflows);
+        Ok(())
+    }
+
+    /// Passes waiting packets through the switch, and returns whether there may be more.
+    fn forward(&mut self) -> io::Result<bool> {
+        for _ in 0..BURST {
+            let Some((id, packet)) = self.queue.next(&mut self.buffer, &mut self.switch.overflows)? else {
+                return Ok(false);
+            };
+            let mut frame = framed(packet);
+            frame[..id.len()].copy_from_slice(&id);
+            let known = Packet::parse(&frame)
+                .filter(|packet| packet.flow.destination.port() != 0)
+                .and_then(|packet| {
+                    self.layout.node_at(packet.flow.destination.ip())?;
+                    Some((self.layout.node_at(packet.flow.source.ip())?, packet))
+                });
+            if let Some((from, packet)) = known {
+                self.switch.wires.pending = Some(id);
+                self.switch.adopt(from, &packet);
+                self.switch.receive(self.start.elapsed(), from, &mut frame);
+            }
+            self.queue
+                .decide(id, self.switch.wires.pending.take().is_none())?;
+        }
+        Ok(true)
+    }
+
+    /// Shows the switch the connections that are open but idle. Each answers a stray SYN with its sequence numbers (RFC 5961,
+    /// section 4.2), and is not harmed by it.
+    fn find_connections(&mut self, node: usize) -> io::Result<()> {
+        for table in ["tcp", "tcp6"] {
+            let text = std::fs::read_to_string(format!("/proc/thread-self/net/{table}")).unwrap_or_default();
+            for flow in text.lines().filter_map(established) {
+                if self
+                    .layout
+                    .node_at(flow.source.ip())
+                    .is_some_and(|peer| peer != node)
+                {
+                    self.switch
+                        .wires
+                        .send(node, &flow, &mut empty_segment(&flow, SYN, 0, 0));
+                    self.forward()?;
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The incoming flow of a line of `/proc/net/tcp`, if its connection is established.
+fn established(line: &str) -> Option<Flow> {
+    let address = |text: &str| {
+        let (host, port) = text.split_once(':')?;
+        let word = |at| Some(u32::from_str_radix(host.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
+        let bytes = (0..host.len())
+            .step_by(8)
+            .map(word)
+            .collect::<Option<Vec<_>>>()?
+            .concat();
+        let ip = <[u8; 4]>::try_from(&bytes[..])
+            .map(IpAddr::from)
+            .or_else(|_| <[u8; 16]>::try_from(&bytes[..]).map(IpAddr::from));
+        Some(SocketAddr::new(
+            ip.ok()?.to_canonical(),
+            u16::from_str_radix(port, 16).ok()?,
+        ))
+    };
+    let [_, own, peer, "01", ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
+        return None;
+    };
+    Some(Flow {
+        protocol: TCP,
+        source: address(peer)?,
+        destination: address(own)?,
+    })
+}

@@ -1,0 +1,279 @@
+//! A packet queue of netfilter, and the nftables rules that feed it. The numbers are those of `linux/netfilter/nf_tables.h` and
+//! `nfnetlink_queue.h`.
+
+use std::io;
+use std::net::IpAddr;
+use std::os::fd::OwnedFd;
+use std::time::Duration;
+
+use netlink_packet_core::{NLM_F_ACK, NLM_F_CREATE, NLM_F_REQUEST};
+use rustix::event::{PollFd, PollFlags, poll};
+use rustix::io::{Errno, retry_on_intr};
+use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket, sockopt};
+
+const ERROR: u16 = 2;
+const BATCH: [u16; 2] = [16, 17];
+const PACKET: u16 = 0x300;
+const VERDICT: u16 = 0x301;
+const CONFIG: u16 = 0x302;
+const NEW_TABLE: u16 = 0xa00;
+const NEW_CHAIN: u16 = 0xa03;
+const NEW_RULE: u16 = 0xa06;
+const DELETE_RULES: u16 = 0xa08;
+/// The sizes of `nlmsghdr` and `nfgenmsg`.
+const HEADERS: usize = 20;
+/// The most faults in one namespace at a time. A packet passes them in the order of their slots.
+const SLOTS: u8 = 32;
+const FIRST_QUEUE: u16 = 0x7a00;
+/// Bytes that may wait in the queue.
+const BUFFER: usize = 32 << 20;
+
+/// Closing its sockets removes the queue and the rules.
+pub(super) struct Queue {
+    rules: OwnedFd,
+    packets: OwnedFd,
+    slot: u8,
+}
+
+impl Queue {
+    /// Queues the packets from and to `peers`.
+    pub(super) fn open(peers: &[IpAddr]) -> io::Result<Self> {
+        let open = || socket(AddressFamily::NETLINK, SocketType::RAW, Some(netlink::NETFILTER));
+        let mut queue = Self {
+            rules: open()?,
+            packets: open()?,
+            slot: 0,
+        };
+        sockopt::set_socket_recv_buffer_size_force(&queue.packets, BUFFER)
+            .or_else(|_| sockopt::set_socket_recv_buffer_size(&queue.packets, BUFFER))?;
+        let (bind, copy_whole_packets, max_length) = (
+            attribute(1, &[1, 0, 0, 0]),
+            attribute(2, &[0, 0, 0xff, 0xff, 2]),
+            number(3, 1 << 20),
+        );
+        let settings = [bind, copy_whole_packets, max_length];
+        while let Err(error) = request(
+            &queue.packets,
+            &message(CONFIG, NLM_F_ACK, queue.number(), &settings),
+        ) {
+            queue.slot += 1;
+            if queue.slot == SLOTS {
+                return Err(io::Error::other(format!(
+                    "the kernel has no packet queue to spare (nfnetlink_queue): {error}"
+                )));
+            }
+        }
+        // Kernels have nftables' own statement, that of iptables, or both.
+        let native = expression(
+            "queue",
+            &[attribute(1, &queue.number().to_be_bytes()), attribute(3, &[0, 1])],
+        );
+        let one_queue_with_bypass = [queue.number(), 1, 1, 0].map(u16::to_ne_bytes).concat();
+        let legacy = expression(
+            "target",
+            &[
+                text(1, "NFQUEUE"),
+                number(2, 3),
+                attribute(3, &one_queue_with_bypass),
+            ],
+        );
+        queue
+            .add_rules(peers, &native)
+            .or_else(|_| queue.add_rules(peers, &legacy))
+            .map_err(|error| {
+                io::Error::other(format!(
+                    "the kernel refuses the rules, which need Linux 5.12 with nftables: {error}"
+                ))
+            })?;
+        Ok(queue)
+    }
+
+    fn number(&self) -> u16 {
+        FIRST_QUEUE + u16::from(self.slot)
+    }
+
+    /// Packets with this mark pass this queue and those of earlier slots.
+    pub(super) const fn mark(&self) -> u32 {
+        u32::from_ne_bytes([0xff, 0xff, 0xff, self.slot])
+    }
+
+    fn table(&self) -> Vec<u8> {
+        text(1, &format!("tally-{}", self.slot))
+    }
+
+    fn add_rules(&self, peers: &[IpAddr], enqueue: &[u8]) -> io::Result<()> {
+        const OWNED_BY_SOCKET: u32 = 2;
+        const MARK: u32 = 3;
+        const FAMILY: u32 = 15;
+        const EQUAL: u32 = 0;
+        const LESS: u32 = 2;
+        let meta = |key| expression("meta", &[number(1, 1), number(2, key)]);
+        let header = |offset, length| {
+            expression(
+                "payload",
+                &[number(1, 1), number(2, 1), number(3, offset), number(4, length)],
+            )
+        };
+        let compare = |how, value: &[u8]| {
+            expression(
+                "cmp",
+                &[number(1, 1), number(2, how), nested(3, &[attribute(1, value)])],
+            )
+        };
+        let mut changes = vec![(NEW_TABLE, vec![self.table(), number(2, OWNED_BY_SOCKET)])];
+        // Next to the wire: before connection tracking and a sidecar's redirection on the way in, after them on the way out.
+        for (chain, hook, priority, address_index) in [("prerouting", 0, -390, 0), ("postrouting", 4, 400, 1)]
+        {
+            let priority: i32 = priority + i32::from(self.slot);
+            let hook = nested(4, &[number(1, hook), number(2, priority.cast_unsigned())]);
+            changes.push((
+                NEW_CHAIN,
+                vec![self.table(), text(3, chain), hook, text(7, "filter")],
+            ));
+            for peer in peers {
+                let (family, source, length, address) = match peer {
+                    IpAddr::V4(address) => (2, 12, 4, address.octets().to_vec()),
+                    IpAddr::V6(address) => (10, 8, 16, address.octets().to_vec()),
+                };
+                let rule = [
+                    meta(FAMILY),
+                    compare(EQUAL, &[family]),
+                    header(source + address_index * length, length),
+                    compare(EQUAL, &address),
+                    meta(MARK),
+                    compare(LESS, &self.mark().to_ne_bytes()),
+                    enqueue.to_vec(),
+                ];
+                changes.push((NEW_RULE, vec![self.table(), text(2, chain), nested(4, &rule)]));
+            }
+        }
+        self.commit(&changes, NLM_F_CREATE)
+    }
+
+    /// No further packet is queued.
+    pub(super) fn remove_rules(&self) -> io::Result<()> {
+        self.commit(&[(DELETE_RULES, vec![self.table()])], 0)
+    }
+
+    /// Makes all changes or none.
+    fn commit(&self, changes: &[(u16, Vec<Vec<u8>>)], flags: u16) -> io::Result<()> {
+        let [mut batch, end] = BATCH.map(|kind| message(kind, 0, NEW_TABLE >> 8, &[]));
+        for (number, (kind, attributes)) in (1..).zip(changes) {
+            let ack = if number == changes.len() { NLM_F_ACK } else { 0 };
+            batch.extend(message(*kind, flags | ack, 0, attributes));
+        }
+        request(&self.rules, &[batch, end].concat())
+    }
+
+    /// Waits for a packet.
+    pub(super) fn wait(&self, limit: Duration) -> io::Result<()> {
+        let limit = limit.try_into().map_err(io::Error::other)?;
+        retry_on_intr(|| poll(&mut [PollFd::new(&self.packets, PollFlags::IN)], Some(&limit)))?;
+        Ok(())
+    }
+
+    /// The id and the content of the next packet, if one waits.
+    pub(super) fn next<'a>(
+        &self,
+        buffer: &'a mut [u8],
+        overflows: &mut u64,
+    ) -> io::Result<Option<([u8; 4], &'a [u8])>> {
+        let length = loop {
+            match recv(&self.packets, &mut *buffer, RecvFlags::DONTWAIT) {
+                Ok((length, _)) if length > HEADERS && buffer[4..6] == PACKET.to_ne_bytes() => break length,
+                Ok(_) | Err(Errno::INTR) => {}
+                Err(Errno::NOBUFS) => *overflows += 1,
+                Err(Errno::AGAIN) => return Ok(None),
+                Err(error) => return Err(error.into()),
+            }
+        };
+        let [header, payload] = [1, 10].map(|kind| find(&buffer[HEADERS..length], kind));
+        Ok(header
+            .and_then(|header| header.first_chunk().copied())
+            .zip(payload))
+    }
+
+    /// Lets a packet go on, or drops it.
+    pub(super) fn decide(&self, id: [u8; 4], passes: bool) -> io::Result<()> {
+        let verdict = attribute(2, &[u32::from(passes).to_be_bytes(), id].concat());
+        send(
+            &self.packets,
+            &message(VERDICT, 0, self.number(), &[verdict]),
+            SendFlags::empty(),
+        )?;
+        Ok(())
+    }
+}
+
+/// Sends messages, of which one asks for an acknowledgement. The kernel has replied when `send` returns.
+fn request(socket: &OwnedFd, messages: &[u8]) -> io::Result<()> {
+    send(socket, messages, SendFlags::empty())?;
+    let (mut reply, mut codes) = ([0; HEADERS], Vec::new());
+    loop {
+        match recv(socket, &mut reply, RecvFlags::DONTWAIT) {
+            Ok(_) if reply[4..6] == ERROR.to_ne_bytes() => {
+                codes.extend(reply.last_chunk().copied().map(i32::from_ne_bytes))
+            }
+            Ok(_) | Err(Errno::NOBUFS) => {}
+            Err(_) => break,
+        }
+    }
+    match codes.iter().find(|code| **code != 0) {
+        Some(code) => Err(io::Error::from_raw_os_error(-code)),
+        None if codes.is_empty() => Err(io::Error::other("netfilter did not reply")),
+        None => Ok(()),
+    }
+}
+
+fn message(kind: u16, flags: u16, resource: u16, attributes: &[Vec<u8>]) -> Vec<u8> {
+    let (body, sequence_and_sender, both_ip_versions) = (attributes.concat(), [0; 8], [1, 0]);
+    [
+        &((HEADERS + body.len()) as u32).to_ne_bytes()[..],
+        &kind.to_ne_bytes(),
+        &(NLM_F_REQUEST | flags).to_ne_bytes(),
+        &sequence_and_sender,
+        &both_ip_versions,
+        &resource.to_be_bytes(),
+        &body,
+    ]
+    .concat()
+}
+
+fn attribute(kind: u16, value: &[u8]) -> Vec<u8> {
+    let mut bytes = [
+        &(value.len() as u16 + 4).to_ne_bytes()[..],
+        &kind.to_ne_bytes(),
+        value,
+    ]
+    .concat();
+    bytes.resize(bytes.len().next_multiple_of(4), 0);
+    bytes
+}
+
+fn number(kind: u16, value: u32) -> Vec<u8> {
+    attribute(kind, &value.to_be_bytes())
+}
+
+fn text(kind: u16, value: &str) -> Vec<u8> {
+    attribute(kind, &[value.as_bytes(), &[0]].concat())
+}
+
+fn nested(kind: u16, attributes: &[Vec<u8>]) -> Vec<u8> {
+    attribute(kind | 0x8000, &attributes.concat())
+}
+
+fn expression(name: &str, attributes: &[Vec<u8>]) -> Vec<u8> {
+    nested(1, &[text(1, name), nested(2, attributes)])
+}
+
+/// The value of an attribute.
+fn find(mut attributes: &[u8], kind: u16) -> Option<&[u8]> {
+    loop {
+        let length = usize::from(u16::from_ne_bytes(*attributes.first_chunk()?));
+        let value = attributes.get(4..length)?;
+        if attributes[2..4] == kind.to_ne_bytes() {
+            return Some(value);
+        }
+        attributes = attributes.get(length.next_multiple_of(4)..)?;
+    }
+}
