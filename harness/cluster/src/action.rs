@@ -43,6 +43,7 @@ pub(crate) struct Action {
 enum Call {
     Request(Box<(PreparedRequest, Endpoint)>),
     Command(Vec<String>),
+    Label(String),
 }
 
 pub(crate) enum Reply {
@@ -84,6 +85,7 @@ impl Action {
         let call = match &spec.call {
             NodeCall::Request(own) => request(own, service)?,
             NodeCall::Http(own) => request(own, &plain_http(service))?,
+            NodeCall::Label(label) => Call::Label(label.clone()),
             NodeCall::Command(words) => Call::Command(scope::words(words, scope, place)?),
         };
         let that = spec
@@ -119,6 +121,14 @@ impl Action {
                     .map_err(|error| error.to_string());
                 response.map(|response| Reply::Response(response, begun.elapsed()))
             }
+            Call::Label(label) if nodes.has_label(node, label) => Ok(Reply::Exited(
+                CommandOutput::Success(String::new()),
+                Duration::ZERO,
+            )),
+            Call::Label(label) => Ok(Reply::Exited(
+                CommandOutput::Failure(format!("it has no label `{label}`")),
+                Duration::ZERO,
+            )),
             Call::Command(command) => nodes
                 .exec(node, command, timeout, is_cancelled)
                 .map(|exited| Reply::Exited(exited, begun.elapsed())),
@@ -155,7 +165,9 @@ impl Action {
                 }
                 request.decode(response, *took, holds).map_err(Failure::Unknown)?
             }
-            (Reply::Response(..), Call::Command(_)) => unreachable!("a command gets no response"),
+            (Reply::Response(..), Call::Command(_) | Call::Label(_)) => {
+                unreachable!("a command gets no response")
+            }
         }
     }
 }

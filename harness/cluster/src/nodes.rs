@@ -11,6 +11,11 @@ pub trait Nodes: Debug + Send + Sync {
     /// Notes that a fault has killed the node for good, so that the target does not wait for it.
     fn retire(&self, _node: usize) {}
 
+    /// Whether the node has a label, which is written `KEY=VALUE`.
+    fn has_label(&self, _node: usize, _label: &str) -> bool {
+        false
+    }
+
     /// Runs a command beside the node: as its user, and on its network.
     ///
     /// # Errors

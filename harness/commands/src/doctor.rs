@@ -72,12 +72,16 @@ const FUSE: &str = "FUSE";
 const PROCESS_TABLE: &str = "process table";
 const LOOPBACK: &str = "loopback";
 const DOCKER: &str = "Docker";
+const COMPOSE: &str = "Docker Compose";
 
 /// The check that a target needs for a capability, and that did not succeed.
 fn lacks(target: &TargetKind, needs: Capability, works: &dyn Fn(&str) -> bool) -> Option<&'static str> {
     let checks: &[&str] = match (target.environment, needs) {
         (_, Capability::Disk) => &[FUSE, PROCESS_TABLE, LOOPBACK],
-        (Environment::Kubernetes, _) => &[KUBERNETES],
+        (Environment::Kubernetes, _) => &[KUBERNETES, PROCESS_TABLE],
+        (Environment::Docker, _) if target.has(tally_config::Feature::Nodes) => {
+            &[DOCKER, COMPOSE, PROCESS_TABLE, LOOPBACK]
+        }
         (Environment::Docker, _) => &[DOCKER, PROCESS_TABLE, LOOPBACK],
         (Environment::Host | Environment::Unknown, _) => &[PROCESS_TABLE, LOOPBACK],
     };
@@ -102,6 +106,21 @@ fn faults(
         (kind.name, lacking.map_or(Ok(usable), Err))
     };
     format.fault_kinds().map(fault).collect()
+}
+
+fn compose() -> Finding {
+    let version = tally_container_target::compose_version();
+    Finding {
+        check: COMPOSE,
+        state: if version.is_some() {
+            State::Ok
+        } else {
+            State::Limited
+        },
+        found: version.unwrap_or("not installed").to_owned(),
+        needed_for: "`compose` in [target]",
+        fix: "install version 2 or newer; see docs.docker.com/compose/install",
+    }
 }
 
 fn docker() -> Finding {
@@ -136,6 +155,7 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
         fuse(),
         namespaces(),
         docker(),
+        compose(),
         cluster_tools(),
     ];
     findings.extend(extra());

@@ -1,5 +1,7 @@
 //! `tally init [DIR]`: writes an experiment file to start from.
 
+mod compose;
+
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -19,7 +21,7 @@ pub(crate) struct Init {
     /// The template to write [default: those that need no other server].
     #[arg(long, value_name = "NAME")]
     pub(crate) template: Option<String>,
-    /// Begin with an experiment of the catalog instead, such as `burst`.
+    /// Begin with an experiment of the catalog instead, such as `burst`, or with one for a Compose file.
     #[arg(long, value_name = "NAME", conflicts_with = "template")]
     pub(crate) from: Option<String>,
     /// List the templates and the catalog.
@@ -41,7 +43,11 @@ tally run *.toml
 ";
 
 /// Templates for other software, which are written only on request.
-const EXAMPLES: [Named; 5] = [
+const EXAMPLES: [Named; 6] = [
+    (
+        "statefulset",
+        include_str!("../../../examples/containers/etcd-pods.toml"),
+    ),
     ("etcd", include_str!("../../../examples/etcd/cluster.toml")),
     ("redis", include_str!("../../../examples/redis/replicas.toml")),
     ("postgres", include_str!("../../../examples/postgres/kill.toml")),
@@ -49,7 +55,11 @@ const EXAMPLES: [Named; 5] = [
     ("driver", include_str!("../../../examples/drivers/sqlite.toml")),
 ];
 /// Each is written beside a template that names it.
-const DRIVERS: [Named; 2] = [
+const COMPANIONS: [Named; 3] = [
+    (
+        "etcd-statefulset.yaml",
+        include_str!("../../../examples/containers/etcd-statefulset.yaml"),
+    ),
     (
         "nats_driver.py",
         include_str!("../../../examples/drivers/nats_driver.py"),
@@ -70,14 +80,28 @@ pub(crate) fn run(args: &Init, output: &Output) -> Exit {
     if args.list {
         return list(output);
     }
-    let Some(chosen) = chosen(args, output) else {
+    let compose = args
+        .from
+        .as_ref()
+        .map(Path::new)
+        .filter(|file| file.extension().is_some_and(|end| end == "yaml" || end == "yml"));
+    let compose = compose.map(|file| compose::experiment(file, &args.place));
+    let chosen = match &compose {
+        Some(Ok(text)) => Some(vec![("compose", text.as_str())]),
+        Some(Err((what, help))) => {
+            output.error(what, Some(help));
+            None
+        }
+        None => chosen(args, output),
+    };
+    let Some(chosen) = chosen else {
         return Exit::BadInput;
     };
     let mut files: Vec<(String, String)> = chosen
         .into_iter()
         .map(|(name, source)| (format!("{name}.toml"), format!("{DIRECTIVE}{source}")))
         .collect();
-    for (name, source) in DRIVERS {
+    for (name, source) in COMPANIONS {
         if files[0].1.contains(name) {
             files.push((name.to_owned(), source.to_owned()));
         }

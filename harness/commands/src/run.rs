@@ -248,10 +248,7 @@ fn refuse_agents(agents: Agents, experiments: &[(String, Experiment)]) -> Option
             "a single agent sends tens of thousands of requests a second".to_owned(),
         ));
     }
-    let is_local = |one: &&Experiment| {
-        one.service()
-            .is_some_and(|service| !service.kind().has(tally_config::Feature::InCluster))
-    };
+    let is_local = |one: &&Experiment| one.service().is_some_and(|service| !service.has_agent_cluster());
     let local = experiments.iter().map(|(_, one)| one).find(is_local);
     local
         .filter(|_| agents.in_cluster)
@@ -267,7 +264,7 @@ fn refuse_agents(agents: Agents, experiments: &[(String, Experiment)]) -> Option
 pub fn needs_a_cluster(experiment: &Experiment) -> Refusal {
     (
         format!("--in-cluster needs a cluster, and `{}` does not run on one", experiment.name),
-        "name a `workload`, or add --target kind for the platform; --agents N alone sends from N processes of this machine".to_owned(),
+        "name a `workload` without `pods`, give a `url` with `contexts` in [safety], or add --target kind for the platform; --agents N alone sends from N processes of this machine".to_owned(),
     )
 }
 

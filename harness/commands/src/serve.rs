@@ -18,6 +18,8 @@ pub enum Role {
     Agent,
     /// Starts a program of an experiment, and stops it with all its children when Tally exits.
     Keeper,
+    /// Reaches the containers of its machine, and injects faults into them.
+    NodeAgent,
     /// Passes operations to the `driver` of an experiment.
     Driver,
 }
@@ -28,6 +30,7 @@ pub fn run(args: &Serve) -> Exit {
     let result = match args.role {
         Role::Agent => tally_agents::serve(tally_load::work),
         Role::Driver => tally_load::serve_driver().map_err(|error| error.to_string()),
+        Role::NodeAgent => tally_container_target::serve(),
         Role::Keeper => tally_programs::serve().map_err(|error| error.to_string()),
     };
     result.map_or_else(

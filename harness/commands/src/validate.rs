@@ -125,6 +125,14 @@ fn folder_of(file: &Path) -> PathBuf {
     }
 }
 
+/// The format of an experiment in `folder`.
+pub(crate) fn format_in(folder: &Path) -> tally_config::Format {
+    tally_runner::registry()
+        .format
+        .clone()
+        .with_compose(tally_container_target::compose_services, folder)
+}
+
 fn load_variant(
     variant: Option<&str>,
     file: &Path,
@@ -132,7 +140,7 @@ fn load_variant(
     output: &Output,
 ) -> Loaded {
     let Source { name, text } = source::read(file, output)?;
-    match tally_config::parse_variant(&text, overrides, variant, &tally_runner::registry().format) {
+    match tally_config::parse_variant(&text, overrides, variant, &format_in(&folder_of(file))) {
         Ok(mut experiment) => {
             crate::habits::warn_of_placeholders(&experiment, output);
             if let Some(service) = experiment.service_mut() {

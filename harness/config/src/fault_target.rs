@@ -113,8 +113,8 @@ impl Service {
     /// How its faults select their victims.
     pub(crate) fn fault_target(&self) -> &dyn FaultTarget {
         match &self.workload {
-            Some(workload) => workload,
-            None => self,
+            Some(workload) if !self.has_containers() => workload,
+            _ => self,
         }
     }
 }
@@ -182,8 +182,10 @@ impl FaultTarget for Service {
             .unwrap_or(self.asked());
         if kind.is_some_and(|kind| network.contains(&kind.needs)) {
             if !known.contains(&self.asked()) {
-                default = self.asked();
-                known.push(default);
+                known.push(self.asked());
+                if !self.has_containers() {
+                    default = self.asked();
+                }
             }
             known.extend(self.topology.dependencies.0.iter().map(|port| port.name.as_str()));
         }

@@ -1,6 +1,7 @@
 //! What other crates add to the format of experiment files.
 
 use std::fmt::Debug;
+use std::path::{Path, PathBuf};
 
 use tally_core::KindInfo;
 
@@ -10,7 +11,7 @@ use crate::fault_target::FaultTarget;
 use crate::keys::{Addition, Reader, Word};
 use crate::schedule::Payload;
 use crate::scheme::{Environment, Scheme};
-use crate::{ClosedLoad, Experiment, Extension, Load, Metric, Service};
+use crate::{ClosedLoad, ComposeReader, Experiment, Extension, Load, Metric, Service};
 
 /// The experiment files that a build of Tally understands. The default has no kinds of fault and no plug-in, so every
 /// file needs a `[target]`.
@@ -24,6 +25,8 @@ pub struct Format {
     pub(crate) schemes: Vec<Scheme>,
     /// The variables that `url` may name.
     pub(crate) environment: Option<Environment>,
+    /// Reads Compose files, whose paths are relative to this directory.
+    pub(crate) compose: Option<(ComposeReader, PathBuf)>,
     /// The kinds of fault.
     pub(crate) faults: Vec<FaultEntry>,
 }
@@ -38,6 +41,14 @@ impl Format {
     pub fn with_environment(self, lookup: Environment) -> Self {
         Self {
             environment: Some(lookup),
+            ..self
+        }
+    }
+
+    /// Allows `compose` in an experiment in `folder`. That file decides which nodes there are, so it cannot wait for the run.
+    pub fn with_compose(self, read: ComposeReader, folder: &Path) -> Self {
+        Self {
+            compose: Some((read, folder.to_owned())),
             ..self
         }
     }

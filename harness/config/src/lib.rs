@@ -5,6 +5,7 @@
 
 mod code;
 mod compare;
+mod compose;
 mod diagnose;
 mod document;
 mod expand;
@@ -37,6 +38,7 @@ mod vocabulary;
 mod window;
 
 pub use compare::{Compare, CompareOrder};
+pub use compose::{ComposeReader, ComposeService};
 pub use diagnose::{Diagnostics, Draft, Place, did_you_mean, one_of, quoted};
 pub use document::{Entry, Node, Value};
 pub use expect::{DEFAULT_EXPECTATION, Expectation, When};
@@ -63,6 +65,8 @@ pub use scheme::Scheme;
 pub use service::client::TlsMode;
 pub use service::client::{Client, DRIVER_PORT_VARIABLE};
 pub use service::model::{ModelSpec, OperationSpec, has_placeholder};
+pub use service::containers::{API_SERVER, Compose};
+pub use service::program::{PortName, PortNames};
 pub use service::{Block, Branch, COUNTERS, Capture, Effect, Flow, MAX_PASSES, Repeat, Scenario, Step};
 pub use service::{
     COPIES, CommandLine, Connection, Data, LOAD, Managed, NEEDS_TARGET, Program, Proto, ReadBack, Register,

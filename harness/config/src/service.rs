@@ -2,6 +2,7 @@
 
 mod check;
 pub(crate) mod client;
+pub(crate) mod containers;
 mod content;
 pub(crate) mod database_url;
 mod kind;
@@ -64,6 +65,9 @@ pub struct Service {
     /// Its name in a runtime such as Docker, if one runs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub managed: Option<Managed>,
+    /// Its Compose project, if it is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compose: Option<containers::Compose>,
     /// The programs that Tally starts in this order, and stops after the trial.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub programs: Vec<Program>,
@@ -102,6 +106,12 @@ pub struct Service {
     /// Hosts other than this machine that may receive load.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
+    /// For a service at a URL: the kubeconfig contexts from which agents may send the load.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub agent_contexts: Vec<String>,
+    /// The image of those agents.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub agent_image: Option<String>,
 }
 
 keys! {

@@ -3,8 +3,8 @@
 //! Other code asks whether a target has a capability or a [`Feature`], and never which target it is.
 
 use tally_core::Capability::{
-    self, Commands, Connections, Disk, Host, Memory, Partition, Pods, Processes, Removal, Shutdown, Steps,
-    Traffic,
+    self, Commands, Connections, Disk, Host, Machines, Memory, Partition, Pods, Processes, Removal, Shutdown,
+    Steps, Traffic,
 };
 use tally_history::Subject;
 
@@ -17,6 +17,10 @@ pub enum Feature {
     Nodes,
     /// Network faults reach the links between its nodes, and not only those of the clients.
     PeerLinks,
+    /// Network faults can name any port of a node by its number.
+    AnyPort,
+    /// Clients see exactly which requests a node drops while it shuts down.
+    InFlight,
     /// Every trial starts it afresh.
     FreshStart,
     /// `tally hunt` can run it over and over.
@@ -32,6 +36,8 @@ impl Feature {
     pub const ALL: &[(Self, &str)] = &[
         (Self::Nodes, "`roles`, `follow` and `setup`"),
         (Self::PeerLinks, "network faults between nodes"),
+        (Self::AnyPort, "network faults on undeclared `ports`"),
+        (Self::InFlight, "`dropped_in_flight`"),
         (Self::FreshStart, "a fresh start for each trial"),
         (Self::Hunt, "`tally hunt`"),
         (Self::InCluster, "`--in-cluster`"),
@@ -74,7 +80,7 @@ impl TargetKind {
         noun: "a service at a URL",
         environment: Environment::Unknown,
         capabilities: &[Traffic, Partition, Connections, Host, Commands, Steps],
-        features: &[Feature::Nodes, Feature::Hunt],
+        features: &[Feature::Nodes, Feature::Hunt, Feature::InCluster],
     };
     /// `command` and `[[program]]`.
     pub const PROGRAMS: Self = Self {
@@ -97,6 +103,7 @@ impl TargetKind {
         features: &[
             Feature::Nodes,
             Feature::PeerLinks,
+            Feature::InFlight,
             Feature::FreshStart,
             Feature::Hunt,
         ],
@@ -109,16 +116,87 @@ impl TargetKind {
         capabilities: &[Processes, Traffic, Partition, Connections, Host, Commands],
         features: &[Feature::Hunt],
     };
+    /// A Compose file, which is started for each trial.
+    pub const COMPOSE: Self = Self {
+        key: "compose",
+        noun: "a Compose file",
+        environment: Environment::Docker,
+        capabilities: &[
+            Processes,
+            Removal,
+            Shutdown,
+            Traffic,
+            Partition,
+            Connections,
+            Host,
+            Commands,
+            Steps,
+        ],
+        features: &[
+            Feature::Nodes,
+            Feature::PeerLinks,
+            Feature::AnyPort,
+            Feature::FreshStart,
+            Feature::Hunt,
+        ],
+    };
+    /// A Compose project that already runs.
+    pub const PROJECT: Self = Self {
+        key: "project",
+        noun: "a running Compose project",
+        environment: Environment::Docker,
+        capabilities: &[
+            Processes,
+            Shutdown,
+            Traffic,
+            Partition,
+            Connections,
+            Host,
+            Commands,
+            Steps,
+        ],
+        features: &[
+            Feature::Nodes,
+            Feature::PeerLinks,
+            Feature::AnyPort,
+            Feature::Hunt,
+        ],
+    };
+    /// A fixed number of pods, each of them a node.
+    pub const PODS: Self = Self {
+        key: "pods",
+        noun: "a cluster of pods",
+        environment: Environment::Kubernetes,
+        capabilities: &[
+            Processes,
+            Shutdown,
+            Pods,
+            Traffic,
+            Partition,
+            Connections,
+            Commands,
+            Steps,
+        ],
+        features: Self::PROJECT.features,
+    };
     /// The pods of a workload.
     pub const WORKLOAD: Self = Self {
         key: "workload",
         noun: "a workload on Kubernetes",
         environment: Environment::Kubernetes,
-        capabilities: &[Pods, Capability::Workload, Partition],
+        capabilities: &[Pods, Machines, Capability::Workload, Partition],
         features: &[Feature::PeerLinks, Feature::InCluster, Feature::Scaling],
     };
     /// All kinds, in the order of the manual.
-    pub const ALL: &[Self] = &[Self::URL, Self::PROGRAMS, Self::CONTAINER, Self::WORKLOAD];
+    pub const ALL: &[Self] = &[
+        Self::URL,
+        Self::PROGRAMS,
+        Self::CONTAINER,
+        Self::COMPOSE,
+        Self::PROJECT,
+        Self::WORKLOAD,
+        Self::PODS,
+    ];
 
     /// Whether it offers `feature`.
     pub fn has(&self, feature: Feature) -> bool {

@@ -34,8 +34,10 @@ pub enum Capability {
     Host,
     /// Running the user's commands.
     Commands,
-    /// Deleting Kubernetes pods and killing their nodes.
+    /// Deleting Kubernetes pods.
     Pods,
+    /// Killing the machines of a Kubernetes cluster.
+    Machines,
     /// Evicting and rolling out the pods of a Kubernetes workload.
     Workload,
     /// A capability that a plug-in defines, by name.

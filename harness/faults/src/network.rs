@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_config::{
-    Diagnostics, FaultFamily, FaultTable, HOUR, Key, Kind, LOAD, Word, format_duration, keys,
+    Diagnostics, FaultFamily, FaultTable, HOUR, Key, Kind, LOAD, PortNames, Word, format_duration, keys,
 };
 use tally_core::{
     Capability, Direction, FaultAction, KindInfo, LinkFilter, NetworkFailure, NetworkFault, Primitive,
@@ -67,10 +67,10 @@ const TOPOLOGIES: Kind = Kind::choice(&[
 
 keys! {
     struct Keys in "[[fault]]" {
-        /// Only the victim's links with these programs or nodes. `clients` is the load, and `peers` every program. Default: all.
+        /// Only the victim's links with these programs or nodes. `clients` is the load, `peers` every program, and `api-server` that of Kubernetes. Default: all.
         from: Vec<String> = Kind::Names;
-        /// Only connections to ports with these names. Default: all.
-        ports: Vec<String> = Kind::Names;
+        /// Only connections to ports with these names or numbers. Default: all.
+        ports: Option<PortNames>;
         /// Which links of a cluster are affected.
         topology: &'static str = TOPOLOGIES, default "isolate";
         /// Affects the links between sets of nodes, instead of those of a victim: `[["db-0", "clients"], ["db-1", "db-2"]]`.

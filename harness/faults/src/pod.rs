@@ -21,7 +21,7 @@ const ROLLOUT: KindInfo = KindInfo::new(
 );
 const NODE_KILL: KindInfo = KindInfo::new(
     "node-kill",
-    Capability::Pods,
+    Capability::Machines,
     "The victim's node is killed, and restarted at the end; needs a kind cluster.",
 );
 

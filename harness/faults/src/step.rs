@@ -67,6 +67,12 @@ fn read(
         if let Some(port) = action.port.as_deref().filter(|port| !ports.contains(port)) {
             unknown_name(table, key, ("port", port), &ports, diagnostics);
         }
+        if action.label.is_some() {
+            table
+                .invalid(key, "F0210", "`label` has no effect in a fault", diagnostics)
+                .label("here")
+                .help("use `request` or `command`");
+        }
         if action.on.is_some() {
             table
                 .invalid(key, "F0210", "`on` has no effect in a fault", diagnostics)

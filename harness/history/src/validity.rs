@@ -30,7 +30,7 @@ impl InvalidReason {
             Self::NoMoreRequests => "a closed load had no more requests",
             Self::RecordIncomplete => "the record is not complete",
             Self::SettingsChanged => "the autoscaler was changed during the trial",
-            Self::PacketsDropped => "Tally dropped packets between the nodes",
+            Self::PacketsDropped => "Tally dropped or held up the traffic of the nodes",
         }
     }
 }

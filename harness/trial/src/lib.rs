@@ -16,6 +16,7 @@ pub use error::TrialError;
 pub use lanes::{Lane, lane_warnings, run_lanes};
 pub use result::{Crash, Ended, Memory, TrialResult};
 pub use run::System;
+pub use tally_agents::AgentHosts;
 pub use tally_agents::{LaneReport, TrialStart};
 pub use target::{Deployment, Load, Target};
 pub use trial::{Foreground, Runner, Trial, tag_of};

@@ -159,6 +159,7 @@ impl Running<'_> {
             let read = self.load.read_back(&faults);
             drop(finish);
             let memory = join(sampling, "the sampling thread")?;
+            self.deployment.check_path()?;
             let mut crashes = self.deployment.crashes(&faults);
             crashes.extend(stayed_down);
             Ok(TrialResult {

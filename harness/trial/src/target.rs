@@ -82,6 +82,14 @@ pub trait Deployment: Sync {
         None
     }
 
+    /// Called after the read-back.
+    ///
+    /// # Errors
+    /// If Tally's own path to the system broke, so that failed requests say nothing about the system.
+    fn check_path(&self) -> Result<(), TrialError> {
+        Ok(())
+    }
+
     /// Describes the processes that exited by themselves.
     fn crashes(&self, _faults: &[FaultRecord]) -> Vec<Crash> {
         Vec::new()

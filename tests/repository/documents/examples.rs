@@ -26,6 +26,7 @@ fn every_example_is_listed_and_run() {
         );
         let (script, file) = match name.strip_prefix("kubernetes/") {
             Some(file) => ("tests/workload/run", file),
+            None if let Some(file) = name.strip_prefix("containers/") => ("tests/nodes/run", file),
             None if name.starts_with("apps/") => ("tests/apps/run", name),
             None => ("tests/service/run", name),
         };

@@ -30,6 +30,17 @@ fn problems(fragment: &str) -> Option<Vec<String>> {
         Ok(fragment) => fragment,
         Err(error) => return Some(vec![format!("{error}")]),
     };
+    let format = tally::registry().format.with_compose(
+        |_| {
+            Ok(["etcd-0", "etcd-1"]
+                .map(|name| tally_config::ComposeService {
+                    name: name.to_owned(),
+                    replicas: 1,
+                })
+                .into())
+        },
+        "".as_ref(),
+    );
     let with = |target: &str| {
         let mut whole: Table = format!("{HEAD}{target}").parse().unwrap();
         for (key, value) in fragment.clone() {
@@ -38,7 +49,7 @@ fn problems(fragment: &str) -> Option<Vec<String>> {
                 (_, value) => drop(whole.insert(key, value)),
             }
         }
-        let problems = tally_config::parse(&whole.to_string(), &tally::registry().format).err()?;
+        let problems = tally_config::parse(&whole.to_string(), &format).err()?;
         Some(format!("{problems:?}"))
     };
     TARGETS.into_iter().map(with).collect()

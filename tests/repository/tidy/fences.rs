@@ -53,7 +53,7 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
     ("csv", &["tally-tables"]),
     ("encoding_rs", &["tally-tables"]),
     ("postgres-protocol", &["tally-clients"]),
-    ("h2", &["tally-clients"]),
+    ("h2", &["tally-clients", "tally-container-target"]),
     (
         "clap",
         &[

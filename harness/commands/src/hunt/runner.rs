@@ -8,7 +8,7 @@ use tally_reports::TrialReport;
 use tally_runner::run::{Interrupt, Settings, execute};
 
 use super::case::Case;
-use crate::validate::with_contents;
+use crate::validate::{format_in, with_contents};
 
 /// Where the runs go, in the runs directory. No experiment can have this name.
 const FOLDER: &str = "_hunts";
@@ -87,7 +87,7 @@ impl<'a> Runner<'a> {
             return Err(exit);
         }
         let text = case.text().unwrap_or_default();
-        let mut experiment = match tally_config::parse(&text, &tally_runner::registry().format) {
+        let mut experiment = match tally_config::parse(&text, &format_in(self.folder)) {
             Ok(experiment) => experiment,
             Err(problems) => {
                 tracing::info!(?problems, "skipped an invalid variation");

@@ -43,12 +43,13 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
     }
     match (
         service.url.as_ref().filter(|_| service.running.len() < 2),
-        &service.workload,
+        service.workload.as_ref().filter(|_| service.is_balanced()),
     ) {
         (Some(url), _) => writeln!(out, "  requests go to {url}")?,
         (None, Some(workload)) if workload.port_forward => {
             writeln!(out, "  requests go through a port-forward to its pods")?;
         }
+        (None, Some(_)) if service.has_containers() => writeln!(out, "  requests go to its Service")?,
         (None, Some(_)) => writeln!(out, "  requests go to the node port of its Service")?,
         (None, None) if service.managed.is_some() => {
             writeln!(out, "  its address is looked up when a trial begins")?;
@@ -69,6 +70,15 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
         }
         (None, None) => writeln!(out, "  requests go to the port that Tally assigns to it")?,
     }
+    if let Some(compose) = &service.compose {
+        let nodes: Vec<&str> = service.nodes().map(|node| node.name.as_str()).collect();
+        writeln!(
+            out,
+            "  {} has the nodes {}",
+            compose.file.display(),
+            nodes.join(", ")
+        )?;
+    }
     if let Some(managed) = &service.managed {
         writeln!(out, "  it is the {} {}", managed.runtime.noun(), managed.name)?;
     }
@@ -81,7 +91,7 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
                 out,
                 "  before each trial its autoscaler is deleted and created again, so the run takes about {recreating}"
             )?;
-        } else if trials > 1 {
+        } else if trials > 1 && !service.has_containers() {
             writeln!(
                 out,
                 "  between trials its autoscaler's stabilization window must pass, so the run takes about {}: less with a shorter \
@@ -137,6 +147,7 @@ fn write_program(program: &Program, out: &mut String) -> std::fmt::Result {
         let call = match &action.call {
             NodeCall::Request(request) | NodeCall::Http(request) => request.line(),
             NodeCall::Command(words) => line(words),
+            NodeCall::Label(label) => label.clone(),
         };
         let that = action
             .that

@@ -23,6 +23,8 @@ pub struct Reader {
     pub(crate) scheme: Option<Scheme>,
     /// The environment variables that the URL may name.
     pub(crate) environment: Option<Environment>,
+    /// In the top-level table: what reads Compose files, and the directory of the experiment.
+    pub(crate) compose: Option<(crate::compose::ComposeReader, std::path::PathBuf)>,
     /// The variables that the file declares; templates and checks may name no others.
     pub(crate) variables: Arc<[String]>,
     /// Where the table is, for diagnostics about missing keys.
@@ -134,6 +136,7 @@ impl Reader {
             additions,
             scheme: None,
             environment: None,
+            compose: None,
             variables: Arc::default(),
             place,
         };

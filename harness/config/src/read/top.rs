@@ -72,6 +72,7 @@ fn top_level(document: &Document, format: &Format, diagnostics: &mut Diagnostics
         diagnostics,
     );
     file.environment = format.environment;
+    file.compose.clone_from(&format.compose);
     file.scheme = match super::scheme::scheme_of(&file, &format.schemes) {
         Ok(scheme) => scheme,
         // Without the protocol, every request would be reported too.
@@ -104,14 +105,10 @@ pub(super) fn read(
             return None;
         }
     };
-    let mut service = keys.target.as_ref().map(|target| {
-        service::variables::require_in_request(target, &[], diagnostics);
-        let (service, is_grpc) = service::read_target(&file, target, &keys.program, diagnostics);
-        Service {
-            checks: service::read_checks(&keys.check, &service, is_grpc, diagnostics),
-            ..service
-        }
-    });
+    let mut service = match &keys.target {
+        Some(target) => Some(read_service(&file, target, &keys, diagnostics)?),
+        None => None,
+    };
     if !is_service {
         file.refuse(&["program", "check"], NEEDS_TARGET, diagnostics);
     }
@@ -187,6 +184,21 @@ pub(super) fn read(
         experiment.expectations = super::default_expectation::defaults(&experiment);
     }
     Some(experiment)
+}
+
+/// None if its containers could not be listed: every reference to a node would be reported too.
+fn read_service(
+    file: &Reader,
+    target: &Table<TargetKeys>,
+    keys: &FileKeys,
+    diagnostics: &mut Diagnostics,
+) -> Option<Service> {
+    service::variables::require_in_request(target, &[], diagnostics);
+    let (service, is_grpc) = service::read_target(file, target, &keys.program, diagnostics);
+    (!service.has_containers() || !service.running.is_empty()).then(|| Service {
+        checks: service::read_checks(&keys.check, &service, is_grpc, diagnostics),
+        ..service
+    })
 }
 
 fn read_expectations(
@@ -276,6 +288,19 @@ fn read_safety(
         (Some(service), _) => service.hosts = keys.hosts,
         (None, Some(table)) => table.refuse(&["hosts", "max_rate"], NEEDS_TARGET, diagnostics),
         (None, None) => {}
+    }
+    if let (Some(service), Some(table)) = (&service, &table)
+        && *service.kind() == crate::TargetKind::PODS
+    {
+        table.no_effect(&["recreate_autoscaler"], "with `pods`", "remove it", diagnostics);
+    }
+    let mut table = table;
+    if let Some(service) = service
+        .as_mut()
+        .filter(|service| *service.kind() == crate::TargetKind::URL)
+    {
+        service.agent_contexts.clone_from(&keys.workload.0.contexts);
+        table = table.map(|table| table.map_entries(|entry| entry.key != "contexts"));
     }
     let workload = service.and_then(|service| service.workload.as_mut());
     service::read_safety(keys.workload.0, file, table.as_ref(), workload, diagnostics);

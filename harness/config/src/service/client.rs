@@ -161,7 +161,7 @@ impl ClientKeys {
     /// The driver's command, if it is the service, as with an embedded database.
     pub(super) fn embedded_driver(&self, file: &Reader, target: &Reader) -> Option<&CommandLine> {
         let has_server = file.has("program")
-            || ["url", "command", "container", "workload"]
+            || ["url", "command", "container", "compose", "workload"]
                 .iter()
                 .any(|key| target.has(key));
         self.driver.as_ref().filter(|_| !has_server)

@@ -6,7 +6,15 @@ use crate::targets::{Environment, TargetKind};
 impl Service {
     /// The kind of target that its file describes.
     pub const fn kind(&self) -> &'static TargetKind {
-        if self.managed.is_some() {
+        if let Some(compose) = &self.compose {
+            if compose.project.is_some() {
+                &TargetKind::PROJECT
+            } else {
+                &TargetKind::COMPOSE
+            }
+        } else if self.has_containers() {
+            &TargetKind::PODS
+        } else if self.managed.is_some() {
             &TargetKind::CONTAINER
         } else if self.workload.is_some() {
             &TargetKind::WORKLOAD
@@ -17,6 +25,12 @@ impl Service {
         }
     }
 
+    /// Whether its file names a cluster from which agents can send the load.
+    pub fn has_agent_cluster(&self) -> bool {
+        self.kind().has(crate::Feature::InCluster)
+            && (self.workload.is_some() || !self.agent_contexts.is_empty())
+    }
+
     /// Whether it is known to compete with Tally for CPUs, whatever its address.
     pub const fn shares_host(&self) -> bool {
         matches!(self.kind().environment, Environment::Host | Environment::Docker)
@@ -24,11 +38,11 @@ impl Service {
 
     /// Whether the load reaches it through a balancer of connections, such as a Kubernetes Service or a port-forward.
     pub const fn is_balanced(&self) -> bool {
-        self.workload.is_some()
+        matches!(&self.workload, Some(workload) if self.running.is_empty() || workload.service.is_some())
     }
 
     /// Whether faults name their victims and links by node, as opposed to by label.
     pub(crate) const fn has_named_victims(&self) -> bool {
-        self.workload.is_none()
+        self.workload.is_none() || self.has_containers()
     }
 }

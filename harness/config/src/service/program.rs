@@ -20,7 +20,7 @@ pub use action::{NodeAction, NodeCall, SetupNodes};
 use expand::Layout;
 pub use expand::node_address;
 pub(crate) use port::FIXED_PORTS;
-pub use port::{Port, Ports};
+pub use port::{Port, PortName, PortNames, Ports};
 
 /// The most nodes of all programs together. The links between them grow with the square of this.
 pub(super) const MAX_NODES: usize = 64;
@@ -338,7 +338,7 @@ fn read_node(
             keys.command.unwrap_or(CommandLine(Vec::new())),
         )
     };
-    action::check(&node, table, diagnostics);
+    action::check(&node, false, table, diagnostics);
     Some(node)
 }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use tally_core::NetworkFault;
 
-use super::program::{FIXED_PORTS, Ports, unknown_name};
+use super::program::{FIXED_PORTS, PortName, Ports, unknown_name};
 use super::{Port, Program, Service};
 use crate::diagnose::Diagnostics;
 use crate::keys::{Kind, Reader};
@@ -33,8 +33,8 @@ keys! {
         /// The `[[program]]` whose nodes receive the load. Default: the last one.
         program: Option<String> = Kind::Name;
         /// The name of its port that receives the load. Default: the first. workload: the name or number of the Service's
-        /// port, if it has several.
-        port: Option<String>;
+        /// port, if it has several. compose, pods: a port inside the containers.
+        port: Option<PortName>;
         /// Servers that already run on this host, by name and port: `{ db = 5432 }`. Network faults can hit your programs'
         /// connections to them.
         dependencies: Ports = FIXED_PORTS;
@@ -73,7 +73,7 @@ impl Link {
 impl Service {
     /// Whether the load goes to `node` itself, and not to a `url` in front of it.
     pub(super) const fn is_addressed(&self, node: &Program) -> bool {
-        self.url.is_none() || node.url.is_some()
+        self.url.is_none() && !self.is_balanced() || node.url.is_some()
     }
 
     /// The name of the first node that receives the load.
@@ -87,6 +87,18 @@ impl Service {
     /// Every port of a node or a dependency, with the name of its owner.
     pub fn ports(&self) -> Vec<(&str, Port)> {
         let mut ports = Vec::new();
+        for node in &self.running {
+            // This host reaches the port of a container by another number.
+            ports.extend(node.ports.iter().map(|port| {
+                (
+                    node.name.as_str(),
+                    Port {
+                        fixed: None,
+                        ..port.clone()
+                    },
+                )
+            }));
+        }
         for node in &self.programs {
             ports.extend(node.ports.iter().map(|port| (node.name.as_str(), port.clone())));
             let mut references = self.programs.iter().flat_map(|other| other.port_references());
@@ -117,7 +129,7 @@ impl Service {
         let has_fixed_port = self.ports().iter().any(|(_, port)| port.fixed.is_some());
         let asks_for_namespaces =
             self.topology.links == Some(LinkMode::Namespaces) || self.separate_host().is_some();
-        if !self.has_cluster() && !has_fixed_port && !asks_for_namespaces {
+        if !self.has_cluster() && !has_fixed_port && !asks_for_namespaces && !self.has_containers() {
             links.retain(|link| link.can_redirect);
         }
         links
@@ -140,12 +152,22 @@ impl Service {
             let is_loaded = targets
                 .iter()
                 .any(|node| node.port_key(self.topology.port.as_deref()) == port.key);
-            links.push(link(LOAD, to, port, is_loaded && self.url.is_none()));
+            links.push(link(
+                LOAD,
+                to,
+                port,
+                is_loaded && self.url.is_none() && !self.is_balanced(),
+            ));
         }
         if !links.iter().any(|link| link.can_redirect) {
             links.insert(0, link(LOAD, self.asked(), &Port::default(), true));
         }
-        for from in &self.programs {
+        for from in self.nodes().filter(|node| node.url.is_none()) {
+            links.extend(
+                self.outsiders()
+                    .iter()
+                    .map(|to| link(&from.name, to, &Port::default(), false)),
+            );
             let (peers, references) = (
                 self.nodes_of(from.group()),
                 from.port_references().collect::<Vec<_>>(),
@@ -181,6 +203,9 @@ impl Service {
 
     /// Reports the keys of [`Topology`] that refer to nothing or have no effect.
     pub(super) fn check_topology(&self, table: &Reader, diagnostics: &mut Diagnostics) {
+        if self.has_containers() {
+            return;
+        }
         if table.has("workload") {
             let help = "a workload is already running, so Tally starts no programs: remove it";
             return table.refuse(&["program", "dependencies", "links"], help, diagnostics);
@@ -224,11 +249,11 @@ impl Service {
         let targets = self.targets();
         let ports = targets.iter().take(1).flat_map(|node| &node.ports);
         let ports: Vec<&str> = ports.map(|port| port.name.as_str()).collect();
-        match (&self.topology.program, &self.topology.port) {
+        match (&self.topology.program, self.topology.port.as_deref()) {
             (Some(program), _) if targets.is_empty() => {
                 unknown_name(table, "program", ("program", program), &names, diagnostics);
             }
-            (_, Some(port)) if !ports.contains(&port.as_str()) => {
+            (_, Some(port)) if !ports.contains(&port) => {
                 unknown_name(table, "port", ("port", port), &ports, diagnostics);
             }
             _ => {}

@@ -129,7 +129,7 @@ impl Service {
             );
         }
         let before = diagnostics.count();
-        for index in 0..self.running.len() {
+        for index in self.running.len().saturating_sub(self.targets().len())..self.running.len() {
             let table = for_node(target, &KEYS, &self.running[index], self);
             let node = &mut self.running[index];
             node.roles = table
@@ -138,7 +138,8 @@ impl Service {
             node.setup = table
                 .get("setup", diagnostics)
                 .map_or_else(Vec::new, |List::<NodeAction>(steps)| steps);
-            action::check(node, &table, diagnostics);
+            action::check(node, self.workload.is_some(), &table, diagnostics);
+            action::split_labels(&mut node.roles);
             if diagnostics.count() > before {
                 break; // the other nodes would repeat the mistake
             }
@@ -148,7 +149,11 @@ impl Service {
     /// Reports `keys` of `table` as needing a kind of target that has nodes.
     pub(crate) fn refuse_node_keys(&self, table: &Reader, keys: &[&str], diagnostics: &mut Diagnostics) {
         let others = TargetKind::keys_where(|kind| kind.has(Feature::Nodes));
-        let help = format!("it needs a target with nodes, which has {others}");
+        let help = if self.workload.is_some() {
+            "make its pods nodes: add their number to [target], `pods = 3`".to_owned()
+        } else {
+            format!("it needs a target with nodes, which has {others}")
+        };
         table.no_effect(keys, &format!("for {}", self.kind().noun), &help, diagnostics);
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tally_request::{Request, Template};
 
 use super::client::{ClientKeys, DRIVER_PORT_VARIABLE};
+use super::containers::ContainerKeys;
 use super::model::FunctionKeys;
 use super::program::{ProcessKeys, read_programs};
 use super::route::Topology;
@@ -37,6 +38,8 @@ keys! {
         _running: Flat<RunningKeys>;
         /// The protocol and its login.
         client: Flat<ClientKeys>;
+        /// Nodes in containers.
+        containers: Flat<ContainerKeys>;
         /// A workload on Kubernetes.
         workload: Flat<WorkloadKeys>;
         /// The program and arguments that Tally starts and stops: `["./orders", "--port", "{{ port }}"]`.
@@ -49,7 +52,7 @@ keys! {
         /// in other protocols a successful `ping` or `SELECT 1`.
         ready: Option<Request>;
         /// How long to wait for the service to become ready; the last probe still gets its full `timeout`. Default: 30s for a
-        /// service that Tally starts and with `workload`, `driver`, `roles` or `setup`, otherwise 2s.
+        /// service that Tally starts and with `workload`, `driver`, `roles` or `setup`, 1m with `compose` or `pods`, otherwise 2s.
         ready_timeout: Option<Duration> = Kind::duration(1, HOUR), alias "patience";
         /// Headers for every request: `{ authorization = "Bearer {{ env.TOKEN }}" }`.
         headers: Vec<(String, Template)> = Kind::Headers;
@@ -101,7 +104,9 @@ pub(crate) fn read_target(
     let managed = runtime::read(file, target, diagnostics);
     if managed.is_none()
         && programs.is_empty()
-        && !["url", "command", "workload"].iter().any(|key| target.has(key))
+        && !["url", "command", "compose", "workload"]
+            .iter()
+            .any(|key| target.has(key))
     {
         let help = "add `url = \"http://127.0.0.1:8080\"`, or a `[[program]]` that starts it";
         target.lacks("[target] does not say where the service is", help, diagnostics);
@@ -122,17 +127,7 @@ pub(crate) fn read_target(
             .help(format!("add `{other} = \"client.pem\"`"));
     }
     let is_grpc = is_grpc(file, target, diagnostics);
-    // A service that Tally neither starts nor scales is up already or will not come up, so the wait is short.
-    let wait = Duration::from_secs(
-        if programs.is_empty()
-            && workload.is_none()
-            && !["driver", "roles", "setup"].iter().any(|key| target.has(key))
-        {
-            2
-        } else {
-            30
-        },
-    );
+    let wait = default_ready_timeout(target, !programs.is_empty());
     let urls = keys.url.as_ref().map_or(&[][..], |urls| &urls.0);
     if urls.len() > 1 {
         target.no_effect(&["connect_to"], "with several URLs", "remove it", diagnostics);
@@ -140,10 +135,11 @@ pub(crate) fn read_target(
     let mut service = Service {
         url: urls.first().cloned(),
         running: Vec::new(),
+        compose: None,
         workload,
         managed,
         programs,
-        topology: if target.has("workload") {
+        topology: if target.has("workload") && !target.has("pods") {
             Topology::default()
         } else {
             keys.topology.0.clone()
@@ -169,12 +165,34 @@ pub(crate) fn read_target(
         checks: Vec::new(),
         folder: PathBuf::new(),
         hosts: Vec::new(),
+        agent_contexts: Vec::new(),
+        agent_image: None,
     };
+    service.read_containers(&keys.containers.0, file, target, diagnostics);
+    if service.has_containers() && service.running.is_empty() {
+        return (service, is_grpc);
+    }
+    if *service.kind() == crate::TargetKind::URL {
+        service.agent_image.clone_from(&keys.workload.0.agent_image);
+    } else if !target.has("workload") {
+        target.refuse(&["agent_image"], workload::NEEDS_WORKLOAD, diagnostics);
+    }
     service.read_urls(urls, target, diagnostics);
     service.read_roles(target, diagnostics);
     service.check_topology(target, diagnostics);
     service.check_follow(target, diagnostics);
     (service, is_grpc)
+}
+
+fn default_ready_timeout(target: &Reader, has_programs: bool) -> Duration {
+    let has_any = |keys: &[&str]| keys.iter().any(|key| target.has(key));
+    Duration::from_secs(if has_any(&["compose", "pods"]) {
+        60 // by default, Docker's first health check comes after 30 s
+    } else if has_programs || has_any(&["workload", "driver", "roles", "setup"]) {
+        30
+    } else {
+        2 // it is up already, or will not come up
+    })
 }
 
 /// Whether the file makes gRPC calls. Reports HTTP requests mixed with them, and keys of the other protocol.

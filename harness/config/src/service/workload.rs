@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
+use super::program::PortName;
 use crate::diagnose::Diagnostics;
 use crate::keys;
 use crate::keys::{Field, FromValue, Kind, Reader, defaults};
@@ -77,8 +78,9 @@ impl Workload {
 keys! {
     pub(crate) struct WorkloadKeys in "[target]" {
         /// The Deployment or StatefulSet to test on Kubernetes: `shop/deployment/checkout`. Tally finds its Service and autoscaler.
+        /// With `pods`, also pods by their labels: `db/pods/cnpg.io/cluster=pg`.
         workload: Option<WorkloadName>;
-        /// workload: the Service to use, if several select its pods.
+        /// workload: the Service to use, if several select its pods. pods: send the load through this Service instead of to each pod.
         service: Option<String>;
         /// workload: a file with a HorizontalPodAutoscaler or a KEDA ScaledObject that replaces its autoscaler during a trial.
         manifest: Option<PathBuf>;
@@ -86,7 +88,8 @@ keys! {
         patch: Option<String>;
         /// workload: send the load to its pods through the API server. This is slow, and meant for a first test.
         port_forward: bool, default false;
-        /// workload: the Tally image that sends the load with `--in-cluster`. Default: `tally:dev`.
+        /// url, workload: the Tally image that sends the load with `--in-cluster`. Default: `tally:dev`. pods: the image of the node agent.
+        /// Default: on kind, one that Tally builds.
         agent_image: Option<String>;
         /// workload: [your own program](../guides/custom-autoscaler.md#a-workload-on-kubernetes) that replaces its autoscaler
         /// during a trial: `./mine.py`.
@@ -94,7 +97,7 @@ keys! {
     }
 
     pub(crate) struct WorkloadSafety in "[safety]" {
-        /// The kubeconfig contexts that may be used. A workload on Kubernetes needs at least one.
+        /// The kubeconfig contexts that may be used. A workload on Kubernetes needs at least one, and so does `--in-cluster`.
         contexts: Vec<String>;
         /// How many pods of a workload must stay ready. A fault that would leave fewer is not injected.
         min_ready: u32 = Kind::integer(0, 10_000), default 1;
@@ -103,13 +106,17 @@ keys! {
     }
 }
 
-const NEEDS_WORKLOAD: &str = "it only applies to a workload on Kubernetes: add `workload = \"shop/deployment/checkout\"`, or remove it";
+pub(super) const NEEDS_WORKLOAD: &str = "it only applies to a workload on Kubernetes: add `workload = \"shop/deployment/checkout\"`, or remove it";
 const STARTS_NOTHING: &str = "a workload is already running, so Tally starts no programs: remove it";
 
 /// Reads the workload that `target` names, if any; [`read_safety`] completes it.
 pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagnostics) -> Option<Workload> {
     if !target.has("workload") {
-        target.refuse_all(WorkloadKeys::SECTION, NEEDS_WORKLOAD, diagnostics);
+        target.refuse(
+            &["service", "manifest", "patch", "port_forward", "scaler"],
+            NEEDS_WORKLOAD,
+            diagnostics,
+        );
         return None;
     }
     target.refuse(&["command"], STARTS_NOTHING, diagnostics);
@@ -118,7 +125,10 @@ pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagn
     }
     if target.has("url") {
         let help = "with a `url`, the load does not go through the workload's Service: remove it";
-        target.refuse(&["service", "port", "port_forward"], help, diagnostics);
+        target.refuse(&["service", "port_forward"], help, diagnostics);
+        if !target.has("pods") {
+            target.refuse(&["port"], help, diagnostics);
+        }
     }
     let object = keys.workload.clone()?;
     let autoscalers = ["scaler", "manifest", "patch"]
@@ -129,8 +139,8 @@ pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagn
     Some(Workload {
         service: keys.service.clone(),
         port: target
-            .node("port")
-            .and_then(|port| port.text())
+            .get::<PortName>("port", &mut Diagnostics::default())
+            .as_deref()
             .map(str::to_owned),
         manifest: keys.manifest.clone(),
         patch: keys.patch.clone(),
@@ -191,6 +201,8 @@ pub enum WorkloadKind {
     Deployment,
     /// Pods with names and disks of their own.
     StatefulSet,
+    /// Any pods that have certain labels. The name of the workload is their selector.
+    Pods,
 }
 
 impl WorkloadKind {
@@ -199,6 +211,7 @@ impl WorkloadKind {
         match self {
             Self::Deployment => "Deployment",
             Self::StatefulSet => "StatefulSet",
+            Self::Pods => "Pods",
         }
     }
 
@@ -207,6 +220,7 @@ impl WorkloadKind {
         match self {
             Self::Deployment => "deployments",
             Self::StatefulSet => "statefulsets",
+            Self::Pods => "pods",
         }
     }
 }
@@ -219,6 +233,16 @@ impl WorkloadName {
     pub fn parse(text: &str) -> Result<Self, (String, String)> {
         let example = "write namespace, kind and name: `shop/deployment/checkout`";
         let wrong = |what: String| Err((what, example.to_owned()));
+        if let [namespace, "pods", labels] = text.splitn(3, '/').collect::<Vec<_>>()[..]
+            && is_name(namespace)
+            && labels.contains('=')
+        {
+            return Ok(Self {
+                namespace: namespace.to_owned(),
+                kind: WorkloadKind::Pods,
+                name: labels.to_owned(),
+            });
+        }
         let parts: Vec<&str> = text.split('/').collect();
         let [namespace, kind, name] = parts[..] else {
             return wrong(format!("`{}` is not a workload name", text.escape_debug()));

@@ -32,7 +32,10 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
             .faults
             .iter()
             .any(|fault| fault.kind.info().needs == Capability::Shutdown);
-        if !has_stop && metrics.clone().any(|metric| metric == Metric::DroppedInFlight) {
+        let is_seen = experiment
+            .service()
+            .is_none_or(|service| service.kind().has(Feature::InFlight));
+        if !(has_stop && is_seen) && metrics.clone().any(|metric| metric == Metric::DroppedInFlight) {
             diagnostics
                 .at(
                     place,
@@ -40,7 +43,11 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                     "`dropped_in_flight` is measured only while a program shuts down",
                 )
                 .label("no data")
-                .help("add a fault with `kind = \"stop\"`");
+                .help(if has_stop {
+                    "it needs a program that Tally starts: use `success_rate`"
+                } else {
+                    "add a fault with `kind = \"stop\"`"
+                });
         }
         let is_of_failover =
             |metric: &Metric| [Metric::TimeToNewLeader, Metric::TimeToFirstWrite].contains(metric);

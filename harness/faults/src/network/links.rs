@@ -78,10 +78,21 @@ pub(super) fn read(
     let mut ports: Vec<&str> = ports.map(|port| port.name.as_str()).collect();
     ports.sort_unstable();
     ports.dedup();
-    for port in keys.ports.iter().filter(|port| !ports.contains(&port.as_str())) {
-        unknown_name(fault, "ports", ("port", port), &ports, diagnostics);
+    let mut has_undeclared = false;
+    for port in keys.ports.iter().flat_map(|ports| &ports.0) {
+        let declared = service
+            .nodes()
+            .flat_map(|node| &node.ports)
+            .find(|declared| declared.is_called(port));
+        if declared.is_none() && !(service.kind().has(Feature::AnyPort) && port.parse::<u16>().is_ok()) {
+            unknown_name(fault, "ports", ("port", port), &ports, diagnostics);
+        }
+        has_undeclared |= declared.is_none();
+        network
+            .links
+            .ports
+            .push(declared.map_or(&**port, |port| &port.name).to_owned());
     }
-    network.links.ports = keys.ports.clone();
     if let Some(Sets(sets)) = &keys.sets {
         let others = ["program", "role", "pick", "from", "direction", "topology"];
         fault.refuse(
@@ -119,7 +130,7 @@ pub(super) fn read(
                 .help("raise `count` in [[program]]");
         }
     }
-    if diagnostics.count() == before {
+    if diagnostics.count() == before && !has_undeclared {
         check_links(network, first, service, fault, diagnostics);
     }
 }
@@ -139,8 +150,14 @@ fn nodes_named(
             ([], PEERS) if service.kind().has(Feature::PeerLinks) => {
                 found.extend(service.nodes().map(|node| node.name.clone()));
             }
+            ([], other) if service.outsiders().contains(&other) => found.extend([name.clone()]),
             ([], _) => {
-                let known = [service.program_names(), vec![CLIENTS, PEERS]].concat();
+                let known = [
+                    service.program_names(),
+                    vec![CLIENTS, PEERS],
+                    service.outsiders().to_vec(),
+                ]
+                .concat();
                 unknown_name(fault, key, ("program", name), &known, diagnostics);
             }
             (nodes, _) => found.extend(nodes.iter().map(|node| node.name.clone())),

@@ -70,6 +70,7 @@ fn places(service: &Service) -> Vec<(String, String)> {
         });
     let identity = service.connection.identity.as_ref();
     let files = [
+        ("compose", service.compose.as_ref().map(|compose| &compose.file)),
         ("ca", service.connection.authorities.as_ref()),
         ("cert", identity.map(|(certificate, _)| certificate)),
         ("key", identity.map(|(_, key)| key)),

@@ -18,9 +18,11 @@ use tally_request::{Scope, Template};
 use tally_trial::TrialError;
 
 use crate::cluster::Cluster;
+use crate::peers::PeerNetwork;
 use crate::routes::ProxiedRoutes;
 
 /// The commands of a fault for one of its candidates.
+#[derive(Debug)]
 pub(crate) struct Prepared {
     pub(crate) fault: String,
     pub(crate) victim: String,
@@ -32,6 +34,7 @@ pub(crate) struct Prepared {
 pub(crate) struct ServiceFaults<'a> {
     pub(crate) cluster: Option<&'a Cluster>,
     pub(crate) routes: &'a ProxiedRoutes,
+    pub(crate) peers: Option<&'a dyn PeerNetwork>,
     /// See [`commands`].
     pub(crate) commands: &'a [Prepared],
     pub(crate) client: &'a ServiceClient<'a>,

@@ -7,12 +7,15 @@ mod external;
 mod fault;
 mod listed;
 mod local;
+mod peers;
 mod programs;
 mod routes;
 mod switched;
 mod validate;
 
 pub use docker::DockerTarget;
-pub use external::UrlTarget;
+pub use external::{StartAgents, UrlTarget};
+pub use local::LocalService;
+pub use peers::{PeerFault, PeerNetwork};
 pub use programs::ProgramsTarget;
 pub use validate::check_files;

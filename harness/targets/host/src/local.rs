@@ -15,11 +15,14 @@ use tally_trial::{Crash, Trial, TrialError};
 use crate::cluster::Cluster;
 use crate::fault::{self, Prepared, ServiceFaults};
 use crate::listed;
+use crate::peers::PeerNetwork;
 use crate::routes::ProxiedRoutes;
 
 /// A service whose faults are injected from this host.
-pub(crate) struct LocalService<'a> {
-    pub(crate) client: ServiceClient<'a>,
+#[derive(Debug)]
+pub struct LocalService<'a> {
+    /// The client that loads it.
+    pub client: ServiceClient<'a>,
     /// The proxied connections that faults will hit; all others are direct.
     pub(crate) routes: ProxiedRoutes,
     /// The addresses of the nodes that have a URL.
@@ -29,7 +32,11 @@ pub(crate) struct LocalService<'a> {
 }
 
 impl<'a> LocalService<'a> {
-    pub(crate) fn new(
+    /// Opens the proxies that the faults need. `addresses` are those of `url`.
+    ///
+    /// # Errors
+    /// If a file, a request or a command is invalid.
+    pub fn new(
         trial: &'a Trial<'a>,
         service: &Service,
         url: Url,
@@ -73,19 +80,36 @@ impl<'a> LocalService<'a> {
     }
 
     pub(crate) fn capabilities<'c>(&'c self, cluster: Option<&'c Cluster>) -> Capabilities<'c> {
-        let faults = ServiceFaults {
+        self.faults(cluster).capabilities()
+    }
+
+    /// Network faults and commands, for nodes whose links are in `peers`.
+    pub fn capabilities_with<'c>(&'c self, peers: &'c dyn PeerNetwork) -> Capabilities<'c> {
+        ServiceFaults {
+            peers: Some(peers),
+            ..self.faults(None)
+        }
+        .capabilities()
+    }
+
+    fn faults<'c>(&'c self, cluster: Option<&'c Cluster>) -> ServiceFaults<'c> {
+        ServiceFaults {
             cluster,
+            peers: self
+                .routes
+                .network
+                .as_ref()
+                .map(|network| network as &dyn PeerNetwork),
             routes: &self.routes,
             commands: &self.commands,
             client: &self.client,
             // Longer than at the first start, because a program must recover its data.
             restart_limit: self.client.service.ready_timeout * 2,
-        };
-        faults.capabilities()
+        }
     }
 
     /// Reports the service if `wait` finds it down after `faults`. `wait` returns what is down, why, and the file of its log.
-    pub(crate) fn check_recovery(
+    pub fn check_recovery(
         &self,
         faults: &[FaultRecord],
         timeout: Duration,

@@ -127,7 +127,7 @@ impl ProxiedRoutes {
             routes.push(route);
         }
         routes.extend(control);
-        if !routes.is_empty() {
+        if !routes.is_empty() || !faults.is_empty() {
             // A relayed connection of the load has three sockets in this process.
             tally_clients::reserve_files(
                 routes.len() * FILES_PER_ROUTE

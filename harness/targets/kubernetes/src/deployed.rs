@@ -457,6 +457,9 @@ pub fn check(service: &Service, faults: &[Fault], in_cluster: bool) -> Result<Ch
         return Ok(Checked::default());
     };
     let server = Server::connect(workload)?;
+    if !service.running.is_empty() {
+        return crate::members::find(&server, service, workload, &kinds(faults)).map(|_| Checked::default());
+    }
     let permissions = permissions::query(&server, service, workload, &kinds(faults), in_cluster)?;
     permissions::require(&permissions, &server)?;
     let restored = lock::clear(&server, &workload.object)?;

@@ -183,7 +183,7 @@ fn has_pod_to_spare(
 }
 
 /// The workload itself.
-fn object(server: &Server, workload: &Workload) -> Result<DynamicObject, TrialError> {
+pub(crate) fn object(server: &Server, workload: &Workload) -> Result<DynamicObject, TrialError> {
     let name = &workload.object;
     let api = server.workloads(name);
     let failed =

@@ -1,24 +1,17 @@
-//! `--in-cluster`: agents as the pods of a Job in the workload's namespace.
+//! `--in-cluster`: agents as the pods of a Job in the workload's namespace or, for a URL, in that of the context.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kube::ResourceExt as _;
-use kube::api::{DeleteParams, PostParams};
 use serde_json::{Value, json};
 use tally_agents::{AgentHosts, attach};
 use tally_core::Context;
-use tally_kubernetes::{Change, in_time, watch_objects};
 
 use crate::deployed::Deployed;
-use crate::pods;
+use crate::job::Job;
+use crate::server::Server;
 
 /// The image name that deploy/image.sh uses.
 const IMAGE: &str = "tally:dev";
-/// Interval for polling whether the run was interrupted.
-const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long the pods may take to run.
-const START: Duration = Duration::from_mins(2);
 
 /// Its pods meet the Pod Security Standard `restricted`, and keep away from those that `selector` chooses. They end when their input
 /// does, so the cluster removes the Job by itself if the harness is killed.
@@ -55,33 +48,84 @@ pub(crate) fn start(
     longest: Duration,
     cx: &dyn Context,
 ) -> Result<AgentHosts, String> {
-    let (server, workload) = (&deployed.server, &deployed.workload);
-    let image = workload.agent_image.as_deref().unwrap_or(IMAGE);
-    let namespace = workload.object.namespace.clone();
-    let api = server.objects(&namespace, ["batch", "v1", "Job", "jobs"]);
-    let job = serde_json::from_value(job(image, agents, longest, &deployed.selector))
-        .map_err(|error| error.to_string())?;
-    let made = server.call(
-        "create the Job of the agents",
-        api.create(&PostParams::default(), &job),
-    );
-    let name = made.map_err(|error| error.to_string())?.name_any();
-    let running = (server.runtime).block_on(until_running(deployed, &name, agents, cx));
-    let runtime = server.runtime.handle().clone();
-    let remove = move || {
-        let (call, parameters) = (format!("delete job {name}"), DeleteParams::background());
-        match runtime.block_on(in_time(call, api.delete(&name, &parameters))) {
-            Err(error) if error.code() != Some(404) => Err(error.to_string()),
-            _ => Ok(()),
-        }
-    };
+    let Deployed {
+        server,
+        workload,
+        selector,
+        route,
+        ..
+    } = deployed;
+    let hosts = start_in(
+        server,
+        &workload.object.namespace,
+        workload.agent_image.as_deref(),
+        selector,
+        agents,
+        longest,
+        cx,
+    )?;
+    Ok(AgentHosts {
+        address: route.inside,
+        ..hosts
+    })
+}
+
+/// Starts the load agents of a service at a URL.
+///
+/// # Errors
+/// If the cluster cannot be reached, or they do not start.
+pub fn start_agents(
+    service: &tally_config::Service,
+    agents: u32,
+    longest: Duration,
+    cx: &dyn Context,
+) -> Result<AgentHosts, String> {
+    let server = Server::among(&service.agent_contexts).map_err(|error| error.to_string())?;
+    let each_other = json!({ "matchLabels": { "app.kubernetes.io/part-of": "tally" } });
+    let AgentHosts {
+        commands,
+        address,
+        remove,
+    } = start_in(
+        &server,
+        server.client.default_namespace(),
+        service.agent_image.as_deref(),
+        &each_other,
+        agents,
+        longest,
+        cx,
+    )?;
+    let remove = Box::new(move || {
+        let _connected = server;
+        remove()
+    });
+    Ok(AgentHosts {
+        commands,
+        address,
+        remove,
+    })
+}
+
+fn start_in(
+    server: &Server,
+    namespace: &str,
+    image: Option<&str>,
+    apart_from: &Value,
+    agents: u32,
+    longest: Duration,
+    cx: &dyn Context,
+) -> Result<AgentHosts, String> {
+    let image = image.unwrap_or(IMAGE);
+    let job = Job::create(server, namespace, job(image, agents, longest, apart_from))?;
+    let running = job.until_running(agents, &|| cx.is_cancelled());
+    let remove = move || job.delete();
     match running {
         Ok(pods) => Ok(AgentHosts {
             commands: pods
                 .iter()
-                .map(|pod| attach(&server.context, &namespace, pod))
+                .map(|pod| attach(&server.context, namespace, pod))
                 .collect(),
-            address: deployed.route.inside,
+            address: None,
             remove: Box::new(remove),
         }),
         Err(why) => {
@@ -93,49 +137,4 @@ pub(crate) fn start(
             ))
         }
     }
-}
-
-/// Returns the names of the pods of `job` once all are running.
-async fn until_running(
-    deployed: &Deployed,
-    job: &str,
-    agents: u32,
-    cx: &dyn Context,
-) -> Result<BTreeSet<String>, String> {
-    let (mut watch, mut running) = (
-        watch_objects(deployed.pods(), &format!("job-name={job}")),
-        BTreeSet::new(),
-    );
-    let until = tokio::time::Instant::now() + START;
-    let mut why = format!(
-        "not all pods ran within {START:?}; `kubectl -n {} get events` may say why",
-        deployed.workload.object.namespace
-    );
-    while tokio::time::Instant::now() < until {
-        if cx.is_cancelled() {
-            return Err("the run was interrupted".to_owned());
-        }
-        let Ok(changes) = tokio::time::timeout(POLL_INTERVAL, watch.next()).await else {
-            continue;
-        };
-        let Some(changes) = changes else { break };
-        for change in changes {
-            let Change::Applied(pod) = change else {
-                return Err("a pod was deleted".to_owned());
-            };
-            let pod = pods::state(&pod);
-            if pod.started {
-                running.insert(pod.name);
-            } else if pod.stuck.starts_with("Unschedulable") {
-                // The cluster may be adding a node.
-                why = pod.stuck;
-            } else if !pod.stuck.is_empty() {
-                return Err(pod.stuck);
-            }
-        }
-        if running.len() == agents as usize {
-            return Ok(running);
-        }
-    }
-    Err(why)
 }

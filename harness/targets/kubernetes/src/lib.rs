@@ -3,6 +3,7 @@
 //! [`KubernetesTarget`] locks the workload, applies the trial's changes, and waits until pods and autoscaler are stable. The load is
 //! that of any service.
 
+mod admission;
 mod autoscaler;
 mod change;
 mod controllers;
@@ -12,10 +13,12 @@ mod docker;
 mod fault;
 mod firewall;
 mod forward;
+mod job;
 mod jobs;
 mod keda;
 mod lock;
 mod manifest;
+mod members;
 mod nodes;
 mod permissions;
 mod pods;
@@ -30,6 +33,8 @@ mod watch;
 
 pub use change::check_files;
 pub use deployed::{Checked, check, clean_up};
+pub use jobs::start_agents;
 pub use manifest::{autoscaler_spec, has_scaled_object};
+pub use members::PodsTarget;
 pub use permissions::{Permission, permissions, permissions_in_namespace};
 pub use target::KubernetesTarget;

@@ -48,6 +48,16 @@ fn api(server: &Server, namespace: &str) -> Api<Lease> {
 }
 
 fn name_of(workload: &WorkloadName) -> String {
+    if workload.kind == tally_config::WorkloadKind::Pods {
+        let words = workload
+            .name
+            .split(|c: char| !c.is_ascii_alphanumeric())
+            .filter(|word| !word.is_empty());
+        return format!(
+            "tally-{:.200}-pods",
+            words.collect::<Vec<_>>().join("-").to_ascii_lowercase()
+        );
+    }
     format!(
         "tally-{}-{}",
         workload.kind.name().to_ascii_lowercase(),

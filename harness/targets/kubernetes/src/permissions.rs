@@ -7,13 +7,13 @@ use k8s_openapi::api::authorization::v1::{
 use kube::Api;
 use kube::api::PostParams;
 use kube::config::Kubeconfig;
-use tally_config::{Service, Workload, WorkloadName};
+use tally_config::{NodeCall, Service, Workload, WorkloadKind, WorkloadName};
 use tally_core::{NetworkFault, PodFault, Primitive};
 use tally_kubernetes::{RELIST, in_time};
 use tally_trial::TrialError;
 
-use crate::discovery;
 use crate::server::Server;
+use crate::{admission, discovery};
 
 /// One permission, and whether it is granted.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +32,8 @@ pub struct Permission {
     pub allowed: bool,
     /// Whether a trial can do without.
     pub optional: bool,
+    /// Why it is not allowed although the user's roles grant it.
+    pub refusal: Option<String>,
 }
 
 const NODE_KILL: Primitive = Primitive::Pod(PodFault::NodeKill);
@@ -87,6 +89,7 @@ fn needed(workload: &Workload, faults: &[Primitive], uses: Uses) -> Vec<Permissi
         namespace: namespace.clone(),
         reason,
         allowed: false,
+        refusal: None,
         // Without `watch`, Tally polls.
         optional: verb == "watch",
     };
@@ -189,6 +192,9 @@ pub(crate) fn query(
     faults: &[Primitive],
     in_cluster: bool,
 ) -> Result<Vec<Permission>, TrialError> {
+    if !service.running.is_empty() {
+        return of_pods(server, service, workload, faults);
+    }
     let keda = workload.changes_autoscaler() && discovery::involves_keda(server, service, workload);
     let restores_size =
         workload.manifest.is_some() && (keda || matches!(discovery::autoscaler(server, workload), Ok(None)));
@@ -199,6 +205,74 @@ pub(crate) fn query(
         restores_size,
     };
     review(server, needed(workload, faults, uses))
+}
+
+/// The permissions for pods that are nodes, and whether their namespace admits the node agent.
+fn of_pods(
+    server: &Server,
+    service: &Service,
+    workload: &Workload,
+    faults: &[Primitive],
+) -> Result<Vec<Permission>, TrialError> {
+    const AGENT: &str = "for the node agent";
+    let mut actions = service
+        .nodes()
+        .flat_map(|node| node.roles.iter().map(|(_, probe)| probe).chain(&node.setup));
+    let has_commands = actions.any(|action| matches!(action.call, NodeCall::Command(_)));
+    let kind = workload.object.kind;
+    let all: [(bool, Need); 10] = [
+        (
+            kind != WorkloadKind::Pods,
+            (&["get"], "apps", kind.plural(), "to read the workload"),
+        ),
+        (true, (READ, "", "pods", "to watch its pods")),
+        (
+            true,
+            (
+                &["get", "list", "watch", "create", "patch", "delete"],
+                "coordination.k8s.io",
+                "leases",
+                "to lock it against other runs",
+            ),
+        ),
+        (true, (&["create", "delete"], "batch", "jobs", AGENT)),
+        (true, (&["get", "create"], "", "pods/attach", AGENT)),
+        (true, (&["get"], "", "pods/log", "to collect logs")),
+        (
+            has_commands,
+            (&["get", "create"], "", "pods/exec", "to run commands in its pods"),
+        ),
+        (
+            workload.service.is_some(),
+            (&["get"], "", "services", "to find its Service"),
+        ),
+        (
+            faults.contains(&Primitive::Pod(PodFault::PodDelete)),
+            (&["delete"], "", "pods", "for the fault pod-delete"),
+        ),
+        (true, (&["create"], "", "pods", AGENT)),
+    ];
+    let needed =
+        all.into_iter()
+            .filter(|(is_used, _)| *is_used)
+            .flat_map(|(_, (verbs, group, resource, reason))| {
+                verbs.iter().map(move |verb| Permission {
+                    verb,
+                    group,
+                    resource,
+                    namespace: Some(workload.object.namespace.clone()),
+                    reason,
+                    allowed: false,
+                    optional: *verb == "watch" || resource == "pods/log",
+                    refusal: None,
+                })
+            });
+    let mut reviewed = review(server, needed.collect())?;
+    if let Some(create) = reviewed.last_mut().filter(|create| create.allowed) {
+        create.refusal = admission::refusal(server, workload, admission::is_privileged(faults));
+        create.allowed = create.refusal.is_none();
+    }
+    Ok(reviewed)
 }
 
 /// The context, and the permissions for testing any Deployment of a namespace. Those that only some experiments need are optional. The
@@ -348,7 +422,8 @@ impl std::fmt::Display for Permission {
             Some(namespace) => write!(f, " in {namespace}")?,
             None => write!(f, " of the cluster")?,
         }
-        write!(f, " ({reason})")
+        write!(f, " ({reason})")?;
+        self.refusal.as_ref().map_or(Ok(()), |why| write!(f, ": {why}"))
     }
 }
 

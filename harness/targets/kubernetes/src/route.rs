@@ -130,6 +130,31 @@ pub(crate) fn find(
     })
 }
 
+/// The address at which the Service `name` leads to `port` of pods like `pod`.
+pub(crate) fn to_pod_port(
+    server: &Server,
+    namespace: &str,
+    name: &str,
+    port: u16,
+    pod: &Value,
+) -> Result<SocketAddr, TrialError> {
+    let wrong = |why: String| {
+        TrialError::input(
+            format!("`service` of [target]: {why}"),
+            "`kubectl get services` lists them; without it, the load goes to each pod",
+        )
+    };
+    let api: Api<Service> = Api::namespaced(server.client.clone(), namespace);
+    let service = server
+        .call(format!("get service {name}"), api.get(name))
+        .map_err(|error| wrong(error.to_string()))?;
+    let mut ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
+    let found = ports
+        .find(|one| pod_port(one, pod) == Some(port))
+        .ok_or_else(|| wrong(format!("`{name}` does not lead to port {port}")))?;
+    Ok(SocketAddr::new(cluster_ip(&service)?, found.port as u16))
+}
+
 /// The address at which agents on the cluster reach a Service.
 fn cluster_ip(service: &Service) -> Result<IpAddr, TrialError> {
     let (name, spec) = (service.name_any(), service.spec.as_ref());

@@ -39,7 +39,12 @@ impl Server {
     /// # Errors
     /// If there is no such context, or its server does not respond.
     pub(crate) fn connect(workload: &Workload) -> Result<Self, TrialError> {
-        let context = context(workload)?;
+        Self::among(&workload.contexts)
+    }
+
+    /// Connects to one of the contexts that a file allows.
+    pub(crate) fn among(contexts: &[String]) -> Result<Self, TrialError> {
+        let context = context(contexts)?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -132,12 +137,12 @@ impl Server {
 }
 
 /// The context that is used: the one that the file allows, or of several that which is current.
-fn context(workload: &Workload) -> Result<String, TrialError> {
-    if let [only] = &workload.contexts[..] {
+fn context(allowed: &[String]) -> Result<String, TrialError> {
+    if let [only] = allowed {
         return Ok(only.clone());
     }
     let current = Kubeconfig::read().ok().and_then(|file| file.current_context);
-    choose(&workload.contexts, current.as_deref())
+    choose(allowed, current.as_deref())
 }
 
 fn choose(allowed: &[String], current: Option<&str>) -> Result<String, TrialError> {

@@ -22,6 +22,11 @@ pub(crate) fn run(args: &Serve) -> Exit {
                 role: serve::Role::Driver,
             });
         }
+        Role::NodeAgent => {
+            return serve::run(&serve::Serve {
+                role: serve::Role::NodeAgent,
+            });
+        }
         Role::Keeper => {
             return serve::run(&serve::Serve {
                 role: serve::Role::Keeper,
@@ -74,6 +79,7 @@ fn serve_pod(role: Role) -> Result<(), tally_local::ChildError> {
         | Role::Queue
         | Role::Agent
         | Role::Keeper
+        | Role::NodeAgent
         | Role::Driver => tally_platform_cluster::Role::Worker,
     };
     tally_platform_cluster::serve(role)

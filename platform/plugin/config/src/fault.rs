@@ -9,7 +9,7 @@ use tally_config::{
     Diagnostics, Experiment, Fault, FaultEntry, FaultTarget, Kind, NEEDS_TARGET, Reader, SelectorKeys,
     format_duration, keys, overlap_by_name,
 };
-use tally_core::Capability::{Disk, Host, Partition, Pods, Processes, Traffic};
+use tally_core::Capability::{Disk, Host, Machines, Partition, Pods, Processes, Traffic};
 use tally_core::{Capability, KindInfo, Pick, Primitive, Selector};
 use tally_model::{FaultType, NodeId, Operation, Protocol};
 
@@ -26,7 +26,7 @@ pub(crate) const KINDS: &[FaultEntry] = &[FaultEntry::of::<Corrupt>(), FaultEntr
 /// The capabilities that the platform has only on this host: not on a cluster, and not in virtual time.
 pub const LOCAL_ONLY: &[Capability] = &[Disk, Host, CLOCK];
 /// The capabilities that it has only on a cluster.
-pub const CLUSTER_ONLY: &[Capability] = &[Pods];
+pub const CLUSTER_ONLY: &[Capability] = &[Pods, Machines];
 
 /// The kinds of fault that may hit all members of a role at once: accepted requests survive them.
 const ALLOWS_PICK_ALL: &[&str] = &["kill", "pause", "slow"];
@@ -149,7 +149,9 @@ impl FaultTarget for Members {
     }
 
     fn capabilities(&self) -> &'static [Capability] {
-        &[Processes, Traffic, Partition, LIES, Disk, Host, CLOCK, Pods]
+        &[
+            Processes, Traffic, Partition, LIES, Disk, Host, CLOCK, Pods, Machines,
+        ]
     }
 
     fn selector_keys(&self) -> (&'static [&'static str], &'static str) {

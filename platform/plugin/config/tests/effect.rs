@@ -20,7 +20,17 @@ use tally_platform_config::format;
 /// The format with the names of the protocols, which a higher layer registers.
 fn with_protocols() -> tally_config::Format {
     let schemes = [&["redis"], &["postgres"], &["driver"]].map(|names| tally_config::Scheme::new(names, 1));
-    format().clone().with_schemes(schemes.into())
+    format().clone().with_schemes(schemes.into()).with_compose(
+        |_| {
+            Ok(["a", "b"]
+                .map(|name| tally_config::ComposeService {
+                    name: name.to_owned(),
+                    replicas: 1,
+                })
+                .into())
+        },
+        "".as_ref(),
+    )
 }
 
 /// The smallest experiment, with a place for lines in each of its tables.
@@ -143,6 +153,8 @@ fn every_key_changes_the_experiment() {
     let missing: Vec<String> = keys
         .filter(|key| !actions.iter().any(|table| key.starts_with(table)))
         .filter(|key| !seen.contains(key) && !WITHOUT_ROW.contains(&key.as_str()))
+        // Only the roles of pods take a label.
+        .filter(|key| key.rsplit('.').next() != Some("label"))
         .collect();
     assert!(
         missing.is_empty(),
@@ -197,8 +209,42 @@ fn service_rows() -> impl Iterator<Item = (&'static str, String, String)> {
         )
 }
 
+const COMPOSE: &str = "compose = 'c'\nservices = ['a']\nport = 1";
+const PODS: &str =
+    "workload = 'n/sts/a'\npods = 2\nport = 1\nroles.r.label = 'a=b'\n[safety]\ncontexts = ['c']";
+
 /// A key of a runtime, and two forms of `[target]` that differ in it.
 const RUNTIMES: &[(&str, &str, &str)] = &[
+    (
+        "target.compose",
+        COMPOSE,
+        "compose = 'd'\nservices = ['a']\nport = 1",
+    ),
+    (
+        "target.services",
+        COMPOSE,
+        "compose = 'c'\nservices = ['*']\nport = 1",
+    ),
+    (
+        "target.project",
+        COMPOSE,
+        "compose = 'c'\nservices = ['a']\nport = 1\nproject = 'p'",
+    ),
+    (
+        "target.ports",
+        COMPOSE,
+        "compose = 'c'\nservices = ['a']\nport = 1\nports.peer = 2",
+    ),
+    (
+        "target.pods",
+        PODS,
+        "workload = 'n/sts/a'\npods = 3\nport = 1\nroles.r.label = 'a=b'\n[safety]\ncontexts = ['c']",
+    ),
+    (
+        "target.roles.label",
+        PODS,
+        "workload = 'n/sts/a'\npods = 2\nport = 1\nroles.r.label = 'a=c'\n[safety]\ncontexts = ['c']",
+    ),
     ("target.container", "container = 'a'", "container = 'b'"),
     (
         "target.container_port",

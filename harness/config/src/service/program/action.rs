@@ -30,6 +30,9 @@ pub struct NodeAction {
     /// Whether a setup step is repeated until it succeeds.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wait: bool,
+    /// The label by which an operator claims the role that this probe tests.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub label: Option<String>,
 }
 
 /// How a node is addressed.
@@ -42,6 +45,8 @@ pub enum NodeCall {
     Http(Request),
     /// By a program and its arguments.
     Command(Vec<Template>),
+    /// By a label of its pod, `KEY=VALUE`.
+    Label(String),
 }
 
 /// The nodes that a setup step runs on.
@@ -62,6 +67,8 @@ keys! {
         http: Option<(String, Node)>;
         /// A program and its arguments, run as the node's user. It must exit with 0.
         command: Option<CommandLine>;
+        /// roles of `pods`: a label that the pod must have, `role=primary`. Beside a probe, it becomes a second role, `NAME-label`.
+        label: Option<String>;
         /// The headers of the request.
         headers: Vec<(String, Template)> = Kind::Headers;
         /// The body of the request.
@@ -125,6 +132,7 @@ impl FromValue for NodeAction {
             that: None,
             on: None,
             wait: false,
+            label: None,
         })
     }
 }
@@ -135,12 +143,26 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
         table.scheme = None;
     }
     let keys = ActionKeys::read(&table, diagnostics)?;
-    if ["request", "http", "command"]
+    let calls = ["request", "http", "command"]
         .iter()
         .filter(|key| table.has(key))
-        .count()
-        != 1
+        .count();
+    if keys
+        .label
+        .as_ref()
+        .is_some_and(|label| label.matches('=').count() != 1 || label.contains([' ', '!', ',']))
     {
+        table
+            .invalid(
+                "label",
+                "F0204",
+                "this is not one label with its value",
+                diagnostics,
+            )
+            .label("here")
+            .help("write `label = \"role=primary\"`");
+    }
+    if calls > 1 || calls == 0 && keys.label.is_none() {
         let message = "a probe or setup step needs exactly one of `request`, `http` and `command`";
         table.lacks(message, "write `request = \"GET /health\"`", diagnostics);
         return None;
@@ -162,6 +184,14 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
         (_, Some((text, node))) => {
             NodeCall::Http(complete(located(Request::parse(&text), &node, diagnostics)?))
         }
+        _ if calls == 0 => {
+            table.refuse(
+                &["headers", "body", "port", "that"],
+                "a label needs no request: remove it",
+                diagnostics,
+            );
+            NodeCall::Label(keys.label.clone()?)
+        }
         _ => {
             let command = keys.command?.0;
             table.refuse(&["port"], "pass `{{ port.NAME }}` to the command", diagnostics);
@@ -179,11 +209,32 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
         that: keys.that,
         on,
         wait: keys.wait,
+        label: keys.label,
     })
 }
 
+/// Makes two roles of each that has both a probe and a label, so that reports show where the server and its operator disagree.
+pub(crate) fn split_labels(roles: &mut Vec<(String, NodeAction)>) {
+    let claims = roles.iter_mut().filter_map(|(name, probe)| {
+        let call = NodeCall::Label(probe.label.take()?);
+        (probe.call != call).then(|| {
+            (
+                format!("{name}-label"),
+                NodeAction {
+                    call,
+                    port: None,
+                    that: None,
+                    ..probe.clone()
+                },
+            )
+        })
+    });
+    let claims: Vec<_> = claims.collect();
+    roles.extend(claims);
+}
+
 /// Reports the ports and roles that the actions of `node` name and that it does not declare.
-pub(crate) fn check(node: &Program, table: &Reader, diagnostics: &mut Diagnostics) {
+pub(crate) fn check(node: &Program, has_labels: bool, table: &Reader, diagnostics: &mut Diagnostics) {
     let ports: Vec<&str> = node.ports.iter().map(|port| port.name.as_str()).collect();
     let roles: Vec<&str> = node.roles.iter().map(|(name, _)| name.as_str()).collect();
     let actions = (node.ready.iter().map(|action| ("ready", action)))
@@ -192,6 +243,12 @@ pub(crate) fn check(node: &Program, table: &Reader, diagnostics: &mut Diagnostic
     for (key, action) in actions {
         if let Some(port) = action.port.as_deref().filter(|port| !ports.contains(port)) {
             unknown_name(table, key, ("port", port), &ports, diagnostics);
+        }
+        if action.label.is_some() && !(has_labels && key == "roles") {
+            table
+                .invalid(key, "F0210", "`label` has no effect here", diagnostics)
+                .label("only the roles of pods have labels")
+                .help("use `request` or `command`");
         }
         if action.wait && key != "setup" {
             table

@@ -250,16 +250,26 @@ fn other_port(name: &str, all: &[Layout]) -> Option<String> {
 pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &Service) -> Reader {
     let host = |node: &Program| match &node.url {
         Some(url) => Some(url.host.clone()),
+        // Only a service with one container has a name that is known beforehand.
+        None if service.has_containers() => {
+            let services = &service.compose.as_ref()?.services;
+            let own = services.get(service.nodes().position(|other| other.name == node.name)?)?;
+            (services.iter().filter(|other| *other == own).count() == 1).then(|| own.clone())
+        }
         None if service.separate_host().is_none() => Some("127.0.0.1".to_owned()),
         None => {
             let index = service.nodes().position(|other| other.name == node.name)?;
             Some(node_address(index).map(|octet| octet.to_string()).join("."))
         }
     };
-    let port = |node: &Program| Some(node.url.as_ref()?.port.to_string());
+    let inside = |port: &Port| Some(port.fixed.filter(|_| service.has_containers())?.to_string());
+    let port = |node: &Program| match &node.url {
+        Some(url) => Some(url.port.to_string()),
+        None => inside(node.ports.first()?),
+    };
     let named_port = |node: &Program, name: &str| {
         let port = node.ports.iter().find(|port| port.name == name)?;
-        Some(placeholder(port.key.clone()))
+        inside(port).or_else(|| Some(placeholder(port.key.clone())))
     };
     let other = |name: &str| service.nodes_of(name).first().copied();
     let value = |name: &str| match name.split('.').collect::<Vec<_>>()[..] {

@@ -22,6 +22,74 @@ pub struct Port {
     pub fixed: Option<u16>,
 }
 
+impl Port {
+    /// Whether this is its name or its number.
+    pub fn is_called(&self, text: &str) -> bool {
+        self.name == text || self.fixed.is_some_and(|number| text.parse() == Ok(number))
+    }
+}
+
+/// The name or the number of a port.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PortName(String);
+
+impl std::ops::Deref for PortName {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
+
+impl FromValue for PortName {
+    const KIND: Kind = Kind::Custom(&CustomKind {
+        example: "\"client\"",
+        words: &[],
+        tables: &[],
+        schema: |_| json!({ "type": ["string", "integer"] }),
+    });
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        Some(Self(match field.node.value {
+            Value::Integer(_) => u16::from_value(
+                &Field {
+                    kind: Number::KIND,
+                    ..*field
+                },
+                diagnostics,
+            )?
+            .to_string(),
+            _ => field.text(diagnostics)?.to_owned(),
+        }))
+    }
+}
+
+/// One [`PortName`], or a list of them.
+#[derive(Debug)]
+pub struct PortNames(pub Vec<PortName>);
+
+impl FromValue for PortNames {
+    const KIND: Kind = Kind::Custom(&CustomKind {
+        example: "[\"peer\"]",
+        words: &[],
+        tables: &[],
+        schema: |_| json!({ "type": ["array", "string", "integer"], "items": { "type": ["string", "integer"] } }),
+    });
+
+    fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        let items = match &field.node.value {
+            Value::Array(items) => items,
+            _ => std::slice::from_ref(field.node),
+        };
+        Some(Self(
+            items
+                .iter()
+                .filter_map(|item| PortName::from_value(&field.element(item), diagnostics))
+                .collect(),
+        ))
+    }
+}
+
 /// A list of names, or a table of names and numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ports(pub Vec<Port>);

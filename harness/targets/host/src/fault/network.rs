@@ -176,6 +176,7 @@ impl<'a> LinkFault<'a> {
     /// Whether another fault keeps a link from being tested.
     fn is_obstructed(&self, index: usize, link: &Link) -> bool {
         self.proxy.has_fault(index)
+            || self.service.peers.is_some_and(|peers| peers.is_down(&link.to))
             || self
                 .service
                 .cluster
@@ -229,7 +230,7 @@ impl Fault for LinkFault<'_> {
         });
         self.hit = hit.collect();
         let (service, scope) = (&self.service.client.service, &self.service.client.scope);
-        let switch = self.service.routes.network.as_ref();
+        let switch = self.service.peers;
         self.packets =
             switch.and_then(|switch| PacketFault::new(switch, &self.network, service, scope, is_hit));
         if self.hit.is_empty() && self.packets.is_none() {
@@ -285,7 +286,7 @@ impl Fault for LinkFault<'_> {
         };
         self.injected = self.hit.iter().map(inject).collect();
         if let Some(packets) = &mut self.packets {
-            packets.inject(self.injection.seed);
+            packets.inject(&self.injection)?;
         }
         Ok(())
     }
@@ -324,7 +325,8 @@ impl Fault for LinkFault<'_> {
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        let seen = if self.network.failure == NetworkFailure::Refuse {
+        let can_probe = !self.hit.is_empty() || self.packets.as_ref().is_some_and(PacketFault::can_probe);
+        let seen = if self.network.failure == NetworkFailure::Refuse && can_probe {
             self.is_refused()?
         } else {
             loop {
@@ -352,7 +354,7 @@ impl Fault for LinkFault<'_> {
         self.injection.wait();
         self.injected.iter().for_each(Injected::heal);
         if let Some(packets) = &mut self.packets {
-            packets.heal();
+            packets.heal()?;
         }
         Ok(())
     }
@@ -367,11 +369,11 @@ impl Fault for LinkFault<'_> {
         let mut proof = "it was removed from its links, which another fault still affects";
         while let Some(packets) = &self.packets {
             match packets.passes(RETRY) {
-                Ok(true) => {
-                    proof = "packets get through again";
+                Ok(Some(shown)) => {
+                    proof = shown;
                     break;
                 }
-                Ok(false) => break,
+                Ok(None) => break,
                 Err(why) if Instant::now() >= limit || self.injection.cx.is_cancelled() => {
                     return Err(FaultError(why));
                 }

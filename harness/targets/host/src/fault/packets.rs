@@ -4,50 +4,70 @@ use std::num::NonZeroU64;
 use std::time::Duration;
 
 use tally_config::Service;
-use tally_core::{Direction, NetworkFailure, NetworkFault};
-use tally_network::{Action, Counts, Injected, Network, Probe, Rule, Slow};
+use tally_core::{Direction, FaultError, Injection, NetworkFailure, NetworkFault};
+use tally_network::{Action, Counts, Probe, Rule, Slow};
 use tally_request::Scope;
 
+use crate::peers::{PeerFault, PeerNetwork};
 use crate::switched;
 
 /// The most links that one sentence of evidence lists.
 const LISTED: usize = 24;
 
 pub(super) struct PacketFault<'a> {
-    network: &'a Network,
+    network: &'a dyn PeerNetwork,
+    names: Vec<&'a str>,
     action: Action,
     rules: Vec<Rule>,
-    injected: Option<Injected<'a>>,
+    injected: Option<Box<dyn PeerFault + 'a>>,
 }
 
 impl<'a> PacketFault<'a> {
     /// None if `fault` affects no link between nodes.
     pub(super) fn new(
-        network: &'a Network,
+        network: &'a dyn PeerNetwork,
         fault: &NetworkFault,
-        service: &Service,
+        service: &'a Service,
         scope: &Scope,
         is_victim: impl Fn(&str) -> bool,
     ) -> Option<Self> {
         let mut rules = Vec::new();
-        for (server, to) in service.programs.iter().enumerate() {
-            let named = to
-                .ports
-                .iter()
+        let names = service.nodes().map(|node| node.name.as_str());
+        let names: Vec<&str> = names.chain(service.outsiders().iter().copied()).collect();
+        let is_declared = |name: &str| {
+            service
+                .nodes()
+                .flat_map(|node| &node.ports)
+                .any(|port| port.name == name)
+        };
+        let numbers = fault
+            .links
+            .ports
+            .iter()
+            .filter(|port| !is_declared(port))
+            .filter_map(|port| port.parse::<u16>().ok());
+        for (server, to) in names.iter().enumerate() {
+            let named = service
+                .nodes()
+                .nth(server)
+                .into_iter()
+                .flat_map(|node| &node.ports)
                 .filter(|port| fault.links.ports.contains(&port.name));
-            let ports: Vec<u16> = named.filter_map(|port| switched::number(port, scope)).collect();
+            let ports: Vec<u16> = named
+                .filter_map(|port| switched::number(port, scope))
+                .chain(numbers.clone())
+                .collect();
             if ports.is_empty() && !fault.links.ports.is_empty() {
                 continue;
             }
             for (client, from) in service
-                .programs
-                .iter()
+                .nodes()
                 .enumerate()
                 .filter(|(client, _)| *client != server)
             {
                 rules.extend(
                     fault
-                        .direction_on(&from.name, &to.name, &is_victim)
+                        .direction_on(&from.name, to, &is_victim)
                         .map(|direction| Rule {
                             client,
                             server,
@@ -78,6 +98,7 @@ impl<'a> PacketFault<'a> {
         };
         (!rules.is_empty()).then_some(Self {
             network,
+            names,
             action,
             rules,
             injected: None,
@@ -85,7 +106,7 @@ impl<'a> PacketFault<'a> {
     }
 
     fn name(&self, node: usize) -> &'a str {
-        &self.network.layout().hosts[node].name
+        self.names[node]
     }
 
     /// The client, the server and the affected direction of each link.
@@ -100,14 +121,17 @@ impl<'a> PacketFault<'a> {
         })
     }
 
-    pub(super) fn inject(&mut self, seed: u64) {
-        self.injected = Some(self.network.inject(self.action, &self.rules, seed));
+    pub(super) fn inject(&mut self, injection: &Injection<'_>) -> Result<(), FaultError> {
+        self.injected = Some(self.network.inject(self.action, &self.rules, injection)?);
+        Ok(())
     }
 
-    pub(super) fn heal(&mut self) {
-        if let Some(injected) = &mut self.injected {
-            injected.heal();
-        }
+    pub(super) fn can_probe(&self) -> bool {
+        self.network.switch().is_some()
+    }
+
+    pub(super) fn heal(&mut self) -> Result<(), FaultError> {
+        self.injected.as_mut().map_or(Ok(()), |injected| injected.heal())
     }
 
     /// What it has done on each link, in words; none if it has done nothing.
@@ -137,7 +161,7 @@ impl<'a> PacketFault<'a> {
             .reduce(|first, second| format!("{first} and {second}"))
     }
 
-    /// Names the affected pairs of nodes that have not exchanged a packet since they started.
+    /// Names the affected pairs of nodes that have not exchanged a packet since they started or, without a switch, felt the fault.
     pub(super) fn unused(&self) -> Option<String> {
         let mut pairs: Vec<_> = self
             .rules
@@ -146,11 +170,20 @@ impl<'a> PacketFault<'a> {
             .collect();
         pairs.sort_unstable();
         pairs.dedup();
-        pairs.retain(|(one, other)| self.network.exchanged(*one, *other) == 0);
+        let what = if let Some(switch) = self.network.switch() {
+            pairs.retain(|(one, other)| switch.exchanged(*one, *other) == 0);
+            "had ever passed"
+        } else {
+            let counts = self.injected.as_ref()?.counts();
+            pairs.retain(|&(one, other)| {
+                !counts.contains_key(&(one, other)) && !counts.contains_key(&(other, one))
+            });
+            "was affected"
+        };
         let names = pairs
             .iter()
             .map(|(one, other)| format!("{} and {}", self.name(*one), self.name(*other)));
-        (!pairs.is_empty()).then(|| format!("no packet had ever passed between {}", list(names.collect())))
+        (!pairs.is_empty()).then(|| format!("no packet {what} between {}", list(names.collect())))
     }
 
     /// Checks that every link refuses connections.
@@ -160,25 +193,35 @@ impl<'a> PacketFault<'a> {
             .try_for_each(|rule| self.probe(rule, Probe::Refused, "was not refused", timeout))
     }
 
-    /// Checks that packets pass on the links that no other fault affects, and returns whether there is such a link. Of those on which
+    /// Checks that packets pass on the links that no other fault affects, and returns the proof if there is such a link. Of those on which
     /// the fault did nothing, at most one is probed: a large cluster has hundreds, which would delay the recorded end.
-    pub(super) fn passes(&self, timeout: Duration) -> Result<bool, String> {
-        let counts = self.injected.as_ref().map(Injected::counts).unwrap_or_default();
+    pub(super) fn passes(&self, timeout: Duration) -> Result<Option<&'static str>, String> {
+        let Some(switch) = self.network.switch() else {
+            return Ok(Some("the kernel has removed its rules"));
+        };
+        let counts = self
+            .injected
+            .as_ref()
+            .map(|injected| injected.counts())
+            .unwrap_or_default();
         let mut is_shown = false;
         for rule in &self.rules {
             let (client, server) = (rule.client, rule.server);
             let was_felt = counts.contains_key(&(client, server)) || counts.contains_key(&(server, client));
-            if (was_felt || !is_shown) && !self.network.has_fault(client, server) {
+            if (was_felt || !is_shown) && !switch.has_fault(client, server) {
                 self.probe(rule, Probe::Replied, "did not get through", timeout)?;
                 is_shown = true;
             }
         }
-        Ok(is_shown)
+        Ok(is_shown.then_some("packets get through again"))
     }
 
     fn probe(&self, rule: &Rule, expected: Probe, otherwise: &str, timeout: Duration) -> Result<(), String> {
         let (client, server) = (self.name(rule.client), self.name(rule.server));
-        match self.network.probe(rule.client, rule.server, timeout) {
+        let Some(switch) = self.network.switch() else {
+            return Ok(());
+        };
+        match switch.probe(rule.client, rule.server, timeout) {
             Ok(seen) if seen == expected => Ok(()),
             Ok(_) => Err(format!("a probe from {client} to {server} {otherwise}")),
             Err(error) => Err(format!("cannot send a probe from {client} to {server}: {error}")),

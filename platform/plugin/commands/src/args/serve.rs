@@ -80,6 +80,8 @@ pub(crate) enum Role {
     Agent,
     /// Starts a program of an experiment, and ends it with all its children when Tally ends.
     Keeper,
+    /// Reaches the containers of its machine, and injects faults into them.
+    NodeAgent,
     /// Passes operations to the `driver` of an experiment.
     Driver,
     /// A durable queue server that speaks the JSON protocol of SQS.

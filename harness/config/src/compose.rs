@@ -1,0 +1,15 @@
+//! What an experiment needs to know of a Compose file. A higher layer asks Compose for it.
+
+use std::path::Path;
+
+/// Lists the services of a Compose file. The error is a message and its remedy.
+pub type ComposeReader = fn(&Path) -> Result<Vec<ComposeService>, (String, String)>;
+
+/// A service of a Compose file that keeps running.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ComposeService {
+    /// Its name.
+    pub name: String,
+    /// How many containers it has.
+    pub replicas: usize,
+}

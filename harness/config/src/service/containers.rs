@@ -1,0 +1,308 @@
+//! Nodes in containers: the services of a Compose file, or the pods of a workload.
+
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::program::{FIXED_PORTS, MAX_NODES, unknown_name};
+use super::{Port, Ports, Program, Service, WorkloadKind};
+use crate::compose::ComposeService;
+use crate::diagnose::Diagnostics;
+use crate::keys;
+use crate::keys::{Kind, Reader};
+
+/// What network faults call the API server of Kubernetes.
+pub const API_SERVER: &str = "api-server";
+
+/// A Compose project.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Compose {
+    /// Relative to the directory of the experiment file.
+    pub file: PathBuf,
+    /// Its name, if it already runs.
+    pub project: Option<String>,
+    /// The service of each node.
+    pub services: Vec<String>,
+}
+
+keys! {
+    pub(crate) struct ContainerKeys in "[target]" {
+        /// A [Compose file](../guides/compose.md), which Tally starts for each trial. Each container is a node.
+        compose: Option<PathBuf>;
+        /// compose: the services that receive the load and have `roles`, if there are several. `*` matches any text: `["etcd-*"]`.
+        services: Vec<String>;
+        /// compose: the name of a project that already runs. Tally uses it instead of starting one, and leaves it running.
+        project: Option<String>;
+        /// workload: how many pods it has. With this key [each pod is a node](../guides/kubernetes-pods.md), with roles and faults of its own.
+        pods: Option<usize> = Kind::integer(1, 64);
+        /// compose, pods: names for ports inside the containers, `{ client = 2379, peer = 2380 }`. They need not be published.
+        ports: Ports = FIXED_PORTS;
+    }
+}
+
+impl Service {
+    /// Whether its nodes are containers.
+    pub(crate) const fn has_containers(&self) -> bool {
+        self.compose.is_some() || self.workload.is_some() && !self.running.is_empty()
+    }
+
+    /// What its nodes connect to besides each other, as far as network faults can get in between.
+    pub const fn outsiders(&self) -> &'static [&'static str] {
+        if self.workload.is_some() {
+            &[API_SERVER]
+        } else {
+            &[]
+        }
+    }
+
+    /// Lists the containers as nodes, those that receive the load last.
+    pub(super) fn read_containers(
+        &mut self,
+        keys: &ContainerKeys,
+        file: &Reader,
+        target: &Reader,
+        diagnostics: &mut Diagnostics,
+    ) {
+        target.only_with(&["services", "project"], "compose", diagnostics);
+        target.only_with(&["pods"], "workload", diagnostics);
+        if let Some(path) = &keys.compose {
+            let help = "Compose starts the service: remove it";
+            target.refuse(&["command", "container", "workload"], help, diagnostics);
+            file.refuse(&["program"], help, diagnostics);
+            if !target.has("driver") {
+                target.refuse(&["environment", "working_dir"], help, diagnostics);
+            }
+            let (services, nodes) = compose_nodes(path, keys, file, target, diagnostics)
+                .into_iter()
+                .unzip();
+            self.running = nodes;
+            self.compose = Some(Compose {
+                file: path.clone(),
+                project: keys.project.clone(),
+                services,
+            });
+        } else if let (Some(workload), Some(count)) = (&self.workload, keys.pods) {
+            let help = "the number of pods is fixed, and Tally reaches each by itself: remove one of them";
+            target.no_effect(
+                &["manifest", "patch", "scaler", "port_forward"],
+                "with `pods`",
+                help,
+                diagnostics,
+            );
+            let group = match workload.object.kind {
+                WorkloadKind::Pods => "pod".to_owned(),
+                _ => node_name(&workload.object.name),
+            };
+            self.running = (0..count)
+                .map(|index| node(format!("{group}-{index}"), Some(&group)))
+                .collect();
+        } else {
+            target.no_effect(
+                &["ports"],
+                "without `compose` or `pods`",
+                "remove it",
+                diagnostics,
+            );
+            if self
+                .workload
+                .as_ref()
+                .is_some_and(|workload| workload.object.kind == WorkloadKind::Pods)
+            {
+                target.lacks(
+                    "pods that are selected by labels need `pods`",
+                    "say how many there are: `pods = 3`",
+                    diagnostics,
+                );
+            }
+            return;
+        }
+        target.refuse(
+            &["program", "dependencies", "links"],
+            "it applies to programs that Tally starts: remove it",
+            diagnostics,
+        );
+        let ports = ports(keys, self.topology.port.take().as_deref(), target, diagnostics);
+        for node in &mut self.running {
+            let keyed = ports.iter().enumerate().map(|(index, port)| Port {
+                key: if index == 0 {
+                    node.name.clone()
+                } else {
+                    format!("{}.{}", node.name, port.name)
+                },
+                ..port.clone()
+            });
+            node.ports = keyed.collect();
+        }
+    }
+}
+
+/// The ports of every node. The first receives the load.
+fn ports(
+    keys: &ContainerKeys,
+    loaded: Option<&str>,
+    target: &Reader,
+    diagnostics: &mut Diagnostics,
+) -> Vec<Port> {
+    let mut ports = keys.ports.0.clone();
+    if ports.iter().any(|port| port.fixed.is_none()) || ports.is_empty() && !target.has("port") {
+        let help = "add the port inside the containers, `port = 5432`, or several: `ports = { sql = 5432, api = 8008 }`";
+        target.lacks(
+            "[target] does not say on which port the nodes listen",
+            help,
+            diagnostics,
+        );
+    }
+    let Some(loaded) = loaded else { return ports };
+    match (
+        ports.iter().position(|port| port.is_called(loaded)),
+        loaded.parse(),
+    ) {
+        (Some(index), _) => ports[..=index].rotate_right(1),
+        (None, Ok(number)) => ports.insert(
+            0,
+            Port {
+                name: loaded.to_owned(),
+                key: String::new(),
+                fixed: Some(number),
+            },
+        ),
+        (None, Err(_)) => {
+            target
+                .invalid(
+                    "port",
+                    "F0507",
+                    format!("no port is named `{}`", loaded.escape_debug()),
+                    diagnostics,
+                )
+                .label("refers to nothing")
+                .help("write its number, or name it in `ports`");
+        }
+    }
+    ports
+}
+
+fn node(name: String, cluster: Option<&str>) -> Program {
+    Program {
+        name,
+        cluster: cluster.map(str::to_owned),
+        ..Program::default()
+    }
+}
+
+/// A name that faults can refer to.
+fn node_name(name: &str) -> String {
+    name.to_ascii_lowercase()
+        .replace(|c: char| !c.is_ascii_alphanumeric(), "-")
+}
+
+fn matches(pattern: &str, name: &str) -> bool {
+    let mut parts = pattern.split('*');
+    let rest = parts.next().and_then(|first| name.strip_prefix(first));
+    let Some(last) = parts.next_back() else {
+        return pattern == name;
+    };
+    rest.and_then(|rest| parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1)))
+        .is_some_and(|rest| rest.ends_with(last))
+}
+
+/// Each node with its service; empty after a mistake.
+fn compose_nodes(
+    path: &Path,
+    keys: &ContainerKeys,
+    file: &Reader,
+    target: &Reader,
+    diagnostics: &mut Diagnostics,
+) -> Vec<(String, Program)> {
+    let read = match &file.compose {
+        Some((read, folder)) => read(&folder.join(path)),
+        None => Err((
+            "this command reads no Compose files".to_owned(),
+            "use `tally run`".to_owned(),
+        )),
+    };
+    let read = read.and_then(
+        |all| match all.iter().map(|service| service.replicas).sum::<usize>() {
+            1..=MAX_NODES => Ok(all),
+            count => Err((
+                format!("it has {count} containers"),
+                format!("Tally takes 1 to {MAX_NODES}; COMPOSE_PROFILES enables profiles"),
+            )),
+        },
+    );
+    let all = match read {
+        Ok(all) => all,
+        Err((message, help)) => {
+            target
+                .invalid("compose", "F0507", message, diagnostics)
+                .label("this file")
+                .help(help);
+            return Vec::new();
+        }
+    };
+    let names: Vec<&str> = all.iter().map(|service| service.name.as_str()).collect();
+    if keys.services.is_empty() && all.len() > 1 {
+        let help = format!(
+            "add `services = [\"{}\"]`; there are {}",
+            names[0],
+            names.join(", ")
+        );
+        target.lacks(
+            "[target] does not say which services receive the load",
+            help,
+            diagnostics,
+        );
+        return Vec::new();
+    }
+    if let Some(pattern) = keys
+        .services
+        .iter()
+        .find(|pattern| !names.iter().any(|name| matches(pattern, name)))
+    {
+        unknown_name(target, "services", ("service", pattern), &names, diagnostics);
+        return Vec::new();
+    }
+    let is_loaded = |service: &&ComposeService| {
+        all.len() == 1
+            || keys
+                .services
+                .iter()
+                .any(|pattern| matches(pattern, &service.name))
+    };
+    let (loaded, others): (Vec<_>, Vec<_>) = all.iter().partition(is_loaded);
+    let cluster = (loaded.len() > 1).then(|| cluster_name(&loaded, &names));
+    let mut nodes: Vec<(String, Program)> = Vec::new();
+    for service in others.into_iter().chain(loaded) {
+        let (name, is_scaled) = (node_name(&service.name), service.replicas > 1);
+        let cluster = cluster
+            .as_deref()
+            .filter(|_| is_loaded(&service))
+            .or(is_scaled.then_some(name.as_str()));
+        for number in 1..=service.replicas {
+            let name = if is_scaled {
+                format!("{name}-{number}")
+            } else {
+                name.clone()
+            };
+            if nodes.iter().any(|(_, other)| other.name == name) {
+                diagnostics.same_name(&target.place_of("compose"), "node", &name);
+            }
+            nodes.push((service.name.clone(), node(name, cluster)));
+        }
+    }
+    nodes
+}
+
+/// What several services are called together: `etcd` for `etcd-1` and `etcd-2`.
+fn cluster_name(services: &[&ComposeService], taken: &[&str]) -> String {
+    let stem = |service: &ComposeService| {
+        node_name(service.name.trim_end_matches(|c: char| !c.is_ascii_alphabetic()))
+    };
+    let mut name = stem(services[0]);
+    if name.is_empty() || services.iter().any(|service| stem(service) != name) {
+        "node".clone_into(&mut name);
+    }
+    while taken.iter().any(|other| node_name(other) == name) {
+        name.push_str("-all");
+    }
+    name
+}

@@ -1,0 +1,44 @@
+//! Builds the agent's image from this executable, so that no registry is needed.
+
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
+use std::io;
+use std::path::Path;
+use std::process::Command;
+
+use crate::command::{docker, output};
+
+/// Returns the name of the image. Docker keeps it for the next run of the same executable.
+///
+/// # Errors
+/// If Docker does not take it.
+pub fn build_image() -> Result<String, String> {
+    build().map_err(|error| format!("the image of the node agent cannot be built: {error}"))
+}
+
+fn build() -> io::Result<String> {
+    let run = |command: &mut Command| output(command).map_err(io::Error::other);
+    let (program, mut hasher) = (std::env::current_exe()?, DefaultHasher::new());
+    let file = program.metadata()?;
+    (file.len(), file.modified()?).hash(&mut hasher);
+    let name = format!("tally-node-agent:{:016x}", hasher.finish());
+    if run(&mut docker(&["image", "inspect", &name])).is_ok() {
+        return Ok(name);
+    }
+    // A static executable has none.
+    let libraries = run(Command::new("ldd").arg(&program)).unwrap_or_default();
+    let libraries = libraries
+        .split_whitespace()
+        .filter_map(|word| word.strip_prefix('/'));
+    let scratch = tempfile::tempdir()?;
+    std::os::unix::fs::symlink(program, scratch.path().join("tally"))?;
+    let archive = scratch.path().join("image.tar");
+    let mut tar = Command::new("tar");
+    tar.args(["--mode=755", "-chf"])
+        .args([archive.as_path(), Path::new("-C"), scratch.path()])
+        .arg("tally");
+    run(tar.args(libraries.flat_map(|library| ["-C", "/", library])))?;
+    run(docker(&["import", "--change", r#"ENTRYPOINT ["/tally"]"#])
+        .arg(archive)
+        .arg(&name))?;
+    Ok(name)
+}

@@ -1,0 +1,102 @@
+//! Each call is one stream, with JSON in a header of its request and of its response. The bodies of a dial are the connection.
+
+use std::error::Error;
+use std::future::poll_fn;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use bytes::Bytes;
+use h2::{Reason, RecvStream, SendStream};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tally_network::TapSpec;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+/// Its name changes with the format.
+pub(super) const HEADER: &str = "tally-1";
+/// After this long without a call or a reply, the other side counts as gone.
+pub(super) const SILENCE: Duration = Duration::from_secs(15);
+/// Bytes under way for one connection, and for all. Connections to a paused node must not use up the window of the others.
+pub(super) const WINDOWS: [u32; 2] = [256 << 10, 1 << 30];
+
+pub(super) type Failure = Box<dyn Error + Send + Sync>;
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Call {
+    /// Returns the address of the API server, if there is one.
+    Ping,
+    /// Connects from inside `sandbox` if the agent can see it, otherwise from its own network. Returns whether it was accepted.
+    Dial { sandbox: String, to: SocketAddr },
+    /// SIGKILL goes to all processes of the container, any other signal to its first.
+    Signal { container: String, signal: String },
+    /// Stops all processes of the container until `End` or `limit`, and returns their number.
+    Pause {
+        id: u64,
+        container: String,
+        limit: Duration,
+    },
+    /// Begins a network fault, until `End` or `limit`. Returns whether the sandbox was there.
+    Tap {
+        id: u64,
+        sandbox: String,
+        spec: TapSpec,
+        limit: Duration,
+    },
+    /// Returns the report of a tap.
+    Report(u64),
+    /// Ends a fault. Returns the report of a tap.
+    End(u64),
+}
+
+pub(super) fn decode<T: DeserializeOwned>(headers: &http::HeaderMap) -> Result<T, Failure> {
+    Ok(serde_json::from_slice(
+        headers
+            .get(HEADER)
+            .ok_or("the agent is another version of Tally")?
+            .as_bytes(),
+    )?)
+}
+
+/// One end of a dialled connection.
+#[derive(Debug)]
+pub(crate) struct Tunnel(pub(super) SendStream<Bytes>, pub(super) RecvStream);
+
+impl Tunnel {
+    /// Passes on bytes, ends and resets in both directions.
+    pub(crate) async fn join(self, mut socket: TcpStream) {
+        let Self(mut sender, mut receiver) = self;
+        let (mut reader, mut writer) = socket.split();
+        let outward = async {
+            let mut buffer = vec![0; 16 << 10];
+            loop {
+                let length = tokio::select! {
+                    length = reader.read(&mut buffer) => length?,
+                    // The other direction still delivers what came before the reset.
+                    _ = poll_fn(|cx| sender.poll_reset(cx)) => return Ok(()),
+                };
+                sender.reserve_capacity(length);
+                while length > 0 && sender.capacity() == 0 {
+                    poll_fn(|cx| sender.poll_capacity(cx)).await.ok_or("closed")??;
+                }
+                sender.send_data(Bytes::copy_from_slice(&buffer[..length]), length == 0)?;
+                if length == 0 {
+                    return Ok::<_, Failure>(());
+                }
+            }
+        };
+        let inward = async {
+            while let Some(bytes) = receiver.data().await.transpose()? {
+                writer.write_all(&bytes).await?;
+                receiver.flow_control().release_capacity(bytes.len())?;
+            }
+            Ok(writer.shutdown().await?)
+        };
+        if tokio::try_join!(outward, inward).is_err() {
+            // A reset discards the bytes that the connection has not sent yet.
+            tokio::task::yield_now().await;
+            sender.send_reset(Reason::CONNECT_ERROR);
+            let _closes_anyway = socket.set_zero_linger();
+        }
+    }
+}

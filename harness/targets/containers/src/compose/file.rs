@@ -1,0 +1,144 @@
+//! A Compose file as Compose resolves it, with its variables, includes and profiles. That may hold secrets, so it is never stored.
+
+use std::path::Path;
+use std::process::Command;
+use std::sync::LazyLock;
+
+use serde_json::{Value, json};
+use tally_config::ComposeService;
+
+use crate::command::output;
+
+/// The plug-in of `docker` or else the program of its own, and its version.
+static PROGRAM: LazyLock<Result<(&[&str], String), String>> = LazyLock::new(|| {
+    let found = [&["docker", "compose"][..], &["docker-compose"]]
+        .into_iter()
+        .find_map(|words| {
+            let version = output(
+                Command::new(words[0])
+                    .args(&words[1..])
+                    .args(["version", "--short"]),
+            )
+            .ok()?;
+            (!version.starts_with("1.")).then(|| (words, version.trim().to_owned()))
+        });
+    found.ok_or_else(|| "Docker Compose 2 or newer is not installed".to_owned())
+});
+
+/// The version of Docker Compose, if a usable one is installed.
+pub fn compose_version() -> Option<&'static str> {
+    PROGRAM.as_ref().ok().map(|(_, version)| version.as_str())
+}
+
+/// Compose, for the file at `path`.
+pub(super) fn compose(path: &Path) -> Result<Command, String> {
+    let (words, _) = PROGRAM.as_ref()?;
+    let mut command = Command::new(words[0]);
+    command
+        .args(&words[1..])
+        .args(["--ansi", "never", "--file"])
+        .arg(path);
+    Ok(command)
+}
+
+/// The services of a Compose file, without those that others wait for to finish.
+///
+/// # Errors
+/// Why Compose cannot read it, and the remedy.
+pub fn compose_services(path: &Path) -> Result<Vec<ComposeService>, (String, String)> {
+    Ok(describe_compose(path)?
+        .into_iter()
+        .map(|(service, _)| service)
+        .collect())
+}
+
+/// Like [`compose_services`], each with its definition.
+///
+/// # Errors
+/// The same.
+pub fn describe_compose(path: &Path) -> Result<Vec<(ComposeService, Value)>, (String, String)> {
+    let file = ComposeFile::read(path)?;
+    let is_job = |name: &str| {
+        file.all("services")
+            .any(|(_, other)| other["depends_on"][name]["condition"] == "service_completed_successfully")
+    };
+    let services = file.all("services").filter_map(|(name, service)| {
+        let replicas = service["scale"]
+            .as_u64()
+            .or(service["deploy"]["replicas"].as_u64())
+            .unwrap_or(1) as usize;
+        (replicas > 0 && !is_job(name)).then(|| {
+            (
+                ComposeService {
+                    name: name.clone(),
+                    replicas,
+                },
+                service.clone(),
+            )
+        })
+    });
+    Ok(services.collect())
+}
+
+pub(super) struct ComposeFile(Value);
+
+impl ComposeFile {
+    pub(super) fn read(path: &Path) -> Result<Self, (String, String)> {
+        if let Err(error) = path.metadata() {
+            return Err((
+                format!("{} cannot be read: {error}", path.display()),
+                "names of files are relative to the experiment".to_owned(),
+            ));
+        }
+        let mut command =
+            compose(path).map_err(|why| (why, "see docs.docker.com/compose/install".to_owned()))?;
+        let resolved = output(command.args(["config", "--format", "json"]))
+            .and_then(|text| serde_json::from_str(&text).map_err(|error| error.to_string()));
+        resolved.map(Self).map_err(|why| {
+            (
+                format!("Compose cannot read {}: {why}", path.display()),
+                "`docker compose config` checks it".to_owned(),
+            )
+        })
+    }
+
+    fn all(&self, section: &str) -> impl Iterator<Item = (&String, &Value)> + use<'_> {
+        self.0[section].as_object().into_iter().flatten()
+    }
+
+    /// A second file, which keeps `project` apart from the user's own. A volume or network with a `name` would otherwise be shared,
+    /// and an image would be built for every trial.
+    pub(super) fn changes(&self, project: &str) -> Value {
+        let mut changes = json!({ "services": {} });
+        for section in ["volumes", "networks"] {
+            for (key, _) in self.all(section).filter(|(_, one)| one["external"] != true) {
+                changes[section][key]["name"] = json!(format!("{project}_{key}"));
+            }
+        }
+        for (name, _) in self
+            .all("services")
+            .filter(|(_, service)| service["image"].is_null())
+        {
+            changes["services"][name]["image"] =
+                json!(format!("{}-{name}", self.0["name"].as_str().unwrap_or(project)).to_lowercase());
+        }
+        changes
+    }
+
+    /// The directories of the host and the external volumes that containers can write to.
+    pub(super) fn lasting_mounts(&self) -> std::collections::BTreeSet<&str> {
+        let mounts = self
+            .all("services")
+            .filter_map(|(_, service)| service["volumes"].as_array())
+            .flatten();
+        let lasting = mounts
+            .filter(|mount| mount["read_only"] != true)
+            .filter_map(|mount| {
+                let source = mount["source"].as_str()?;
+                (mount["type"] == "bind" && !Path::new(source).is_file()
+                    || self.0["volumes"][source]["external"] == true)
+                    .then_some(source)
+            });
+        lasting.collect()
+    }
+}

@@ -1,0 +1,508 @@
+//! Containers during a trial: readiness, roles, capabilities, and what became of each node.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
+
+use tally_cluster::{Member, Observer, Roles, Startup, in_parallel, with_log};
+use tally_config::{Program, Service};
+use tally_core::{
+    Built, Capabilities, Context as _, Fault, Injection, Injector, NetworkFailure, NetworkFault, PodFault,
+    Primitive, ProcessFault,
+};
+use tally_history::FaultRecord;
+use tally_host::LocalService;
+use tally_load::{address, scope};
+use tally_trial::{Crash, Deployment, Load, Trial, TrialError};
+
+use crate::agent::{Call, RoundTrips};
+use crate::engine::{Engine, Instance, State, enters_containers};
+use crate::fault::links::Links;
+use crate::fault::process::{Blow, ContainerFault, Subject};
+use crate::fault::safety::Limited;
+use crate::fleet::Fleet;
+use crate::lock;
+use crate::relay::{self, Destination};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// A tunnel whose mean round trip is longer gets a warning.
+const SLOW: Duration = Duration::from_millis(5);
+/// A tunnel that stalls for this long invalidates the timings.
+const STALL: Duration = Duration::from_secs(1);
+
+struct Containers<'a> {
+    observer: OnceLock<Observer>,
+    roles: Arc<Roles>,
+    service: LocalService<'a>,
+    links: Links,
+    /// The nodes from this one on receive the load.
+    first_target: usize,
+    /// Whether faults need agents.
+    is_entered: bool,
+    _runtime: tokio::runtime::Runtime,
+}
+
+fn local(port: u16) -> SocketAddr {
+    (Ipv4Addr::LOCALHOST, port).into()
+}
+
+/// The deployment of the containers that `engine` runs.
+///
+/// # Errors
+/// If a file or a request is invalid, or no local port is free.
+pub fn deploy<'a>(
+    trial: &'a Trial<'a>,
+    service: &Service,
+    engine: Box<dyn Engine>,
+) -> Result<Box<dyn Deployment + 'a>, TrialError> {
+    let failed =
+        |error: std::io::Error| TrialError::Environment(format!("cannot relay to the containers: {error}"));
+    // It outlives the runtime: an engine blocks when it is dropped, which it must not do in a task.
+    let (fleet, scope);
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(1)
+        .enable_all()
+        .build()
+        .map_err(failed)?;
+    let names = service.nodes().map(|node| node.name.clone()).collect();
+    (fleet, scope) = (
+        Arc::new(Fleet::new(engine, names, runtime.handle().clone())),
+        scope::of_trial(service)?,
+    );
+    // A connection has a socket in the client, two in the proxy and two in the relay.
+    tally_clients::reserve_files(scope.ports.len() + 5 * service.connection.max_connections as usize);
+    let mut ports = Vec::new();
+    for (index, node) in service.nodes().enumerate() {
+        for (outside, inside) in node
+            .ports
+            .iter()
+            .filter_map(|port| scope::port(&scope, &port.key).zip(port.fixed))
+        {
+            relay::open(&fleet, outside, Destination::Node(index, inside)).map_err(failed)?;
+            ports.push(inside);
+        }
+    }
+    let mut url = service
+        .url
+        .clone()
+        .map_or_else(|| scope::own_url(service, &scope), Ok)?;
+    if let Some(balancer) = fleet.engine.balancer() {
+        url.port = tally_programs::reserve_port().map_err(failed)?;
+        relay::open(&fleet, url.port, Destination::Balancer(balancer)).map_err(failed)?;
+    }
+    let bind = |node: &Program| {
+        Member::bind(node, trial.experiment, service, &scope, &|port| {
+            scope::port(&scope, node.port_key(port)).map(local)
+        })
+    };
+    let members = service.nodes().map(bind).collect::<Result<_, _>>()?;
+    let addresses = address::addresses(service, &url)?;
+    let relayed = LocalService::new(trial, service, url, addresses, scope)?;
+    Ok(Box::new(Containers {
+        observer: OnceLock::new(),
+        roles: Arc::new(Roles::new(
+            members,
+            fleet.clone(),
+            Arc::clone(&relayed.client.nodes),
+        )),
+        service: relayed,
+        first_target: fleet.names.len() - service.targets().len(),
+        links: Links { fleet, ports },
+        is_entered: trial
+            .plan
+            .faults
+            .iter()
+            .filter_map(|fault| fault.kind.primitive())
+            .any(|fault| enters_containers(&fault)),
+        _runtime: runtime,
+    }))
+}
+
+impl Subject for Containers<'_> {
+    fn fleet(&self) -> &Fleet {
+        &self.links.fleet
+    }
+
+    /// A health check may run only twice a minute, so Docker's does not count for a node that can be probed.
+    fn serves(&self, node: usize) -> Result<(), String> {
+        let (instance, client) = (self.fleet().engine.instance(node), &self.service.client);
+        let is_probed = node >= self.first_target && client.service.url.is_none();
+        match instance.state {
+            State::Exited(0) if node < self.first_target => return Ok(()),
+            State::Running if is_probed && self.observer.get().is_some() && self.min_ready() == 0 => {}
+            State::Healthy => {}
+            _ if instance.name.is_empty() => return Err("it has no container".to_owned()),
+            _ => return Err(format!("it is {}", instance.status)),
+        }
+        let port = client.service.running[node].ports.first().filter(|_| is_probed);
+        let Some((outside, inside)) =
+            port.and_then(|port| scope::port(&client.scope, &port.key).zip(port.fixed))
+        else {
+            return Ok(());
+        };
+        client.probe.ask_at(local(outside)).map_err(|why| {
+            format!(
+                "port {inside} (`port` of [target]): {}",
+                why.replace(&local(outside).to_string(), &instance.name)
+            )
+        })
+    }
+
+    /// Longer than at the first start, because a node must recover its data.
+    fn restart_limit(&self) -> Duration {
+        self.service.client.service.ready_timeout * 2
+    }
+
+    fn is_loaded(&self) -> bool {
+        let trial = self.service.client.trial;
+        !trial.is_cancelled()
+            && Duration::from_nanos(trial.now()) < trial.plan.phases.warmup + trial.plan.phases.measure
+    }
+
+    fn save_log(&self, node: usize) {
+        self.fleet().save_log(node, &self.service.client.logs);
+    }
+}
+
+impl Containers<'_> {
+    fn min_ready(&self) -> usize {
+        self.service
+            .client
+            .service
+            .workload
+            .as_ref()
+            .map_or(0, |workload| workload.min_ready as usize)
+    }
+
+    fn is_tunnelled(&self, node: usize, instance: &Instance) -> bool {
+        node >= self.first_target && instance.machine.is_some() && instance.direct.is_none()
+    }
+
+    /// Starts the agents that will be needed, so that no fault or request waits for one.
+    fn start_agents(&self) -> Result<(), String> {
+        for (node, instance) in self.fleet().instances().iter().enumerate() {
+            if self.is_entered && instance.machine.is_some() || self.is_tunnelled(node, instance) {
+                self.fleet()
+                    .agent(instance, &|| self.service.client.trial.is_cancelled())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for every node that is meant to run. The error has one that does not serve, and why.
+    fn until_all_serve(&self) -> Result<(), (usize, String)> {
+        let (client, fleet, begun) = (&self.service.client, self.fleet(), Instant::now());
+        for node in (0..fleet.names.len()).filter(|node| !fleet.notes()[*node].is_retired) {
+            client
+                .trial
+                .status(&format!("waiting for `{}`", fleet.names[node]));
+            while let Err(why) = self.serves(node) {
+                if let Some((node, instance)) = self.exited().pop() {
+                    return Err((node, format!("it has {}", instance.status)));
+                }
+                if begun.elapsed() > client.service.ready_timeout
+                    || client.trial.is_cancelled()
+                    || client.probe.is_futile()
+                    || fleet.broken.get().is_some()
+                {
+                    return Err((node, why));
+                }
+                std::thread::sleep(POLL_INTERVAL);
+            }
+        }
+        Ok(())
+    }
+
+    /// The nodes that have exited by themselves, except those that have merely done their job.
+    fn exited(&self) -> Vec<(usize, Instance)> {
+        let has_failed = |(node, instance): &(usize, Instance)| {
+            matches!(instance.state, State::Exited(code) if code != 0 || *node >= self.first_target)
+                && !self.fleet().notes()[*node].awaits_start
+        };
+        self.fleet()
+            .instances()
+            .into_iter()
+            .enumerate()
+            .filter(has_failed)
+            .collect()
+    }
+
+    fn with_log(&self, node: usize, what: &str) -> TrialError {
+        let name = &self.fleet().names[node];
+        self.save_log(node);
+        with_log(&format!("`{name}` {what}"), name, &self.service.client)
+    }
+
+    fn refuse_shared_networks(&self) -> Result<(), TrialError> {
+        for fault in &self.service.client.trial.experiment.faults {
+            let is_shared = |name: &&String| {
+                self.fleet()
+                    .index(name)
+                    .is_some_and(|node| self.fleet().engine.instance(node).shares_network)
+            };
+            if let Some(network @ Primitive::Network(_)) = fault.kind.primitive()
+                && enters_containers(&network)
+                && let Some(name) = fault.selector.among.iter().find(is_shared)
+            {
+                return Err(TrialError::input(
+                    format!(
+                        "fault `{}`: `{name}` has no network of its own, so the fault would hit others too",
+                        fault.name
+                    ),
+                    "give it one, or add `from = \"clients\"`",
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// A figure of the slowest agent, if the load goes through agents.
+    fn tunnel(&self, figure: fn(&RoundTrips) -> Duration) -> Option<Duration> {
+        let is_tunnelled = self
+            .fleet()
+            .instances()
+            .iter()
+            .enumerate()
+            .any(|(node, instance)| self.is_tunnelled(node, instance));
+        let slowest = self
+            .fleet()
+            .agents()
+            .iter()
+            .map(|agent| figure(&lock(&agent.round_trips)))
+            .max();
+        slowest.filter(|_| is_tunnelled && self.service.client.service.url.is_none())
+    }
+
+    /// The longest that the tunnel held up the load, if that may have made requests time out.
+    fn stall(&self) -> Option<Duration> {
+        let limit = STALL.min(self.service.client.service.connection.timeout / 2);
+        self.tunnel(|all| all.longest).filter(|longest| *longest > limit)
+    }
+}
+
+impl Deployment for Containers<'_> {
+    fn wait_until_ready(&mut self) -> Result<(), TrialError> {
+        self.start_agents().map_err(TrialError::Environment)?;
+        let served = self.until_all_serve();
+        self.check_path()?;
+        self.service.client.check_driver()?;
+        served.map_err(|(node, why)| self.with_log(node, &format!("is not ready: {why}")))?;
+        self.fleet().engine.check().map_err(TrialError::Refused)?;
+        self.refuse_shared_networks()?;
+        self.start_agents().map_err(TrialError::Environment)?;
+        let client = &self.service.client;
+        let startup = Startup {
+            roles: &self.roles,
+            client,
+            must_be_alive: || self.check_path(),
+        };
+        startup.set_up(client.service.running[self.first_target].group())?;
+        startup.await_roles()?;
+        self.service.client.wait_until_ready()
+    }
+
+    fn endpoints(&self) -> Vec<SocketAddr> {
+        self.service.client.endpoints()
+    }
+
+    fn load(&self) -> Result<Box<dyn Load + '_>, TrialError> {
+        self.service.client.load()
+    }
+
+    fn on_start(&self) -> Result<(), TrialError> {
+        let (trial, fleet) = (self.service.client.trial, self.fleet());
+        for (node, instance) in fleet.instances().into_iter().enumerate() {
+            fleet.notes()[node].incarnation = instance.is_running().then_some(instance.incarnation);
+        }
+        for agent in fleet.agents() {
+            *lock(&agent.round_trips) = RoundTrips::default();
+        }
+        let writer = trial.writer()?.clone();
+        self.observer
+            .get_or_init(|| self.roles.observe(writer, trial.start().start));
+        Ok(())
+    }
+
+    fn capabilities(&self) -> Capabilities<'_> {
+        let shared = self.service.capabilities_with(&self.links);
+        let own = Arc::new(Faults {
+            containers: self,
+            shared: shared.clone(),
+        });
+        Capabilities {
+            processes: Some(own.clone()),
+            pods: Some(own.clone()),
+            network: Some(own),
+            nodes: Some(self.roles.clone()),
+            ..shared
+        }
+    }
+
+    /// A replaced pod may be on another machine.
+    fn maintain(&self) {
+        if let Err(why) = self.start_agents() {
+            self.fleet().broken.get_or_init(|| why);
+        }
+    }
+
+    fn check_recovery(&self, faults: &[FaultRecord]) -> Option<Crash> {
+        let client = &self.service.client;
+        // After a one-way change, or if the engine has not started a node, a correct service may stay down.
+        if client
+            .trial
+            .plan
+            .faults
+            .iter()
+            .any(|fault| fault.kind.is_one_way())
+            || self.fleet().notes().iter().any(|notes| notes.awaits_start)
+        {
+            return None;
+        }
+        self.service
+            .check_recovery(faults, client.service.ready_timeout, || {
+                let (node, why) = self
+                    .until_all_serve()
+                    .err()
+                    .filter(|_| self.exited().is_empty())?;
+                Some((
+                    format!("`{}`", self.fleet().names[node]),
+                    why,
+                    self.fleet().save_log(node, &client.logs),
+                ))
+            })
+    }
+
+    fn check_path(&self) -> Result<(), TrialError> {
+        let lost = || {
+            self.fleet()
+                .agents()
+                .iter()
+                .find_map(|agent| agent.call::<Option<String>>(&Call::Ping).err())
+        };
+        self.fleet()
+            .broken
+            .get()
+            .cloned()
+            .or_else(|| self.fleet().engine.lost())
+            .or_else(lost)
+            .map_or(Ok(()), |why| {
+                Err(TrialError::Environment(format!(
+                    "Tally could not reach the nodes, so this trial says nothing about the service: {why}"
+                )))
+            })
+    }
+
+    fn crashes(&self, _: &[FaultRecord]) -> Vec<Crash> {
+        let crash = |(node, instance): (usize, Instance)| Crash {
+            text: self.with_log(node, &instance.status).to_string(),
+            stayed_down: None,
+        };
+        self.exited().into_iter().map(crash).collect()
+    }
+
+    fn dropped_packets(&self) -> u64 {
+        self.fleet().overflows.load(Ordering::Relaxed) + u64::from(self.stall().is_some())
+    }
+
+    fn warnings(&self) -> Vec<(String, String)> {
+        let (fleet, mut warnings) = (self.fleet(), Vec::new());
+        for (node, instance) in fleet.instances().iter().enumerate() {
+            let (notes, name) = (&fleet.notes()[node], &fleet.names[node]);
+            if !notes.awaits_start
+                && notes
+                    .incarnation
+                    .as_ref()
+                    .is_some_and(|known| *known != instance.incarnation)
+            {
+                warnings.push((
+                    format!("`{name}` was restarted, and not by a fault"),
+                    format!("it crashed or failed a liveness probe: read logs/{name}.log"),
+                ));
+            }
+        }
+        if let Some(mean) = self.tunnel(RoundTrips::mean).filter(|mean| *mean > SLOW) {
+            warnings.push((
+                format!("Tally's tunnel to the nodes adds about {mean:.0?} to every latency"),
+                "to measure latency, send the load to a `url`".to_owned(),
+            ));
+        }
+        let dropped = (fleet.overflows.load(Ordering::Relaxed) > 0)
+            .then(|| "the node agent could not keep up with the traffic between the nodes".to_owned());
+        let stalled = self
+            .stall()
+            .map(|stall| format!("Tally's tunnel to the nodes stalled for {stall:.1?}"));
+        for what in dropped.into_iter().chain(stalled) {
+            warnings.push((
+                format!("{what}; the timings of this trial are invalid"),
+                "close other programs, or lower the load".to_owned(),
+            ));
+        }
+        warnings
+    }
+
+    fn stop(mut self: Box<Self>) -> Result<(), String> {
+        drop(self.observer.take());
+        let fleet = Arc::clone(&self.links.fleet);
+        in_parallel(fleet.agents(), |agent| agent.stop());
+        in_parallel(0..fleet.names.len(), |node| self.save_log(node));
+        drop(self);
+        fleet.engine.finish()
+    }
+}
+
+struct Faults<'a> {
+    containers: &'a Containers<'a>,
+    shared: Capabilities<'a>,
+}
+
+impl Faults<'_> {
+    fn limited<'a>(&'a self, fault: Box<dyn Fault + 'a>, is_rolling: bool) -> Built<'a> {
+        Ok(Box::new(Limited {
+            fault,
+            fleet: self.containers.fleet(),
+            min_ready: self.containers.min_ready(),
+            is_rolling,
+            claimed: Vec::new(),
+        }))
+    }
+}
+
+impl Injector<ProcessFault> for Faults<'_> {
+    fn fault<'a>(&'a self, fault: &ProcessFault, injection: Injection<'a>) -> Built<'a> {
+        let (blow, is_rolling) = match fault {
+            ProcessFault::Kill => (Blow::Kill, false),
+            ProcessFault::Pause => (Blow::Pause, false),
+            ProcessFault::Stop(stop) => (Blow::Stop(*stop), stop.rolling.is_some()),
+            ProcessFault::LimitMemory(_) => return Err(injection.unsupported()),
+        };
+        self.limited(
+            Box::new(ContainerFault::new(self.containers, blow, injection)),
+            is_rolling,
+        )
+    }
+}
+
+impl Injector<PodFault> for Faults<'_> {
+    fn fault<'a>(&'a self, fault: &PodFault, injection: Injection<'a>) -> Built<'a> {
+        match fault {
+            PodFault::PodDelete => self.limited(
+                Box::new(ContainerFault::new(self.containers, Blow::Delete, injection)),
+                false,
+            ),
+            _ => Err(injection.unsupported()),
+        }
+    }
+}
+
+impl Injector<NetworkFault> for Faults<'_> {
+    fn fault<'a>(&'a self, fault: &NetworkFault, injection: Injection<'a>) -> Built<'a> {
+        let primitive = Primitive::Network(fault.clone());
+        let built = self.shared.primitive(&primitive, injection)?;
+        if enters_containers(&primitive) && !matches!(fault.failure, NetworkFailure::Slow { .. }) {
+            self.limited(built, false)
+        } else {
+            Ok(built)
+        }
+    }
+}

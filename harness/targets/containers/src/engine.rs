@@ -1,0 +1,118 @@
+//! What differs between Compose and Kubernetes.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::net::{IpAddr, SocketAddr};
+use std::process::{Command, Output};
+
+use tally_config::LOAD;
+use tally_core::{Primitive, ProcessFault};
+
+/// The container that a node is in now, or was in last.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Instance {
+    /// What the engine calls it; empty until there is one.
+    pub name: String,
+    /// The id of the container. It is part of the cgroup of its processes.
+    pub container: String,
+    /// The same for the processes that share its network: the id of a pod.
+    pub sandbox: String,
+    /// Differs for each start.
+    pub incarnation: String,
+    /// The machine whose agent serves it.
+    pub machine: Option<String>,
+    /// Where its peers reach it.
+    pub addresses: Vec<IpAddr>,
+    /// Where this host reaches it without an agent.
+    pub direct: Option<IpAddr>,
+    /// Whether it uses the network of its machine or of another container.
+    pub shares_network: bool,
+    /// Whether it runs.
+    pub state: State,
+    /// Its state in the engine's words.
+    pub status: String,
+    /// Those of its pod.
+    pub labels: BTreeMap<String, String>,
+}
+
+/// Whether a container runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum State {
+    /// The engine has yet to start it, or to start it again.
+    #[default]
+    Waiting,
+    /// It does not pass its health check.
+    Running,
+    /// It passes its health check, or has none.
+    Healthy,
+    /// It has exited with this code, and the engine leaves it at that.
+    Exited(i64),
+}
+
+impl Instance {
+    pub(crate) const fn is_running(&self) -> bool {
+        matches!(self.state, State::Running | State::Healthy)
+    }
+}
+
+/// Runs the containers. Nodes are numbered as the service lists them.
+#[allow(
+    clippy::missing_errors_doc,
+    reason = "every error is the engine's own message"
+)]
+pub trait Engine: Debug + Send + Sync {
+    /// The latest that is known of a node. Does not block.
+    fn instance(&self, node: usize) -> Instance;
+
+    /// Fails if the containers are not those that the experiment describes.
+    fn check(&self) -> Result<(), String>;
+
+    /// Why [`instance`](Self::instance) is no longer kept up to date, if so.
+    fn lost(&self) -> Option<String> {
+        None
+    }
+
+    /// The address of a balancer that takes the load instead of the nodes.
+    fn balancer(&self) -> Option<SocketAddr> {
+        None
+    }
+
+    /// Prepares a node agent on `machine`, and returns the command whose standard streams are the agent's.
+    fn agent(&self, machine: &str, is_cancelled: &dyn Fn() -> bool) -> Result<Command, String>;
+
+    /// The command that runs its further arguments in a container.
+    fn exec(&self, instance: &Instance) -> Command;
+
+    /// Whether a failure of [`exec`](Self::exec) is that of the user's program, and not of the way to it.
+    fn has_run(&self, output: &Output) -> bool;
+
+    /// The commands that print a node's log with time stamps.
+    fn logs(&self, instance: &Instance) -> Vec<Command>;
+
+    /// Sends a signal so that the container stays down until [`start`](Self::start). False if it cannot: then the agent sends it,
+    /// and the engine restarts the container when it sees fit.
+    fn signal(&self, _instance: &Instance, _signal: &str) -> Result<bool, String> {
+        Ok(false)
+    }
+
+    /// Starts a container that [`signal`](Self::signal) has ended.
+    fn start(&self, _instance: &Instance) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Deletes a pod, so that its controller replaces it.
+    fn delete(&self, _instance: &Instance) -> Result<(), String> {
+        Err("only pods can be deleted".to_owned())
+    }
+
+    /// Removes what Tally has created. Also happens when it is dropped.
+    fn finish(&self) -> Result<(), String>;
+}
+
+/// Whether an agent has to enter a container for this fault, whatever the engine.
+pub fn enters_containers(fault: &Primitive) -> bool {
+    match fault {
+        Primitive::Network(network) => network.links.peers != [LOAD],
+        other => *other == Primitive::Process(ProcessFault::Pause),
+    }
+}

@@ -1,0 +1,10 @@
+//! The faults of containers.
+
+pub(crate) mod links;
+pub(crate) mod process;
+pub(crate) mod safety;
+
+use std::time::Duration;
+
+/// How long after its time an agent ends a fault that Tally has not ended.
+const OVERTIME: Duration = Duration::from_secs(2);

@@ -1,0 +1,246 @@
+//! Network faults between containers: which tap goes where, also after a node has restarted.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use tally_cluster::{Nodes as _, in_parallel};
+use tally_core::{FaultError, Injection};
+use tally_host::{PeerFault, PeerNetwork};
+use tally_network::{Action, Counts, Rule, TapReport, TapSpec};
+
+use super::OVERTIME;
+use crate::agent::{Agent, Call};
+use crate::engine::Instance;
+use crate::fleet::Fleet;
+use crate::lock;
+
+/// How often the taps are compared with the containers.
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+pub(crate) struct Links {
+    pub(crate) fleet: Arc<Fleet>,
+    /// The declared ports.
+    pub(crate) ports: Vec<u16>,
+}
+
+impl PeerNetwork for Links {
+    fn inject(
+        &self,
+        action: Action,
+        rules: &[Rule],
+        injection: &Injection<'_>,
+    ) -> Result<Box<dyn PeerFault + '_>, FaultError> {
+        let mut ports: Vec<u16> = rules
+            .iter()
+            .flat_map(|rule| &rule.ports)
+            .chain(&self.ports)
+            .copied()
+            .collect();
+        ports.sort_unstable();
+        ports.dedup();
+        let mut taps = Taps {
+            fleet: Arc::clone(&self.fleet),
+            whole: TapSpec {
+                node: 0,
+                addresses: Vec::new(),
+                ports,
+                action,
+                rules: rules.to_vec(),
+                seed: injection.seed,
+            },
+            until: Instant::now() + injection.duration + OVERTIME,
+            addresses: BTreeMap::new(),
+            open: BTreeMap::new(),
+            closed: Vec::new(),
+        };
+        if let Some(node) = taps
+            .update()?
+            .into_iter()
+            .find(|node| self.fleet.is_running(*node))
+        {
+            return Err(FaultError(format!(
+                "the agent cannot enter the network of `{}`",
+                self.fleet.names[node]
+            )));
+        }
+        let (taps, (end, ended)) = (Arc::new(Mutex::new(taps)), sync_channel(0));
+        let followed = Arc::clone(&taps);
+        let follower = std::thread::spawn(move || {
+            // Only the connections at its beginning become half open.
+            while action != Action::HalfOpen
+                && ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout)
+            {
+                lock(&followed).update()?;
+            }
+            Ok(())
+        });
+        Ok(Box::new(Tapped {
+            taps,
+            follower: Some((end, follower)),
+        }))
+    }
+
+    fn is_down(&self, node: &str) -> bool {
+        self.fleet
+            .index(node)
+            .is_some_and(|node| !self.fleet.is_running(node))
+    }
+}
+
+struct Tapped {
+    taps: Arc<Mutex<Taps>>,
+    follower: Option<(SyncSender<()>, JoinHandle<Result<(), String>>)>,
+}
+
+impl PeerFault for Tapped {
+    fn counts(&self) -> BTreeMap<(usize, usize), Counts> {
+        let (taps, mut totals) = (lock(&self.taps), BTreeMap::<_, Counts>::new());
+        let open = taps
+            .open
+            .values()
+            .filter_map(|tap| tap.agent.call::<TapReport>(&Call::Report(tap.id)).ok());
+        for (link, counts) in open.chain(taps.closed.clone()).flat_map(|report| report.counts) {
+            let total = totals.entry(link).or_default();
+            total.delayed += counts.delayed;
+            total.dropped += counts.dropped;
+            total.broken += counts.broken;
+        }
+        totals
+    }
+
+    fn heal(&mut self) -> Result<(), FaultError> {
+        let Some((end, follower)) = self.follower.take() else {
+            return Ok(());
+        };
+        drop(end);
+        let followed = follower.join().map_err(|_| "a thread panicked")?;
+        Ok(lock(&self.taps).close_all().and(followed)?)
+    }
+}
+
+struct OpenTap {
+    id: u64,
+    agent: Arc<Agent>,
+    incarnation: String,
+    spec: TapSpec,
+}
+
+struct Taps {
+    fleet: Arc<Fleet>,
+    /// The fault with all its rules.
+    whole: TapSpec,
+    until: Instant,
+    /// The last owner of each. A container that restarts mostly gets its address back, and is then cut off from its first packet.
+    addresses: BTreeMap<IpAddr, usize>,
+    /// By node.
+    open: BTreeMap<usize, OpenTap>,
+    closed: Vec<TapReport>,
+}
+
+impl Taps {
+    /// A rule is carried out at its server, which sees the client's address even behind a Service. A cut is made at both ends.
+    fn part_of(&self, node: usize) -> TapSpec {
+        let is_at_client =
+            |rule: &Rule| self.whole.action == Action::Cut || rule.server >= self.fleet.names.len();
+        let mut spec = TapSpec {
+            node,
+            ..self.whole.clone()
+        };
+        spec.rules
+            .retain(|rule| rule.server == node || rule.client == node && is_at_client(rule));
+        let is_named = |other: usize| {
+            spec.rules
+                .iter()
+                .any(|rule| rule.client == other || rule.server == other)
+        };
+        spec.addresses = self
+            .addresses
+            .clone()
+            .into_iter()
+            .filter(|(_, other)| is_named(*other))
+            .collect();
+        spec
+    }
+
+    /// Opens the taps that are missing or outdated. Returns the running nodes whose network was not found.
+    fn update(&mut self) -> Result<Vec<usize>, String> {
+        let instances = self.fleet.instances();
+        let tapped = || {
+            instances
+                .iter()
+                .enumerate()
+                .filter(|(_, instance)| !instance.shares_network && !instance.addresses.is_empty())
+        };
+        for (node, instance) in tapped() {
+            self.addresses
+                .extend(instance.addresses.iter().map(|address| (*address, node)));
+        }
+        self.addresses.extend(
+            self.fleet
+                .agents()
+                .iter()
+                .find_map(|agent| Some((agent.api_server?, instances.len()))),
+        );
+        let wanted = tapped()
+            .map(|(node, instance)| (self.part_of(node), instance))
+            .filter(|(spec, instance)| {
+                let is_current = |tap: &OpenTap| tap.spec == *spec && tap.incarnation == instance.incarnation;
+                !spec.rules.is_empty() && !self.open.get(&spec.node).is_some_and(is_current)
+            });
+        let (mut outdated, mut missing, mut result) = (Vec::new(), Vec::new(), Ok(()));
+        for (node, opened) in in_parallel(wanted, |(spec, instance)| {
+            (spec.node, self.open_one(spec, instance))
+        }) {
+            match opened {
+                Ok(Some(tap)) => outdated.extend(self.open.insert(node, tap)),
+                Ok(None) => missing.extend(instances[node].is_running().then_some(node)),
+                Err(why) => result = Err(format!("at `{}`, {why}", self.fleet.names[node])),
+            }
+        }
+        self.close(outdated).and(result).map(|()| missing)
+    }
+
+    fn open_one(&self, spec: TapSpec, instance: &Instance) -> Result<Option<OpenTap>, String> {
+        let (id, agent) = (self.fleet.next_id(), self.fleet.agent(instance, &|| false)?);
+        let limit = self.until.saturating_duration_since(Instant::now());
+        let is_open: bool = agent.call(&Call::Tap {
+            id,
+            sandbox: instance.sandbox.clone(),
+            spec: spec.clone(),
+            limit,
+        })?;
+        Ok(is_open.then(|| OpenTap {
+            id,
+            agent,
+            incarnation: instance.incarnation.clone(),
+            spec,
+        }))
+    }
+
+    fn close(&mut self, taps: Vec<OpenTap>) -> Result<(), String> {
+        for report in in_parallel(taps, |tap| tap.agent.call::<TapReport>(&Call::End(tap.id))) {
+            let report = report?;
+            self.fleet
+                .overflows
+                .fetch_add(report.overflows, Ordering::Relaxed);
+            self.closed.push(report);
+        }
+        Ok(())
+    }
+
+    fn close_all(&mut self) -> Result<(), String> {
+        let open = std::mem::take(&mut self.open);
+        self.close(open.into_values().collect())
+    }
+}
+
+impl Drop for Taps {
+    fn drop(&mut self) {
+        let _end_by_themselves = self.close_all();
+    }
+}

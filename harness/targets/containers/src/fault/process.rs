@@ -1,0 +1,322 @@
+//! `kill`, `stop`, `pause` and `pod-delete` of containers.
+
+use std::time::{Duration, Instant};
+
+use tally_cluster::in_parallel;
+use tally_core::{Fault, FaultError, Injection, Stop, sleep_until};
+use tally_history::{Effect, FaultScope, Victim};
+
+use super::OVERTIME;
+use crate::agent::Call;
+use crate::engine::Instance;
+use crate::fleet::Fleet;
+
+/// How long the engine may take to report that a killed container has exited.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long it may take to start one again: the kubelet backs off for up to five minutes.
+const START_TIMEOUT: Duration = Duration::from_mins(6);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Blow {
+    Kill,
+    Stop(Stop),
+    Pause,
+    Delete,
+}
+
+/// What these faults need of a deployment.
+pub(crate) trait Subject: Sync {
+    fn fleet(&self) -> &Fleet;
+    /// The error says why the node does not serve.
+    fn serves(&self, node: usize) -> Result<(), String>;
+    fn restart_limit(&self) -> Duration;
+    /// Whether the load is still being sent.
+    fn is_loaded(&self) -> bool;
+    fn save_log(&self, node: usize);
+}
+
+struct Hit {
+    node: usize,
+    before: Instance,
+    /// Of its pause.
+    id: u64,
+    /// Whether it stays down until Tally ends the fault.
+    is_held: bool,
+}
+
+pub(crate) struct ContainerFault<'a> {
+    subject: &'a dyn Subject,
+    blow: Blow,
+    injection: Injection<'a>,
+    victims: Vec<usize>,
+    /// The victims whose turn it is.
+    hit: Vec<Hit>,
+    evidence: Vec<String>,
+}
+
+impl<'a> ContainerFault<'a> {
+    pub(crate) const fn new(subject: &'a dyn Subject, blow: Blow, injection: Injection<'a>) -> Self {
+        Self {
+            subject,
+            blow,
+            injection,
+            victims: Vec::new(),
+            hit: Vec::new(),
+            evidence: Vec::new(),
+        }
+    }
+
+    const fn rolling(&self) -> Option<Duration> {
+        match self.blow {
+            Blow::Stop(stop) => stop.rolling,
+            _ => None,
+        }
+    }
+
+    /// Runs a step for all victims at once, and collects its evidence.
+    fn each(
+        &mut self,
+        step: fn(&Self, &mut Hit) -> Result<Option<String>, String>,
+    ) -> Result<(), FaultError> {
+        let mut hit = std::mem::take(&mut self.hit);
+        let results = in_parallel(&mut hit, |hit| (hit.node, step(self, hit)));
+        self.hit = hit;
+        for (node, result) in results {
+            let name = &self.subject.fleet().names[node];
+            self.evidence.extend(
+                result
+                    .map_err(|why| format!("`{name}`: {why}"))?
+                    .map(|seen| format!("`{name}` {seen}")),
+            );
+        }
+        Ok(())
+    }
+
+    fn strike_all(&mut self, nodes: Vec<usize>) -> Result<(), FaultError> {
+        let fleet = self.subject.fleet();
+        self.hit.clear();
+        for node in nodes {
+            let (before, notes) = (fleet.engine.instance(node), &mut fleet.notes()[node]);
+            if !before.is_running() || notes.is_down {
+                return Err(FaultError(format!("`{}` was already down", fleet.names[node])));
+            }
+            (notes.is_down, notes.awaits_start) = (true, true);
+            self.hit.push(Hit {
+                node,
+                before,
+                id: fleet.next_id(),
+                is_held: false,
+            });
+        }
+        self.each(Self::strike)
+    }
+
+    fn strike(&self, hit: &mut Hit) -> Result<Option<String>, String> {
+        let fleet = self.subject.fleet();
+        match self.blow {
+            Blow::Kill => self.signal(hit, "SIGKILL")?,
+            Blow::Stop(stop) => self.signal(hit, stop.signal.name())?,
+            Blow::Delete => {
+                fleet.engine.delete(&hit.before)?;
+                self.subject.save_log(hit.node);
+            }
+            Blow::Pause => {
+                hit.is_held = true;
+                let call = Call::Pause {
+                    id: hit.id,
+                    container: hit.before.container.clone(),
+                    limit: self.injection.duration + OVERTIME,
+                };
+                let count: usize = fleet.agent(&hit.before, &|| false)?.call(&call)?;
+                return Ok(Some(format!("has {count} process(es), all stopped")));
+            }
+        }
+        Ok(None)
+    }
+
+    fn signal(&self, hit: &mut Hit, signal: &str) -> Result<(), String> {
+        let fleet = self.subject.fleet();
+        hit.is_held = fleet.engine.signal(&hit.before, signal)?;
+        if hit.is_held {
+            return Ok(());
+        }
+        fleet.agent(&hit.before, &|| false)?.call(&Call::Signal {
+            container: hit.before.container.clone(),
+            signal: signal.to_owned(),
+        })
+    }
+
+    fn until<T>(&self, limit: Duration, seen: impl Fn() -> Result<T, String>) -> Result<T, String> {
+        let begun = Instant::now();
+        loop {
+            match seen() {
+                Err(_)
+                    if begun.elapsed() < limit
+                        && !self.injection.cx.is_cancelled()
+                        && self.subject.fleet().broken.get().is_none() =>
+                {
+                    std::thread::sleep(POLL_INTERVAL)
+                }
+                result => return result.map_err(|why| format!("after {:.1?}, {why}", begun.elapsed())),
+            }
+        }
+    }
+
+    fn until_gone(&self, hit: &mut Hit) -> Result<Option<String>, String> {
+        let (node, before) = (hit.node, hit.before.incarnation.clone());
+        let gone = || {
+            let now = self.subject.fleet().engine.instance(node);
+            if now.is_running() && now.incarnation == before {
+                Err("it still runs".to_owned())
+            } else {
+                Ok(now.status)
+            }
+        };
+        let how = match self.blow {
+            Blow::Pause => return Ok(None),
+            Blow::Kill => "was killed".to_owned(),
+            Blow::Delete => format!("lost its pod {}", hit.before.name),
+            // SIGKILL fails if it has exited just now.
+            Blow::Stop(stop)
+                if self.until(stop.grace, gone).is_err()
+                    && !self.injection.cx.is_cancelled()
+                    && self.signal(hit, "SIGKILL").is_ok() =>
+            {
+                format!(
+                    "still ran {:?} after {}, and was killed",
+                    stop.grace,
+                    stop.signal.name()
+                )
+            }
+            Blow::Stop(stop) => format!("exited after {}", stop.signal.name()),
+        };
+        Ok(Some(format!("{how} ({})", self.until(EXIT_TIMEOUT, gone)?)))
+    }
+
+    fn release(&self, hit: &mut Hit) -> Result<Option<String>, String> {
+        let fleet = self.subject.fleet();
+        match (std::mem::take(&mut hit.is_held), self.blow) {
+            (true, Blow::Pause) => fleet
+                .agent(&hit.before, &|| false)?
+                .call::<()>(&Call::End(hit.id))?,
+            (true, _) => fleet.engine.start(&hit.before)?,
+            (false, _) => {}
+        }
+        fleet.notes()[hit.node].is_down = false;
+        Ok(None)
+    }
+
+    fn until_back(&self, hit: &mut Hit) -> Result<Option<String>, String> {
+        let (fleet, begun) = (self.subject.fleet(), Instant::now());
+        let mut how = "was resumed".to_owned();
+        if self.blow != Blow::Pause {
+            let now = self.until(START_TIMEOUT, || match fleet.engine.instance(hit.node) {
+                now if now.incarnation.is_empty() || now.incarnation == hit.before.incarnation => {
+                    Err(format!("it has not been started again: {}", now.status))
+                }
+                now => Ok(now),
+            })?;
+            how = format!("waited {:.1?} for its start as {}", begun.elapsed(), now.name);
+            fleet.notes()[hit.node].incarnation = Some(now.incarnation);
+        }
+        fleet.notes()[hit.node].awaits_start = false;
+        self.until(self.subject.restart_limit(), || self.subject.serves(hit.node))?;
+        Ok(Some(format!("{how}, and is ready")))
+    }
+
+    fn release_in_time(&mut self) -> Result<(), FaultError> {
+        if matches!(self.blow, Blow::Stop(_)) {
+            self.injection.extend();
+        }
+        if self.hit.iter().any(|hit| hit.is_held) {
+            self.injection.wait();
+        }
+        self.each(Self::release)
+    }
+
+    fn take_evidence(&mut self) -> String {
+        std::mem::take(&mut self.evidence).join("; ")
+    }
+}
+
+impl Fault for ContainerFault<'_> {
+    fn set_up(&mut self) -> Result<String, FaultError> {
+        let (fleet, selector) = (self.subject.fleet(), self.injection.selector);
+        let chosen = self
+            .injection
+            .victims()
+            .into_iter()
+            .chain(selector.among.iter().map(String::as_str));
+        // Another candidate stands in for one that is down.
+        for node in chosen.filter_map(|name| fleet.index(name)) {
+            if !self.victims.contains(&node)
+                && !fleet.notes()[node].is_down
+                && fleet.engine.instance(node).is_running()
+            {
+                self.victims.push(node);
+            }
+        }
+        self.victims.truncate(selector.pick.of(selector.among.len()));
+        if self.victims.is_empty() {
+            return Err(FaultError(format!("`{}` was already down", selector.name())));
+        }
+        Ok(self
+            .victims
+            .iter()
+            .map(|node| fleet.names[*node].as_str())
+            .collect::<Vec<_>>()
+            .join(", "))
+    }
+
+    fn scope(&self) -> FaultScope {
+        let victim = |node: &usize| Victim {
+            node: self.subject.fleet().names[*node].clone(),
+            roles: Vec::new(),
+        };
+        FaultScope {
+            victims: self.victims.iter().map(victim).collect(),
+            ..FaultScope::default()
+        }
+    }
+
+    fn inject(&mut self) -> Result<(), FaultError> {
+        self.injection.begin();
+        let at_once = self.rolling().map_or(self.victims.len(), |_| 1);
+        self.strike_all(self.victims[..at_once].to_vec())
+    }
+
+    fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
+        self.each(Self::until_gone)?;
+        let evidence = self.take_evidence();
+        Ok(self.injection.effect(evidence))
+    }
+
+    fn recover(&mut self) -> Result<(), FaultError> {
+        self.release_in_time()?;
+        for turn in self.hit.len()..self.victims.len() {
+            self.each(Self::until_back)?;
+            sleep_until(Instant::now() + self.rolling().unwrap_or_default(), &|| {
+                self.injection.cx.is_cancelled()
+            });
+            if !self.subject.is_loaded() {
+                return Err("the load ended before every victim had its turn; lengthen `measure`".into());
+            }
+            self.strike_all(vec![self.victims[turn]])?;
+            self.each(Self::until_gone)?;
+            self.release_in_time()?;
+        }
+        Ok(())
+    }
+
+    fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
+        self.each(Self::until_back)?;
+        self.hit.clear();
+        let evidence = self.take_evidence();
+        Ok(self.injection.recovery(evidence))
+    }
+
+    fn clean_up(&mut self) -> Result<(), FaultError> {
+        self.each(Self::release)
+    }
+}

@@ -1,0 +1,77 @@
+//! `min_ready`: a fault that would leave too few nodes in service is not injected.
+
+use tally_core::{Fault, FaultError};
+use tally_history::{Effect, FaultScope};
+
+use crate::engine::State;
+use crate::fleet::Fleet;
+
+/// A fault that takes its victims out of service.
+pub(crate) struct Limited<'a> {
+    pub(crate) fault: Box<dyn Fault + 'a>,
+    pub(crate) fleet: &'a Fleet,
+    pub(crate) min_ready: usize,
+    /// Whether it hits one victim at a time.
+    pub(crate) is_rolling: bool,
+    pub(crate) claimed: Vec<usize>,
+}
+
+impl Fault for Limited<'_> {
+    fn set_up(&mut self) -> Result<String, FaultError> {
+        let target = self.fault.set_up()?;
+        let victims: Vec<usize> = self
+            .fault
+            .scope()
+            .victims
+            .iter()
+            .filter_map(|victim| self.fleet.index(&victim.node))
+            .collect();
+        let (instances, mut notes) = (self.fleet.instances(), self.fleet.notes());
+        let ready = (0..notes.len())
+            .filter(|node| instances[*node].state == State::Healthy && notes[*node].claims == 0);
+        let left = if self.is_rolling {
+            ready.count().saturating_sub(1)
+        } else {
+            ready.filter(|node| !victims.contains(node)).count()
+        };
+        if left < self.min_ready {
+            return Err(FaultError(format!(
+                "it would leave {left} pod(s) ready, and `min_ready = {}` must stay",
+                self.min_ready
+            )));
+        }
+        for node in &victims {
+            notes[*node].claims += 1;
+        }
+        self.claimed = victims;
+        Ok(target)
+    }
+
+    fn scope(&self) -> FaultScope {
+        self.fault.scope()
+    }
+
+    fn inject(&mut self) -> Result<(), FaultError> {
+        self.fault.inject()
+    }
+
+    fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
+        self.fault.confirm_effect()
+    }
+
+    fn recover(&mut self) -> Result<(), FaultError> {
+        self.fault.recover()
+    }
+
+    fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
+        self.fault.confirm_recovery()
+    }
+
+    fn clean_up(&mut self) -> Result<(), FaultError> {
+        let cleaned = self.fault.clean_up();
+        for node in self.claimed.drain(..) {
+            self.fleet.notes()[node].claims -= 1;
+        }
+        cleaned
+    }
+}

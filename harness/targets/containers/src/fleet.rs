@@ -1,0 +1,175 @@
+//! The containers of a trial, the agents beside them, and what faults have done to each.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::time::{Duration, Instant};
+
+use tally_cluster::{CommandOutput, Nodes};
+use tokio::runtime::Handle;
+
+use crate::agent::Agent;
+use crate::command::{last_lines, run, run_in_time};
+use crate::engine::{Engine, Instance};
+use crate::lock;
+
+/// What Tally knows of a node beyond what the engine says.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Notes {
+    /// A fault has killed or paused it.
+    pub(crate) is_down: bool,
+    /// A fault has ended it, and the engine has not started it again. That is not the service's doing.
+    pub(crate) awaits_start: bool,
+    pub(crate) is_retired: bool,
+    /// How many active faults take it out of service.
+    pub(crate) claims: usize,
+    /// The last start that Tally expected; none if it did not run when the load began.
+    pub(crate) incarnation: Option<String>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Fleet {
+    pub(crate) engine: Box<dyn Engine>,
+    pub(crate) names: Vec<String>,
+    /// Why Tally itself could not reach a node.
+    pub(crate) broken: OnceLock<String>,
+    /// Packets that agents dropped although no fault asked for it.
+    pub(crate) overflows: AtomicU64,
+    pub(crate) runtime: Handle,
+    notes: Mutex<Vec<Notes>>,
+    /// By machine.
+    agents: Mutex<BTreeMap<String, Arc<OnceLock<Result<Arc<Agent>, String>>>>>,
+    last_id: AtomicU64,
+}
+
+impl Fleet {
+    pub(crate) fn new(engine: Box<dyn Engine>, names: Vec<String>, runtime: Handle) -> Self {
+        Self {
+            notes: Mutex::new(vec![Notes::default(); names.len()]),
+            engine,
+            names,
+            runtime,
+            broken: OnceLock::new(),
+            overflows: AtomicU64::new(0),
+            agents: Mutex::default(),
+            last_id: AtomicU64::new(0),
+        }
+    }
+
+    pub(crate) fn notes(&self) -> MutexGuard<'_, Vec<Notes>> {
+        lock(&self.notes)
+    }
+
+    pub(crate) fn index(&self, name: &str) -> Option<usize> {
+        self.names.iter().position(|known| known == name)
+    }
+
+    pub(crate) fn instances(&self) -> Vec<Instance> {
+        (0..self.names.len())
+            .map(|node| self.engine.instance(node))
+            .collect()
+    }
+
+    /// An id for a fault in an agent.
+    pub(crate) fn next_id(&self) -> u64 {
+        self.last_id.fetch_add(1, Ordering::Relaxed)
+    }
+
+    /// The agent that serves `instance`. The first call for a machine starts it.
+    pub(crate) fn agent(
+        &self,
+        instance: &Instance,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<Arc<Agent>, String> {
+        let machine = instance.machine.as_ref().ok_or("the node is on no machine")?;
+        let slot = Arc::clone(lock(&self.agents).entry(machine.clone()).or_default());
+        let start = || {
+            let started = self
+                .engine
+                .agent(machine, is_cancelled)
+                .and_then(|command| Agent::start(command, &self.runtime));
+            started.map_err(|why| format!("the node agent does not start: {why}"))
+        };
+        slot.get_or_init(start).clone()
+    }
+
+    /// The agents that have been started.
+    pub(crate) fn agents(&self) -> Vec<Arc<Agent>> {
+        lock(&self.agents)
+            .values()
+            .filter_map(|slot| slot.get()?.clone().ok())
+            .collect()
+    }
+
+    /// Adds the new lines of a node's log to its file in `logs`, and returns that.
+    pub(crate) fn save_log(&self, node: usize, logs: &Path) -> Option<PathBuf> {
+        let (file, instance) = (
+            logs.join(format!("{}.log", self.names[node])),
+            self.engine.instance(node),
+        );
+        let mut log = std::fs::read(&file).unwrap_or_default();
+        for mut command in self.engine.logs(&instance) {
+            if let Some(output) = run_in_time(&mut command)
+                .ok()
+                .filter(|output| output.status.success())
+            {
+                log.extend_from_slice(&tally_secrets::mask_bytes(
+                    &[output.stdout, output.stderr].concat(),
+                ));
+            }
+        }
+        let mut lines: Vec<&[u8]> = log.split_inclusive(|byte| *byte == b'\n').collect();
+        lines.sort_unstable();
+        lines.dedup();
+        std::fs::create_dir_all(logs)
+            .and_then(|()| std::fs::write(&file, lines.concat()))
+            .ok()?;
+        Some(file)
+    }
+}
+
+impl Nodes for Fleet {
+    fn is_running(&self, node: usize) -> bool {
+        !self.notes()[node].is_down
+    }
+
+    fn retire(&self, node: usize) {
+        self.notes()[node].is_retired = true;
+    }
+
+    fn has_label(&self, node: usize, label: &str) -> bool {
+        let labels = self.engine.instance(node).labels;
+        label
+            .split_once('=')
+            .is_some_and(|(key, value)| labels.get(key).is_some_and(|found| found == value))
+    }
+
+    fn exec(
+        &self,
+        node: usize,
+        command: &[String],
+        timeout: Duration,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<CommandOutput, String> {
+        let (begun, mut exec) = (Instant::now(), self.engine.exec(&self.engine.instance(node)));
+        let output = run(exec.args(command), &|| {
+            begun.elapsed() > timeout || is_cancelled()
+        })?;
+        if output.status.success() {
+            return Ok(CommandOutput::Success(
+                String::from_utf8_lossy(&output.stdout).into_owned(),
+            ));
+        }
+        let lines = last_lines(&[&output.stdout[..], &output.stderr].concat());
+        let why = format!(
+            "the command ended with {}: {lines}",
+            tally_supervisor::describe_exit(output.status)
+        );
+        if self.engine.has_run(&output) {
+            Ok(CommandOutput::Failure(why))
+        } else {
+            Err(why)
+        }
+    }
+}

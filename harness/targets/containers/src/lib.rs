@@ -1,0 +1,23 @@
+//! Nodes in containers, whether Compose or Kubernetes runs them.
+//!
+//! An [`Engine`] says where each node is. Everything else is shared: `relay.rs` gives each port of a node a local one that outlives
+//! its restarts, and one *node agent* on each machine enters the containers to reach them and to inject faults.
+
+mod agent;
+mod command;
+mod compose;
+mod deployment;
+mod engine;
+mod fault;
+mod fleet;
+mod relay;
+
+pub use agent::{build_image, serve};
+pub use command::output;
+pub use compose::{ComposeTarget, compose_services, compose_version, describe_compose};
+pub use deployment::deploy;
+pub use engine::{Engine, Instance, State, enters_containers};
+
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

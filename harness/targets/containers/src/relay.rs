@@ -1,0 +1,171 @@
+//! A local port for a port of a node. It follows the node through restarts, and refuses connections while the node does.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::sync::Notify;
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{sleep, timeout};
+
+use crate::agent::Tunnel;
+use crate::fleet::Fleet;
+
+/// How often a port that refuses is tried.
+const RETRY: Duration = Duration::from_millis(50);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const BACKLOG: u32 = 4096;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Destination {
+    Node(usize, u16),
+    Balancer(SocketAddr),
+}
+
+enum Upstream {
+    Direct(TcpStream),
+    Tunnel(Tunnel),
+}
+
+struct Relay {
+    fleet: Arc<Fleet>,
+    to: Destination,
+    refused: Notify,
+}
+
+/// Listens on `port` as long as the fleet's runtime lives.
+pub(crate) fn open(fleet: &Arc<Fleet>, port: u16, to: Destination) -> io::Result<()> {
+    let _inside = fleet.runtime.enter();
+    let relay = Arc::new(Relay {
+        fleet: Arc::clone(fleet),
+        to,
+        refused: Notify::new(),
+    });
+    let listener = listen(port)?;
+    tokio::spawn(async move {
+        if let Err(error) = relay.serve(listener, port).await {
+            relay
+                .fleet
+                .broken
+                .get_or_init(|| format!("local port {port}: {error}"));
+        }
+    });
+    Ok(())
+}
+
+fn listen(port: u16) -> io::Result<TcpListener> {
+    let socket = TcpSocket::new_v4()?;
+    socket.set_reuseaddr(true)?;
+    socket.set_nodelay(true)?;
+    socket.bind((Ipv4Addr::LOCALHOST, port).into())?;
+    socket.listen(BACKLOG)
+}
+
+impl Relay {
+    async fn serve(self: &Arc<Self>, mut listener: TcpListener, port: u16) -> io::Result<()> {
+        loop {
+            tokio::select! {
+                accepted = listener.accept() => {
+                    tokio::spawn(Arc::clone(self).pass(accepted?.0));
+                    continue;
+                }
+                () = self.refused.notified() => {}
+            }
+            // A refusal tells the client that its request was not sent, which a reset does not. Closing alone would leave the port
+            // open in a child process that is just being started.
+            rustix::net::shutdown(&listener, rustix::net::Shutdown::Both)?;
+            drop(listener);
+            self.until_accepted().await;
+            listener = listen(port)?;
+        }
+    }
+
+    /// The tries overlap, because one to an address that is gone takes long to fail.
+    async fn until_accepted(self: &Arc<Self>) {
+        let mut tries = JoinSet::new();
+        loop {
+            let relay = Arc::clone(self);
+            tries.spawn(async move { relay.dial().await.is_some() });
+            let pause = sleep(RETRY);
+            let any_accepted = async {
+                while let Some(tried) = tries.join_next().await {
+                    if matches!(tried, Ok(true)) {
+                        return true;
+                    }
+                }
+                false
+            };
+            tokio::select! {
+                true = any_accepted => return,
+                () = pause => {}
+            }
+        }
+    }
+
+    async fn pass(self: Arc<Self>, mut client: TcpStream) {
+        match self.dial().await {
+            Some(Upstream::Tunnel(tunnel)) => return tunnel.join(client).await,
+            Some(Upstream::Direct(mut server)) => {
+                if tokio::io::copy_bidirectional(&mut client, &mut server)
+                    .await
+                    .is_ok()
+                {
+                    return;
+                }
+                let _closes_anyway = server.set_zero_linger();
+            }
+            // A balancer may send the next connection to a node that accepts it.
+            None if matches!(self.to, Destination::Balancer(_)) => {}
+            None => self.refused.notify_waiters(),
+        }
+        let _closes_anyway = client.set_zero_linger();
+    }
+
+    /// None if the node does not accept a connection. Tally's own failure is noted.
+    async fn dial(&self) -> Option<Upstream> {
+        self.try_dial()
+            .await
+            .map_err(|why| self.fleet.broken.get_or_init(|| why))
+            .ok()?
+    }
+
+    async fn try_dial(&self) -> Result<Option<Upstream>, String> {
+        let (instance, port) = match self.to {
+            Destination::Node(node, port) => (self.fleet.engine.instance(node), port),
+            Destination::Balancer(address) => {
+                let agent = self.fleet.agents().pop().ok_or("there is no node agent")?;
+                return Ok(agent.dial(String::new(), address).await?.map(Upstream::Tunnel));
+            }
+        };
+        if let Some(address) = instance.direct {
+            let socket = TcpSocket::new_v4().and_then(|socket| socket.set_nodelay(true).map(|()| socket));
+            let connecting = socket
+                .map_err(|error| error.to_string())?
+                .connect((address, port).into());
+            return match timeout(CONNECT_TIMEOUT, connecting).await {
+                Ok(Err(error)) if error.kind() == io::ErrorKind::AddrNotAvailable => Err(error.to_string()),
+                connected => Ok(connected.ok().and_then(Result::ok).map(Upstream::Direct)),
+            };
+        }
+        let loopback = instance.shares_network.then_some(Ipv4Addr::LOCALHOST.into());
+        let Some(address) = instance
+            .addresses
+            .first()
+            .copied()
+            .or(loopback)
+            .filter(|_| instance.machine.is_some())
+        else {
+            return Ok(None);
+        };
+        let (fleet, sandbox) = (Arc::clone(&self.fleet), instance.sandbox.clone());
+        let agent = spawn_blocking(move || fleet.agent(&instance, &|| false))
+            .await
+            .map_err(|error| error.to_string())??;
+        Ok(agent
+            .dial(sandbox, (address, port).into())
+            .await?
+            .map(Upstream::Tunnel))
+    }
+}

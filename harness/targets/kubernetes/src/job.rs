@@ -1,0 +1,104 @@
+//! A Job of Tally's own: creates it, waits for its pods, and deletes it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{DeleteParams, DynamicObject, PostParams};
+use kube::{Api, ResourceExt as _};
+use serde_json::Value;
+use tally_kubernetes::{Change, in_time, watch_objects};
+
+use crate::pods;
+use crate::server::Server;
+
+/// Interval for polling whether the run was interrupted.
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// How long the pods may take to run.
+const START: Duration = Duration::from_mins(2);
+
+#[derive(Debug)]
+pub(crate) struct Job {
+    name: String,
+    namespace: String,
+    jobs: Api<DynamicObject>,
+    pods: Api<Pod>,
+    runtime: tokio::runtime::Handle,
+}
+
+impl Job {
+    pub(crate) fn create(server: &Server, namespace: &str, job: Value) -> Result<Self, String> {
+        let jobs = server.objects(namespace, ["batch", "v1", "Job", "jobs"]);
+        let job = serde_json::from_value(job).map_err(|error| error.to_string())?;
+        let made = server.call(
+            "create the Job of the agents",
+            jobs.create(&PostParams::default(), &job),
+        );
+        Ok(Self {
+            name: made.map_err(|error| error.to_string())?.name_any(),
+            namespace: namespace.to_owned(),
+            jobs,
+            pods: Api::namespaced(server.client.clone(), namespace),
+            runtime: server.runtime.handle().clone(),
+        })
+    }
+
+    pub(crate) fn delete(self) -> Result<(), String> {
+        let (call, parameters) = (format!("delete job {}", self.name), DeleteParams::background());
+        match self
+            .runtime
+            .block_on(in_time(call, self.jobs.delete(&self.name, &parameters)))
+        {
+            Err(error) if error.code() != Some(404) => Err(error.to_string()),
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns the names of its pods once all are running.
+    pub(crate) fn until_running(
+        &self,
+        agents: u32,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<BTreeSet<String>, String> {
+        self.runtime.block_on(self.watch(agents, is_cancelled))
+    }
+
+    async fn watch(&self, agents: u32, is_cancelled: &dyn Fn() -> bool) -> Result<BTreeSet<String>, String> {
+        let (mut watch, mut running) = (
+            watch_objects(self.pods.clone(), &format!("job-name={}", self.name)),
+            BTreeSet::new(),
+        );
+        let until = tokio::time::Instant::now() + START;
+        let mut why = format!(
+            "not all pods ran within {START:?}; `kubectl -n {} get events` may say why",
+            self.namespace
+        );
+        while tokio::time::Instant::now() < until {
+            if is_cancelled() {
+                return Err("the run was interrupted".to_owned());
+            }
+            let Ok(changes) = tokio::time::timeout(POLL_INTERVAL, watch.next()).await else {
+                continue;
+            };
+            let Some(changes) = changes else { break };
+            for change in changes {
+                let Change::Applied(pod) = change else {
+                    return Err("a pod was deleted".to_owned());
+                };
+                let pod = pods::state(&pod);
+                if pod.started {
+                    running.insert(pod.name);
+                } else if pod.stuck.starts_with("Unschedulable") {
+                    // The cluster may be adding a node.
+                    why = pod.stuck;
+                } else if !pod.stuck.is_empty() {
+                    return Err(pod.stuck);
+                }
+            }
+            if running.len() == agents as usize {
+                return Ok(running);
+            }
+        }
+        Err(why)
+    }
+}
