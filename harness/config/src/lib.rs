@@ -64,8 +64,8 @@ pub use schema::schema;
 pub use scheme::Scheme;
 pub use service::client::TlsMode;
 pub use service::client::{Client, DRIVER_PORT_VARIABLE};
-pub use service::model::{ModelSpec, OperationSpec, has_placeholder};
 pub use service::containers::{API_SERVER, Compose};
+pub use service::model::{ModelSpec, OperationSpec, has_placeholder};
 pub use service::program::{PortName, PortNames};
 pub use service::{Block, Branch, COUNTERS, Capture, Effect, Flow, MAX_PASSES, Repeat, Scenario, Step};
 pub use service::{

@@ -4,12 +4,14 @@
 //! and exits.
 
 mod client;
+mod holder;
 mod image;
 mod processes;
 mod protocol;
 mod server;
 
 pub(crate) use client::{Agent, RoundTrips};
+pub use holder::POD_VARIABLE;
 pub use image::build_image;
 pub(crate) use protocol::{Call, Tunnel};
 pub use server::serve;

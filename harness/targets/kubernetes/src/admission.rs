@@ -34,7 +34,8 @@ pub(crate) fn pod(image: &str, is_privileged: bool) -> Value {
             "hostPID": is_privileged, "hostNetwork": is_privileged,
             "tolerations": is_privileged.then(|| json!([{ "operator": "Exists" }])),
             "containers": [{
-                "name": "tally", "image": image, "args": ["serve", "node-agent"], "stdin": true, "stdinOnce": true,
+                "name": "tally", "image": image, "args": ["serve", "node-agent"],
+                "env": [{ "name": tally_container_target::POD_VARIABLE, "valueFrom": { "fieldRef": { "fieldPath": "metadata.uid" } } }],
                 "resources": { "requests": { "cpu": "100m", "memory": "32Mi" }, "limits": { "cpu": "2", "memory": "1Gi" } },
                 "securityContext": security,
             }],

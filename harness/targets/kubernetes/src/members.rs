@@ -196,7 +196,18 @@ impl Engine for Members {
         let pod = self
             .agents
             .start(&self.server, &self.namespace, machine, is_cancelled)?;
-        let (_, mut command) = tally_agents::attach(&self.server.context, &self.namespace, &pod);
+        let mut command = Command::new("kubectl");
+        command.args(["--context", &self.server.context, "--namespace", &self.namespace]);
+        command.args([
+            "exec",
+            "--stdin",
+            "--container=tally",
+            &pod,
+            "--",
+            "/tally",
+            "serve",
+            "node-agent",
+        ]);
         command.process_group(0);
         Ok(command)
     }

@@ -7,7 +7,7 @@ use k8s_openapi::api::authorization::v1::{
 use kube::Api;
 use kube::api::PostParams;
 use kube::config::Kubeconfig;
-use tally_config::{NodeCall, Service, Workload, WorkloadKind, WorkloadName};
+use tally_config::{Service, Workload, WorkloadKind, WorkloadName};
 use tally_core::{NetworkFault, PodFault, Primitive};
 use tally_kubernetes::{RELIST, in_time};
 use tally_trial::TrialError;
@@ -193,7 +193,7 @@ pub(crate) fn query(
     in_cluster: bool,
 ) -> Result<Vec<Permission>, TrialError> {
     if !service.running.is_empty() {
-        return of_pods(server, service, workload, faults);
+        return of_pods(server, workload, faults);
     }
     let keda = workload.changes_autoscaler() && discovery::involves_keda(server, service, workload);
     let restores_size =
@@ -210,17 +210,12 @@ pub(crate) fn query(
 /// The permissions for pods that are nodes, and whether their namespace admits the node agent.
 fn of_pods(
     server: &Server,
-    service: &Service,
     workload: &Workload,
     faults: &[Primitive],
 ) -> Result<Vec<Permission>, TrialError> {
     const AGENT: &str = "for the node agent";
-    let mut actions = service
-        .nodes()
-        .flat_map(|node| node.roles.iter().map(|(_, probe)| probe).chain(&node.setup));
-    let has_commands = actions.any(|action| matches!(action.call, NodeCall::Command(_)));
     let kind = workload.object.kind;
-    let all: [(bool, Need); 10] = [
+    let all: [(bool, Need); 9] = [
         (
             kind != WorkloadKind::Pods,
             (&["get"], "apps", kind.plural(), "to read the workload"),
@@ -236,12 +231,8 @@ fn of_pods(
             ),
         ),
         (true, (&["create", "delete"], "batch", "jobs", AGENT)),
-        (true, (&["get", "create"], "", "pods/attach", AGENT)),
+        (true, (&["get", "create"], "", "pods/exec", AGENT)),
         (true, (&["get"], "", "pods/log", "to collect logs")),
-        (
-            has_commands,
-            (&["get", "create"], "", "pods/exec", "to run commands in its pods"),
-        ),
         (
             workload.service.is_some(),
             (&["get"], "", "services", "to find its Service"),

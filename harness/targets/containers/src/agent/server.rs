@@ -18,12 +18,11 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
+use super::holder;
 use super::processes::{self, Networks};
 use super::protocol::{Call, Failure, HEADER, SILENCE, Tunnel, WINDOWS, decode};
 use crate::lock;
 
-/// How long Tally may take to attach.
-const ATTACH_TIMEOUT: Duration = Duration::from_mins(1);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// More connections than a load may have.
 const MAX_CONNECTIONS: usize = 1 << 15;
@@ -69,10 +68,11 @@ pub fn serve() -> Result<(), String> {
 }
 
 async fn accept(server: &Arc<Server>) -> Result<(), Failure> {
-    let input = pipe::Receiver::from_owned_fd(io::stdin().as_fd().try_clone_to_owned()?)?;
+    let Ok(input) = pipe::Receiver::from_owned_fd(io::stdin().as_fd().try_clone_to_owned()?) else {
+        return holder::hold().await;
+    };
     let output = pipe::Sender::from_owned_fd(io::stdout().as_fd().try_clone_to_owned()?)?;
-    // What it wrote before Tally has attached would be lost.
-    timeout(ATTACH_TIMEOUT, input.readable()).await??;
+    let mut released = tokio::spawn(holder::released());
     let mut terminate = signal(SignalKind::terminate())?;
     let handshake = h2::server::Builder::new()
         .initial_window_size(WINDOWS[0])
@@ -85,6 +85,7 @@ async fn accept(server: &Arc<Server>) -> Result<(), Failure> {
         let next = tokio::select! {
             next = timeout(SILENCE, connection.accept()) => next?,
             _ = terminate.recv() => None,
+            _ = &mut released => None,
         };
         let Some(Ok((request, respond))) = next else {
             return Ok(());
