@@ -94,6 +94,16 @@ pub(crate) struct Stalled {
 }
 
 impl Stalled {
+    /// Keeps a segment that was lost at random in place of the one before, which may have got through since. A sender that is backing
+    /// off sends only its first missing segment.
+    pub(crate) fn replace(&mut self, path: Path, segment: Segment, frame: &[u8]) {
+        let earlier = self
+            .packets
+            .remove(&(path.from, path.flow, segment.is_bare_ack()));
+        self.bytes -= earlier.map_or(0, |(_, packet)| packet.size());
+        self.offer(path, segment, frame);
+    }
+
     /// Keeps a dropped segment if it is one of those two. Without room, its connection is left to TCP's own retransmission.
     pub(crate) fn offer(&mut self, path: Path, segment: Segment, frame: &[u8]) {
         let key = (path.from, path.flow, segment.is_bare_ack());

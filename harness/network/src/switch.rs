@@ -92,7 +92,11 @@ impl<W: Wires> Switch<W> {
                 self.overflows += u64::from(!self.delayed.push(due, packet));
             }
             Some(_) => self.deliver(path, frame),
-            None => {}
+            None => {
+                if let Some(segment) = segment.filter(|_| !path.is_probe()) {
+                    self.stalled.replace(path, segment, frame);
+                }
+            }
         }
     }
 
@@ -140,7 +144,11 @@ impl<W: Wires> Switch<W> {
     pub(crate) fn heal(&mut self, id: u64) -> Option<BTreeMap<(usize, usize), Counts>> {
         let fault = self.faults.remove(&id)?;
         let held = match fault.action {
-            Action::Slow(_) => self.delayed.take(Duration::MAX, |path| fault.affects(path)),
+            Action::Slow(_) => {
+                let mut held = self.stalled.take(|path| fault.affects(path));
+                held.extend(self.delayed.take(Duration::MAX, |path| fault.affects(path)));
+                held
+            }
             Action::Cut => self.stalled.take(|path| {
                 !self
                     .faults

@@ -204,3 +204,26 @@ fn an_undeclared_port_stays_with_its_first_listener_unless_nodes_are_separate_ho
         assert_eq!([1, 0].map(connect), receivers);
     }
 }
+
+#[test]
+fn the_last_segment_that_was_lost_arrives_when_the_loss_ends() {
+    let mut switch = switch(&[Action::Slow(Slow {
+        loss: 1.0,
+        ..Slow::default()
+    })]);
+    let flow = Flow {
+        protocol: TCP,
+        source: ([127, 0, 0, 1], 40_000).into(),
+        destination: ([127, 0, 0, 1], 81).into(),
+    };
+    for sequence in [1, 2] {
+        switch.receive(
+            MS,
+            0,
+            &mut empty_segment(&flow, ACK | crate::packet::FIN, sequence, 0),
+        );
+    }
+    assert!(switch.wires.is_empty());
+    switch.heal(1);
+    assert_eq!(switch.wires, [2]);
+}
