@@ -326,3 +326,41 @@ fn find_rate_scales_the_iterations_of_a_scenario() {
     );
     assert_eq!(targets(&server, "/a").len(), targets(&server, "/b").len());
 }
+
+#[test]
+fn what_the_measure_phase_did_not_see_is_no_pass() {
+    let late = "steps = [{ request = '/a', think = '1200ms' }, { request = '/b' }]";
+    let polls =
+        "rate = '5/s'\nsteps = [{ request = '/a', until = \"body == 'done'\", repeat = 99, think = '1s' }]";
+    for (load, text) in [
+        (format!("rate = '5/s'\n{late}"), "it was reached only later"),
+        (format!("iterations = 1\n{late}"), "outlasted the measure phase"),
+        (polls.to_owned(), "reached its end"),
+    ] {
+        let phases = [
+            "--set",
+            "phases.measure=1s",
+            "--set",
+            "phases.drain=4s",
+            "--set",
+            "phases.warmup=0s",
+        ];
+        says(&run(&Sandbox::new(), &shop(), &load, &phases).expect(3), text);
+    }
+}
+
+#[test]
+fn polls_do_not_dilute_a_tolerance_and_text_meets_no_condition_on_json() {
+    for load in [
+        "tolerate = '50%'\nsteps = [{ request = '/a', check = 'size > 0', until = \"body == 'done'\", repeat = 9 }]",
+        "steps = [{ request = '/a', metric.ok = \"!json('$.errors')\" }]\n[[expect]]\nthat = 'rate(metric.ok) > 50%'",
+    ] {
+        run(
+            &Sandbox::new(),
+            &shop(),
+            &format!("iterations = 3\n{load}"),
+            UNHURRIED,
+        )
+        .expect_of_run(1);
+    }
+}

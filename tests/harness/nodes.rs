@@ -209,3 +209,33 @@ fn requests_follow_a_slot_while_it_is_migrated() {
         "{said}"
     );
 }
+
+#[test]
+fn a_service_that_stays_down_after_a_one_way_change_is_not_accused() {
+    if installed(&["redis-server"]) {
+        let said = run(
+            &PROMOTE[..PROMOTE.rfind("[[fault]]").unwrap()].replace("drain = \"5s\"", "drain = \"1s\""),
+            3,
+        );
+        assert!(said.contains("INCONCLUSIVE"), "{said}");
+    }
+}
+
+#[test]
+fn a_model_goes_to_its_shard_and_is_not_tested_by_a_fault_on_another() {
+    if installed(&["redis-server", "redis-cli"]) {
+        let cluster = CLUSTER[..CLUSTER.find("[[load]]").unwrap()]
+            .replace("\"12s\"", "\"3s\"")
+            .replace("\"1500\"", "\"15000\"");
+        let rest = "[[load]]\nname = 'kv'\nmodel = 'counter'\nrate = '50/s'\nadd = 'INCR x{b}{{ key }}'\nread = 'GET x{b}{{ key }}'\n\
+            [[fault]]\nname = 'crash'\nkind = 'kill'\nprogram = 'redis-1'\nat = '1s'\nfor = '1s'";
+        let said = run(&(cluster + rest), 3)
+            .split_whitespace()
+            .collect::<Vec<_>>()
+            .join(" ");
+        assert!(
+            said.contains("a shard that had no key") && !said.contains("connection refused"),
+            "{said}"
+        );
+    }
+}

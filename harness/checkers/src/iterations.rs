@@ -1,5 +1,7 @@
 //! Requires that the users did what the experiment says: all their iterations, and each to its end.
 
+use std::collections::BTreeMap;
+
 use tally_history::{CheckResult, Coverage, Doubt, Ending, Line, RequestRecord, Result};
 
 use crate::checker::{Checker, Trial};
@@ -10,6 +12,8 @@ use crate::report::CheckReport;
 pub(crate) struct Iterations {
     /// By load: those that reached their end.
     ended: Vec<u64>,
+    /// By load: when the last request of any iteration was due.
+    latest: BTreeMap<usize, u64>,
     stuck: Finding,
     /// When the last of their requests ended.
     last: u64,
@@ -43,6 +47,23 @@ impl Iterations {
                 );
                 return doubt(cause, "lengthen `phases.measure`, which is their time limit");
             }
+            let Some(&latest) = self.latest.get(&index) else {
+                continue;
+            };
+            if ended == 0 {
+                let cause = format!("no iteration of the load `{}` reached its end", load.name);
+                return doubt(
+                    cause,
+                    "look for a loop that never ends with `tally run --once`, or lengthen the phases",
+                );
+            }
+            if load.iterations.is_some() && trial.contract.measure_end.is_some_and(|end| end <= latest) {
+                let cause = format!(
+                    "the iterations of the load `{}` outlasted the measure phase",
+                    load.name
+                );
+                return doubt(cause, "lengthen `phases.measure`, which is their time limit");
+            }
         }
         let is_fixed = !loads.is_empty() && loads.iter().all(|load| load.iterations.is_some());
         // A read-back tests a fault without any load.
@@ -70,6 +91,8 @@ impl Checker for Iterations {
         self.last = self
             .last
             .max(done.timing.done.or(done.timing.gave_up).unwrap_or(0));
+        let latest = self.latest.entry(load).or_default();
+        *latest = op.intended.max(*latest);
         match iteration.ending {
             Ending::Completed | Ending::Failed => self.ended[load] += 1,
             Ending::Stuck => self.stuck.note(op.id, || done.reason.clone().unwrap_or_default()),

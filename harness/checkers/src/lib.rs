@@ -26,6 +26,7 @@ mod model;
 mod registry;
 mod report;
 mod responses;
+mod shards;
 
 pub use checker::{AuditLimit, Checker, DEFAULT_AUDIT, OpLines, Options, Trial, quoted, step};
 pub use export::{Exported, exports};

@@ -6,7 +6,7 @@ use tally_history::{
 
 use crate::checker::{Checker, Options, Trial};
 use crate::report::CheckReport;
-use crate::{availability, durability, iterations, model, responses};
+use crate::{availability, durability, iterations, model, responses, shards};
 
 /// Creates a checker for one trial.
 pub type NewChecker = fn(&Trial<'_>) -> Result<Box<dyn Checker>>;
@@ -32,6 +32,7 @@ impl Default for Registry {
         Self {
             checkers: vec![
                 new_checker::<iterations::Iterations>,
+                new_checker::<shards::Shards>,
                 responses::new,
                 new_checker::<availability::Availability>,
                 new_checker::<durability::Durability>,

@@ -24,6 +24,7 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
             vec![Window::ALWAYS]
         },
         checked: tolerance::Tolerances::new(&trial.contract.loads),
+        measure_end: trial.contract.measure_end,
         ..Responses::default()
     }))
 }
@@ -42,6 +43,7 @@ fn disturbance(fault: &FaultRecord) -> Option<Window> {
 #[derive(Clone, Copy, Debug, Default)]
 struct StepCounts {
     sent: u64,
+    sent_before_drain: u64,
     succeeded: u64,
     sent_outside_faults: u64,
     succeeded_outside_faults: u64,
@@ -50,6 +52,7 @@ struct StepCounts {
 #[derive(Debug, Default)]
 struct Responses {
     faults: Vec<Window>,
+    measure_end: Option<u64>,
     /// By load and step.
     steps: BTreeMap<(usize, usize), StepCounts>,
     /// Error responses that failed a check during a fault.
@@ -91,6 +94,7 @@ impl Responses {
         let (is_ok, is_outside) = (done.outcome == Outcome::Ok, self.is_outside_faults(op, done));
         let counts = self.steps.entry((op.load.into(), step.into())).or_default();
         counts.sent += 1;
+        counts.sent_before_drain += u64::from(self.measure_end.is_none_or(|end| op.intended < end));
         counts.succeeded += u64::from(is_ok);
         counts.sent_outside_faults += u64::from(is_outside);
         counts.succeeded_outside_faults += u64::from(is_ok && is_outside);
@@ -122,6 +126,12 @@ impl Responses {
                         succeeded_outside_faults: 0,
                         ..
                     } => (" outside the faults", FAILING),
+                    StepCounts {
+                        sent_before_drain: 0, ..
+                    } if !load.optional_steps.contains(&(step as u16)) => (
+                        " in the measure phase",
+                        "it was reached only later: lengthen `phases.measure`",
+                    ),
                     _ => {
                         measured += 1;
                         continue;

@@ -153,6 +153,7 @@ fn run_one(
             ..injection.record()
         },
     };
+    record.aftermath.one_way = spec.kind.is_one_way();
     roles::annotate(&mut record, &spec.selector, &nodes);
     if let Some(role) = on.role {
         record.role = role(&spec.selector);

@@ -14,6 +14,9 @@ pub struct Aftermath {
     /// Whether the `proof` of a fault of commands still held although its `undo` succeeded.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub outlasted_undo: bool,
+    /// Whether it changed the system for the rest of the trial.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub one_way: bool,
     /// The nodes that it killed for good.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub retired: Vec<String>,

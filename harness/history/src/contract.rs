@@ -14,6 +14,12 @@ pub struct Contract {
     /// The names of the nodes that take load; empty without a cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<String>,
+    /// The shard of each node, if each has only some of the keys.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shards: Vec<Option<usize>>,
+    /// When the measure phase ends. Expectations do not cover the requests that are due later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub measure_end: Option<u64>,
     /// Where the load went, without credentials.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub url: String,

@@ -84,6 +84,11 @@ impl FaultRecord {
         recovered.is_some_and(|effect| effect.evidence == Self::NO_OUTAGE)
     }
 
+    /// Whether it is an operator's action, which need not harm the node that it runs on.
+    pub const fn is_step(&self) -> bool {
+        self.aftermath.one_way && self.aftermath.retired.is_empty()
+    }
+
     /// A planned fault that has not begun. Times are nanoseconds since the start of the trial.
     pub fn planned(name: &str, kind: &str, role: impl Into<String>, at: u64, duration: u64) -> Self {
         Self {

@@ -55,7 +55,15 @@ pub(crate) fn of_fault(fault: &FaultRecord) -> Window {
     let from = seen(&fault.effective)
         .or(fault.requested)
         .unwrap_or(fault.planned);
-    let ended = seen(&fault.healed).max(seen(&fault.recovered));
+    // A change that is never undone explains an outage for as long as that lasts.
+    let failing = fault
+        .failing_by_load
+        .values()
+        .max()
+        .filter(|_| fault.aftermath.one_way);
+    let ended = seen(&fault.healed)
+        .max(seen(&fault.recovered))
+        .max(failing.map(|last| last + 1));
     let to = ended
         .unwrap_or(fault.planned.saturating_add(fault.duration))
         .max(from);

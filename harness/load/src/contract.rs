@@ -28,6 +28,7 @@ pub fn contract(experiment: &Experiment, service: &Service, plan: &Plan) -> Cont
         nodes: service.routed_nodes(),
         initial: initial_state(service),
         has_coverage: true,
+        measure_end: Some(plan.measure_end()),
         planned_faults: plan.faults.len(),
         startup_fault: startup_fault(experiment).map(str::to_owned),
         outage_limit: is_direct.then(|| tally_base::nanos(plan.phases.drain.max(MIN_OUTAGE_LIMIT))),

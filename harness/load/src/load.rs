@@ -157,6 +157,7 @@ impl Load for ServiceLoad<'_> {
     fn prepare(&self, clock_uncertainty: Option<u64>) -> Result<(), TrialError> {
         let contract = Contract {
             clock_uncertainty,
+            shards: self.client.nodes.shards(),
             url: self.client.url.to_string(),
             ..contract(self.trial.experiment, &self.client.service, self.trial.plan)
         };

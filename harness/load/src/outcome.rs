@@ -196,6 +196,13 @@ fn responded(
         done.failed_check = failed_status_check(load, response, request, values);
     }
     let (cause, mut reason) = match objection {
+        // A correct Redis Cluster says this to a client that does not know all its nodes.
+        Objection::Status if matches!(tally_clients::error_code(response), Some("MOVED" | "ASK")) => (
+            Cause::Undecided,
+            format!(
+                "{status} was not followed; make all nodes of the cluster part of the target, and keep the keys of a request in one slot"
+            ),
+        ),
         Objection::Status => (Cause::Status, format!("the status is {status}")),
         Objection::SignIn(page) => (
             Cause::Status,

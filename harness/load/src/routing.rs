@@ -56,6 +56,16 @@ impl RoutingTable {
         self.membership.shards.get()?.shard_of(index)
     }
 
+    /// The shard of each target; empty unless they are a Redis Cluster.
+    pub(crate) fn shards(&self) -> Vec<Option<usize>> {
+        let of_all = |shards: &Arc<Shards>| {
+            (0..self.targets.len())
+                .map(|node| shards.shard_of(node))
+                .collect()
+        };
+        self.membership.shards.get().map_or_else(Vec::new, of_all)
+    }
+
     /// Warns of the nodes of a Redis Cluster that redirects may name, and that are not targets.
     pub(crate) fn warning(&self) -> Option<(String, String)> {
         let strangers = self.membership.shards.get()?.strangers();

@@ -89,6 +89,11 @@ impl Sender<'_> {
                 self.counters.mark_starved(id);
                 break;
             }
+            if self.supply.is_scripted() && self.shards().is_some() && self.can_send() {
+                sent += 1;
+                self.start_by_key(id, now);
+                continue;
+            }
             let Some(choice) = self.choose(id, now) else {
                 self.blocked_since.get_or_insert(now);
                 self.counters.mark_starved(id);
@@ -108,6 +113,20 @@ impl Sender<'_> {
         }
         self.flush_held();
         sent
+    }
+
+    /// Starts a script's request to a sharded cluster. Its key, and so its node, is known only once it has been taken.
+    fn start_by_key(&mut self, id: u32, now: u64) {
+        self.supply.pop(id);
+        self.begin_attempt(id, now);
+        if let Some(choice) = self.choose(id, now) {
+            self.start(choice, id, now);
+            self.spend(now);
+        } else {
+            self.counters.mark_starved(id);
+            self.supply.slot_mut(id).continues = true;
+            self.retries.push(now, id);
+        }
     }
 
     /// Sends or gives up one retry or redirect, unless a scheduled request is due within the time that takes; returns whether it did.

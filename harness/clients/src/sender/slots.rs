@@ -19,7 +19,7 @@ pub(super) struct Moved {
 }
 
 impl<'a> Sender<'a> {
-    fn shards(&self) -> Option<&'a Shards> {
+    pub(super) fn shards(&self) -> Option<&'a Shards> {
         Some(self.options.membership.as_ref()?.shards.get()?)
     }
 

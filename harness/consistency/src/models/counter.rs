@@ -84,6 +84,24 @@ impl Model for Counter {
 
     fn exposure(&self, history: &History) -> Exposure {
         let mut found = Exposure::of_accumulation("adds that were read back", history, self.read_your_writes);
+        // Adds with an unknown outcome can make up for lost ones. As many as the last read leaves open prove nothing.
+        found.retained.clear();
+        for indices in history.by_key() {
+            let ops = || indices.iter().map(|at| &history.operations[*at]);
+            let Some(last) = ops()
+                .filter(|op| op.is_ok() && !op.is_write())
+                .max_by_key(|op| op.start)
+            else {
+                continue;
+            };
+            let possible: i128 = ops()
+                .filter(|op| op.is_write() && op.outcome != Outcome::Fail)
+                .map(amount)
+                .sum();
+            let open = usize::try_from(possible - amount(last)).unwrap_or(0);
+            let proven = ops().filter(|op| op.is_acknowledged_write()).skip(open);
+            found.retained.extend(proven.map(|add| (add.end, last.start)));
+        }
         found.require(
             "concurrent adds",
             races(history, |a, b| a.is_write() && b.is_write()),

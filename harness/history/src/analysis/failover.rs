@@ -107,7 +107,9 @@ impl Analysis {
                     period.seen.at,
                 ))
             });
-        let old_leader = victim.or(elected.and(leaders.first()))?;
+        let old_leader = victim
+            .filter(|_| !fault.is_step())
+            .or(elected.and(leaders.first()))?;
         // An isolated leader may go on acknowledging writes, which says nothing about its successor.
         let classes = self
             .classes

@@ -18,9 +18,10 @@ pub(super) fn of(name: &str, spec: &RequestSpec, service: &Service) -> Vec<Toler
                     steps: vec![number],
                     millionths,
                 });
+            } else if polled.contains(&index) {
+                // Its many polls would hide the one that fails, so it tolerates nothing.
             } else if step.check.is_some()
                 || !step.captures.is_empty()
-                || polled.contains(&index)
                 || checks_of(name, scenario, index, service).next().is_some()
             {
                 shared.push(number);

@@ -277,24 +277,31 @@ impl<'a> Steps<'a> {
             return true;
         }
         let (step, has_failed) = (&self.scenario.steps[index], done.outcome != Outcome::Ok);
+        let spec = &self.scenario.spec.steps[index];
+        let captures = |name: &String| spec.captures.iter().any(|own| own.name == *name);
+        let is_own = |name: &Name| matches!(name, Name::Variable(name) if captures(name));
         let take = || {
             self.with_response(session, Some((index, exchange)), |view, values| {
-let mut samples = Vec::new();
-for ((name, from), spec) in step.metrics.iter().zip(&self.scenario.spec.steps[index].metrics) {
-// A failed step has captured nothing, and its variables may be those of an earlier iteration.
-let is_own = |name: &Name| matches!(name, Name::Variable(name) if self.scenario.spec.steps[index].captures.iter().any(|own| own.name == *name));
-let is_stale = has_failed && spec.from.names().iter().any(is_own);
-if is_stale || exchange.response.is_none() && !from.is_condition() && spec.from.asks_response() {
-continue;
-}
-match from.sample(view, values) {
-Ok(value) => samples.extend(value.and_then(serde_json::Number::from_f64).map(|value| (name.clone(), value))),
-Err(_) if has_failed => {}
-Err(why) => return Err(format!("`metric.{name}`: {why}")),
-}
-}
-Ok(samples)
-}).flatten()
+                let mut samples = Vec::new();
+                for ((name, from), metric) in step.metrics.iter().zip(&spec.metrics) {
+                    // A failed step has captured nothing, so its variables may be those of an earlier iteration.
+                    let is_stale = has_failed && metric.from.names().iter().any(is_own);
+                    let lacks_response = exchange.response.is_none() && metric.from.asks_response();
+                    if is_stale || lacks_response && !from.is_condition() {
+                        continue;
+                    }
+                    match from.sample(view, values) {
+                        Ok(value) => {
+                            let number = value.and_then(serde_json::Number::from_f64);
+                            samples.extend(number.map(|number| (name.clone(), number)));
+                        }
+                        Err(_) if has_failed => {}
+                        Err(why) => return Err(format!("`metric.{name}`: {why}")),
+                    }
+                }
+                Ok(samples)
+            })
+            .flatten()
         };
         match take() {
             Ok(samples) => done.samples = samples,

@@ -79,11 +79,8 @@ pub(super) fn sample(
     view: &ResponseView<'_>,
     values: &Values<'_>,
 ) -> Result<Option<f64>, String> {
-    let context = Context {
-        not_json_is_missing: root.is_condition(),
-        ..Context::new(view, values)
-    };
-    match context.single(root) {
+    match Context::new(view, values).single(root) {
+        Err(Unreadable::NotJson) if root.is_condition() => Ok(Some(0.0)),
         Err(Unreadable::Undecided(why)) => Err(why),
         Ok(Value::Missing | Value::Null) | Err(Unreadable::NotJson) => Ok(None),
         Ok(Value::Cell(text)) if text.is_empty() => Ok(None),

@@ -1,0 +1,69 @@
+//! Requires that each fault hit a shard which had some of the data that is checked.
+
+use std::collections::BTreeMap;
+
+use tally_history::{CheckResult, Doubt, FaultRecord, Line, Outcome, RequestRecord, Result};
+
+use crate::checker::{Checker, Trial};
+use crate::report::CheckReport;
+
+#[derive(Debug, Default)]
+pub(crate) struct Shards {
+    /// By load and node: when the first request that succeeded there was due.
+    first: BTreeMap<(usize, usize), u64>,
+}
+
+impl Shards {
+    /// Whether `fault` hit only shards that `load` had not used by its end.
+    fn missed(&self, load: usize, fault: &FaultRecord, trial: &Trial<'_>) -> bool {
+        let (contract, end) = (&trial.contract, fault.planned.saturating_add(fault.duration));
+        let is_victim = |name: &String| fault.scope.victims.iter().any(|victim| victim.node == *name);
+        let nodes = contract.nodes.iter().zip(&contract.shards);
+        let hit: Vec<_> = nodes
+            .filter(|(name, _)| is_victim(name))
+            .map(|(_, shard)| shard)
+            .collect();
+        let was_used = |node| self.first.get(&(load, node)).is_some_and(|first| *first < end);
+        !hit.is_empty()
+            && !contract
+                .shards
+                .iter()
+                .enumerate()
+                .any(|(node, shard)| hit.contains(&shard) && was_used(node))
+    }
+}
+
+impl Checker for Shards {
+    fn observe(&mut self, line: Line<'_>) {
+        if let Line::Request(RequestRecord { op, done }) = line
+            && let (Some(node), Outcome::Ok) = (op.node, done.outcome)
+        {
+            self.first
+                .entry((op.load.into(), node.into()))
+                .or_insert(op.intended);
+        }
+    }
+
+    fn finish(self: Box<Self>, trial: &Trial<'_>, _: &mut CheckReport) -> Result<Option<CheckResult>> {
+        let loads = trial.contract.loads.iter().enumerate();
+        let mut checked =
+            loads.filter(|(_, load)| load.model.is_some() || load.reads_keys || !load.read_backs.is_empty());
+        let doubt = checked.find_map(|(index, load)| {
+            // A step may run on one node and change others.
+            let fault = trial
+                .faults
+                .iter()
+                .find(|fault| !fault.is_step() && self.missed(index, fault, trial))?;
+            Some(Doubt {
+                cause: format!(
+                    "the fault `{}` hit a shard that had no key of the load `{}`",
+                    fault.name, load.name
+                ),
+                remedy:
+                    "use more keys, such as `keys = 32` for a model, or hit all shards with `pick = \"all\"`"
+                        .to_owned(),
+            })
+        });
+        Ok(doubt.map(|doubt| CheckResult::new("shards", &[], 0, false, Some(doubt))))
+    }
+}
