@@ -35,6 +35,10 @@ impl<'a> Line<'a> {
 }
 
 #[derive(Deserialize)]
+#[expect(
+    clippy::large_enum_variant,
+    reason = "one exists at a time, and a box would cost an allocation per line"
+)]
 enum Tagged {
     #[serde(rename = "asked")]
     Request(RequestRecord),

@@ -291,7 +291,7 @@ impl Trace {
             ..
         } = std::mem::take(&mut *self.lock());
         with_issued(secrets.into_iter().collect(), || {
-            entries.iter_mut().for_each(Entry::mask)
+            entries.iter_mut().for_each(Entry::mask);
         });
         entries.extend((omitted > 0).then(|| {
             Entry::note(

@@ -164,7 +164,7 @@ impl Check {
             match node {
                 Node::And(left, right) => open.extend([&**left, right]),
                 Node::Compare { left, right, .. } => {
-                    open.extend([&**left, right].into_iter().filter(|side| !side.is_condition()))
+                    open.extend([&**left, right].into_iter().filter(|side| !side.is_condition()));
                 }
                 Node::Matches { left: inner, .. }
                 | Node::Apply(Function::Field(_) | Function::Count, inner) => open.push(inner),

@@ -23,7 +23,7 @@ pub(super) fn opening(doc: &mut Document, trial: &TrialReport) {
     };
     doc.paragraph(described(first));
     doc.fold("The operations that prove it", true, |doc| {
-        doc.table(operations(first))
+        doc.table(operations(first));
     });
     doc.table(losses(&found.losses));
     if trial.summary.cluster.is_some() || !trial.faults.is_empty() {

@@ -70,11 +70,11 @@ pub(crate) fn run(doc: &mut Document, report: &RunReport, plugins: Plugins<'_>) 
     } else if let Some(worst) = report.worst_trial() {
         let which = (report.trials.len() > 1).then(|| format!(" from trial {}", worst.number));
         doc.section(Full, format!("evidence{}", which.unwrap_or_default()), |doc| {
-            evidence::opening(doc, worst)
+            evidence::opening(doc, worst);
         });
     }
     doc.section(Brief, "expectations", |doc| {
-        expectations(doc, &Vec::from_iter(&report.expectations))
+        expectations(doc, &Vec::from_iter(&report.expectations));
     });
     // A page is read from the top; in a terminal, the end stays on the screen.
     if doc.shows(Full) {

@@ -73,7 +73,7 @@ pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settin
         .is_some_and(|service| !service.programs.is_empty() || service.has_driver());
     match &finished.directory {
         Some(directory) if has_logs && (exit != Exit::Pass || settings.keep_data) => {
-            output.note(&format!("the programs' logs are in {}", directory.display()))
+            output.note(&format!("the programs' logs are in {}", directory.display()));
         }
         _ => drop(std::fs::remove_dir_all(&settings.runs_dir)),
     }

@@ -48,7 +48,7 @@ fn names_in<'a>(mut open: Vec<(&'a str, &'a Node)>) -> (Vec<String>, Vec<String>
                     match (entry.key.as_str(), &entry.node.value) {
                         _ if is_data => {}
                         ("capture" | "set" | "each", Value::Table(own)) => {
-                            declared.extend(own.iter().map(|entry| entry.key.clone()))
+                            declared.extend(own.iter().map(|entry| entry.key.clone()));
                         }
                         ("model", _) => declared.extend(of_models()),
                         _ => {}

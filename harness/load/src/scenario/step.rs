@@ -330,7 +330,7 @@ impl<'a> Steps<'a> {
             (done.outcome, done.cause, done.unconfirmed, done.reason) =
                 (Outcome::Unknown, Some(Cause::Check), false, Some(why));
             with_issued(self.secrets(index, session, &[]), || {
-                self.add_evidence(index, &self.values_of(index, session), exchange, done)
+                self.add_evidence(index, &self.values_of(index, session), exchange, done);
             });
         }
         if matches!(done.cause, Some(Cause::Check | Cause::Status)) {

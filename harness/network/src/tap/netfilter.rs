@@ -212,7 +212,7 @@ fn request(socket: &OwnedFd, messages: &[u8]) -> io::Result<()> {
     loop {
         match recv(socket, &mut reply, RecvFlags::DONTWAIT) {
             Ok(_) if reply[4..6] == ERROR.to_ne_bytes() => {
-                codes.extend(reply.last_chunk().copied().map(i32::from_ne_bytes))
+                codes.extend(reply.last_chunk().copied().map(i32::from_ne_bytes));
             }
             Ok(_) | Err(Errno::NOBUFS) => {}
             Err(_) => break,

@@ -419,7 +419,7 @@ impl Machine for Admin {
             }
             Event::Port(PortEvent::Sent(token, answer)) => self.on_sent(now, token, answer.is_ok(), out),
             Event::Port(PortEvent::Changed(prefix, changes)) if prefix == LOAD_PREFIX => {
-                self.load_changed(now, &changes)
+                self.load_changed(now, &changes);
             }
             Event::Port(PortEvent::PutDone(token, result)) => {
                 self.readiness.on_written(token, result.is_ok());

@@ -66,11 +66,13 @@ mod tests {
                 serde_json::from_str::<Metric>(&stored).unwrap().help(),
                 metric.help()
             );
-            // The platform has no role probes and no statuses by request.
+            // The platform has no role probes, no statuses by request and no iterations.
             let is_for_services = [
                 Metric::TimeToNewLeader,
                 Metric::TimeToFirstWrite,
                 Metric::Responses,
+                Metric::Iterations,
+                Metric::IterationDuration,
             ]
             .contains(metric);
             assert_eq!(

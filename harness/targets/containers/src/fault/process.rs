@@ -156,7 +156,7 @@ impl<'a> ContainerFault<'a> {
                         && !self.injection.cx.is_cancelled()
                         && self.subject.fleet().broken.get().is_none() =>
                 {
-                    std::thread::sleep(POLL_INTERVAL)
+                    std::thread::sleep(POLL_INTERVAL);
                 }
                 result => return result.map_err(|why| format!("after {:.1?}, {why}", begun.elapsed())),
             }

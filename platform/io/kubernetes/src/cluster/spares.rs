@@ -111,7 +111,7 @@ impl Kubernetes {
             match in_time(format!("claim spare {name}"), api.patch(&name, &params, &patch)).await {
                 Ok(pod) => return Ok(read_pod(&pod, self.settings.port)),
                 Err(error) if matches!(error.code(), Some(403 | 404 | 409)) => {
-                    tracing::warn!(%error, "a spare was not used")
+                    tracing::warn!(%error, "a spare was not used");
                 }
                 Err(error) => return Err(error),
             }
