@@ -26,6 +26,7 @@ topics=(
   'soak 1 tests/zoo/scenario.py flat "$TALLY"'
   'capacity 2 tests/zoo/capacity.py "$TALLY"'
   'clusters 1 tests/cluster/bench.py "$TALLY"'
+  'failover 5 tests/benchmarks/failover.py "$TALLY"'
   'checkers 1 tests/zoo/checkers.py "$TALLY"'
   'disk 1 tests/service/crash-states --cost "$TALLY"'
   'read-back 3 tests/zoo/read_back.py "$TALLY"'
