@@ -214,7 +214,9 @@ fn requests_follow_a_slot_while_it_is_migrated() {
 fn a_service_that_stays_down_after_a_one_way_change_is_not_accused() {
     if installed(&["redis-server"]) {
         let said = run(
-            &PROMOTE[..PROMOTE.rfind("[[fault]]").unwrap()].replace("drain = \"5s\"", "drain = \"1s\""),
+            &PROMOTE[..PROMOTE.rfind("[[fault]]").unwrap()]
+                .replace("\"2500ms\"", "\"3500ms\"")
+                .replace("drain = \"5s\"", "drain = \"1s\""),
             3,
         );
         assert!(said.contains("INCONCLUSIVE"), "{said}");
@@ -237,5 +239,18 @@ fn a_model_goes_to_its_shard_and_is_not_tested_by_a_fault_on_another() {
             said.contains("a shard that had no key") && !said.contains("connection refused"),
             "{said}"
         );
+    }
+}
+
+#[test]
+fn timeouts_that_could_hide_a_wiped_counter_leave_it_untested() {
+    if installed(&["redis-server"]) {
+        let counter = include_str!("../../examples/models/counter.toml")
+            .replace("read_your_writes = true", "")
+            .replace("\"3s\"", "\"9s\"")
+            .replace("[target]", "[target]\ntimeout = '200ms'");
+        let pause = "\n[[fault]]\nname = 'hang'\nkind = 'pause'\nat = '4s'\nfor = '3s'";
+        let said = run(&(counter + pause), 3);
+        assert!(said.contains("INCONCLUSIVE  `hits: counter"), "{said}");
     }
 }

@@ -79,6 +79,14 @@ pub(crate) fn named(
     span: impl Fn(&FaultRecord) -> Window,
 ) -> Vec<(String, Vec<Window>)> {
     let mut impacts: Vec<(&str, Window)> = faults.iter().map(|f| (f.name.as_str(), span(f))).collect();
+    // The outage of a one-way change that is still going on when the next fault begins lasts until then.
+    let begins: Vec<u64> = impacts.iter().map(|(_, window)| window.from).collect();
+    for (fault, (_, window)) in faults.iter().zip(&mut impacts) {
+        if fault.aftermath.one_way && !fault.failing_by_load.is_empty() {
+            let next = begins.iter().copied().filter(|begin| *begin > window.from).min();
+            window.to = window.to.max(next.unwrap_or(measure.to));
+        }
+    }
     impacts.sort_by_key(|(name, window)| (*window, *name));
     let cut = |from: u64, to: u64| {
         Window {

@@ -47,9 +47,13 @@ fn reason(report: &RunReport) -> (String, &str) {
         _ => {
             let (cause, rest) = report.sentence.split_once(". ").unwrap_or((&report.sentence, ""));
             // The first warning repeats a doubt in full, with its remedy.
-            let doubt = cause
-                .strip_prefix("Cannot tell: ")
-                .and_then(|doubt| doubt.split(": ").next());
+            let doubt = cause.strip_prefix("Cannot tell: ").map(|doubt| {
+                // A quoted name may have a colon.
+                let mut clauses = doubt.match_indices(": ").map(|(at, _)| &doubt[..at]);
+                clauses
+                    .find(|clause| clause.matches('`').count() % 2 == 0)
+                    .unwrap_or(doubt)
+            });
             return (doubt.unwrap_or(cause).trim_end_matches('.').to_owned(), rest);
         }
     };

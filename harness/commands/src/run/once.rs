@@ -70,7 +70,7 @@ pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settin
     }
     let has_logs = once
         .service()
-        .is_some_and(|service| !service.programs.is_empty() || service.has_driver());
+        .is_some_and(|service| service.kind().has(tally_config::Feature::FreshStart) || service.has_driver());
     match &finished.directory {
         Some(directory) if has_logs && (exit != Exit::Pass || settings.keep_data) => {
             output.note(&format!("the programs' logs are in {}", directory.display()));
