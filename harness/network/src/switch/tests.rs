@@ -112,12 +112,10 @@ fn loss_drops_its_share_and_counts_it() {
     for _ in 0..5_000 {
         switch.receive(MS, 0, &mut frame(40_000, 0, 100));
     }
+    let arrived = switch.wires.len() as u64;
     let Counts { dropped, delayed, .. } = switch.heal(1).unwrap()[&(0, 1)];
     assert!((430..570).contains(&dropped), "{dropped}");
-    assert_eq!(
-        (switch.wires.len() as u64 + dropped, delayed, switch.overflows),
-        (5_000, 0, 0)
-    );
+    assert_eq!((arrived + dropped, delayed, switch.overflows), (5_000, 0, 0));
 }
 
 #[test]
@@ -133,10 +131,11 @@ fn connections_share_the_bandwidth_and_a_full_backlog_is_part_of_the_fault() {
         (switch.advance(MS * 500), switch.wires.len()),
         (Some(MS * 510), 50)
     );
+    // At its end the backlog arrives, and the last dropped segment of each connection.
     let counts = switch.heal(1).unwrap()[&(0, 1)];
     assert_eq!(
         (counts.dropped, switch.wires.len(), switch.overflows),
-        (95, 105, 0)
+        (95, 105 + 95, 0)
     );
 }
 
