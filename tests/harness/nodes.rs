@@ -254,3 +254,16 @@ fn timeouts_that_could_hide_a_wiped_counter_leave_it_untested() {
         assert!(said.contains("INCONCLUSIVE  `hits: counter"), "{said}");
     }
 }
+
+#[test]
+fn a_redirect_to_a_node_outside_the_target_is_no_error_of_the_cluster() {
+    if installed(&["redis-server", "redis-cli"]) {
+        let one_node = CLUSTER[..CLUSTER.find("[[check]]").unwrap()]
+            .replace("\"12s\"", "\"1s\"")
+            .replace("\"1500\"", "\"15000\"")
+            .replace("{{ env.COPIES }}", "0")
+            .replace("program = \"redis\"", "program = \"redis-0\"");
+        let said = run(&one_node, 3);
+        assert!(said.contains("could not be evaluated -> MOVED"), "{said}");
+    }
+}
