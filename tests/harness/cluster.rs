@@ -44,7 +44,7 @@ fn fault(kind: &str, keys: &str) -> String {
     format!("[[fault]]\nname = '{kind}'\nkind = '{kind}'\nat = '1s'\nfor = '3s'\n{keys}\n")
 }
 
-fn has_namespaces() -> bool {
+pub(super) fn has_namespaces() -> bool {
     let tried = Command::new("unshare").args(["-Urn", "true"]).output();
     let works = tried.is_ok_and(|tried| tried.status.success());
     if !works {

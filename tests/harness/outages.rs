@@ -4,7 +4,7 @@ use super::flow::says;
 use super::program::{Done, Sandbox, installed, service_turn};
 
 /// From `sys.argv[3]` seconds after its restart, it fails the methods in `sys.argv[4]`.
-const SERVER: &str = r#"
+pub(super) const SERVER: &str = r#"
 import http.server, math, os, sys, time
 broken_from = time.time() + float(sys.argv[3]) if os.listdir(sys.argv[2]) else math.inf
 class Handler(http.server.BaseHTTPRequestHandler):

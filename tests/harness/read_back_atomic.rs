@@ -2,9 +2,10 @@
 
 use std::sync::Mutex;
 
+use super::cluster::has_namespaces;
 use super::flow::{UNHURRIED, says};
 use super::mock_server::MockServer;
-use super::program::{Done, Sandbox};
+use super::program::{Done, Sandbox, service_turn};
 use super::scenarios::{parts, reply, run};
 
 type Reply = (u16, &'static str);
@@ -104,6 +105,30 @@ fn a_run_without_an_interrupted_write_tests_nothing() {
         &read_back(2, ATOMIC, HALF, MISSING, 3),
         "while a write is in progress",
     );
+}
+
+/// No write is in progress at the kill. The second one is sent while the service is down, and the relay resets it.
+#[test]
+fn a_write_that_reached_no_process_tests_nothing() {
+    if !has_namespaces() {
+        return;
+    }
+    let (_turn, sandbox) = (service_turn(), Sandbox::new());
+    sandbox.write("server.py", super::outages::SERVER);
+    let text = r#"
+version = 1
+name = "relay"
+phases = { warmup = "0s", measure = "17s" }
+target.command = ["python3", "server.py", "{{ port }}", "{{ folder }}", "0", "none"]
+target.links = "namespaces"
+load = [{ name = "put", pattern = "constant", rate = "15/m", request = "PUT /{{ id }}" }]
+check = [{ name = "kept", when = "after", request = "GET /{{ id }}", that = "status == 200", atomic = true }]
+fault = [{ name = "crash", kind = "kill", at = "2s", for = "4s" }]
+"#;
+    let done = sandbox
+        .tally(&["run", &sandbox.write("relay.toml", text)])
+        .expect(3);
+    says(&done, "cannot tell atomicity");
 }
 
 #[test]
