@@ -13,7 +13,7 @@ port, folder, defect = sys.argv[1:]
 os.chdir(folder)
 old = open("log", "rb").read() if os.path.exists("log") else b"header".ljust(1024)
 assert defect != "never-starts" and (defect != "trusts-its-log" or len(old) % 1024 == 0)
-is_broken = defect == "gives-up" and len(old) % 1024 > 0
+is_broken = defect == "refuses" or defect == "gives-up" and len(old) % 1024 > 0
 old = old[: len(old) // 1024 * 1024]
 keys = set(old.decode().split())
 log = open("log" if defect == "rewrites-in-place" else "new", "wb", buffering=0)
@@ -225,9 +225,26 @@ fn a_hunt_does_not_pass_if_one_of_its_faults_never_took_effect() {
     let broken = "name = 'broken'\nkind = 'command'\nat = '0s'\nfor = '100ms'\ndo = ['false']\nundo = ['true']\nproof = ['false']";
     sandbox.write(&file, &format!("{text}\n[[fault]]\n{broken}"));
     let done = sandbox.tally(&["hunt", "--for", "0s", &file]).expect(3);
-    for part in ["power-loss: 1", "`broken` was not tested: "] {
+    for part in [
+        "power-loss: 1",
+        "`broken` was not tested: ",
+        "not confirmed; the last: `broken`: ",
+    ] {
         assert!(done.out.contains(part), "{}", done.out);
     }
+}
+
+#[test]
+fn a_hunt_says_why_it_kept_a_run() {
+    if !can_run(&["python3"]) {
+        return;
+    }
+    let (_turn, sandbox) = (service_turn(), Sandbox::new());
+    let file = experiment(&sandbox, "refuses", "state = 'synced'");
+    let done = sandbox.tally(&["hunt", "--for", "0s", &file]).expect(3);
+    let mut lines = done.out.split_once("kept: ").unwrap().1.lines();
+    assert!(sandbox.path(lines.next().unwrap()).exists(), "{}", done.out);
+    assert_eq!(lines.next(), Some("  no request succeeded"), "{}", done.out);
 }
 
 #[test]
