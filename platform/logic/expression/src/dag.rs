@@ -41,7 +41,7 @@ pub struct Task {
 
 impl Task {
     /// Everything that it waits for, from left to right.
-    pub(crate) fn operands(&self) -> impl Iterator<Item = &Operand> {
+    pub fn operands(&self) -> impl Iterator<Item = &Operand> {
         [&self.left, &self.right].into_iter().chain(&self.arguments)
     }
 }
@@ -156,51 +156,50 @@ impl Expression {
                 },
                 NodeKind::Text(text) => Part::Text(text.clone()),
                 NodeKind::Call { name, arguments } => {
-                    let parts = stack.drain(stack.len() - arguments.len()..);
-                    let (arguments, levels): (Vec<_>, Vec<_>) = parts.map(Part::into_operand).unzip();
-                    let index = tasks.len() as u16;
-                    let level = levels.into_iter().max().unwrap_or(0) + 1;
-                    tasks.push(Task {
-                        index,
-                        operation: Operation::Call,
-                        left: Operand::Literal(name.to_string()),
-                        right: Operand::Literal(String::new()),
-                        arguments,
-                        level,
-                        span: node.span,
-                    });
-                    Part::Task {
-                        index,
-                        negated: false,
-                        level,
-                    }
+                    let arguments = stack.split_off(stack.len() - arguments.len());
+                    let operands = [name.to_string(), String::new()].map(Part::Text);
+                    push_task(&mut tasks, Operation::Call, operands, arguments, node.span)
                 }
                 NodeKind::Binary { operation, .. } => {
-                    let (right, right_level) = pop(&mut stack).into_operand();
-                    let (left, left_level) = pop(&mut stack).into_operand();
-                    // At most MAX_NODES tasks, which fits (see `limits`).
-                    let index = tasks.len() as u16;
-                    let level = left_level.max(right_level) + 1;
-                    tasks.push(Task {
-                        index,
-                        operation: *operation,
-                        left,
-                        right,
-                        arguments: Vec::new(),
-                        level,
-                        span: node.span,
-                    });
-                    Part::Task {
-                        index,
-                        negated: false,
-                        level,
-                    }
+                    let right = pop(&mut stack);
+                    let left = pop(&mut stack);
+                    push_task(&mut tasks, *operation, [left, right], Vec::new(), node.span)
                 }
             };
             stack.push(part);
         }
         let (root, _) = pop(&mut stack).into_operand();
         Dag { tasks, root }
+    }
+}
+
+/// Appends a task, and returns its result as an operand.
+fn push_task(
+    tasks: &mut Vec<Task>,
+    operation: Operation,
+    operands: [Part; 2],
+    arguments: Vec<Part>,
+    span: Span,
+) -> Part {
+    let [(left, left_level), (right, right_level)] = operands.map(Part::into_operand);
+    let (arguments, levels): (Vec<_>, Vec<_>) = arguments.into_iter().map(Part::into_operand).unzip();
+    let level = levels.into_iter().fold(left_level.max(right_level), u16::max) + 1;
+
+    // At most MAX_NODES tasks, which fits (see `limits`).
+    let index = tasks.len() as u16;
+    tasks.push(Task {
+        index,
+        operation,
+        left,
+        right,
+        arguments,
+        level,
+        span,
+    });
+    Part::Task {
+        index,
+        negated: false,
+        level,
     }
 }
 

@@ -61,8 +61,21 @@ enum OperandState {
 impl Frontier {
     /// A frontier with no task completed.
     pub fn new(dag: Dag) -> Self {
+        Self::starting_at(dag, Progress::default())
+    }
+
+    /// Also hands out the tasks whose result no longer matters, which another order of outcomes would have run.
+    pub fn exhaustive(dag: Dag) -> Self {
+        let demanded = Progress {
+            demand: 1,
+            ..Progress::default()
+        };
+        Self::starting_at(dag, demanded)
+    }
+
+    fn starting_at(dag: Dag, initial: Progress) -> Self {
         let (offsets, dependents) = dependents_of(&dag);
-        let mut progress = vec![Progress::default(); dag.tasks.len()];
+        let mut progress = vec![initial; dag.tasks.len()];
         let operands = dag.tasks.iter().flat_map(Task::operands);
         for operand in operands.chain([&dag.root]) {
             if let Operand::Task { index, .. } = operand
