@@ -137,6 +137,8 @@ fn every_protocol_certifies_results_and_failures() {
                 ("/tasks/0/job/right", json!(r#"["9"]"#)),
                 ("/expression", json!("(echo(9) + echo(1+2)) / 2")),
             ],
+            &["/expression", "/value", "/outcome"].map(|field| (field, json!("999"))),
+            &[("/status", json!("pending"))],
             &[("/tasks/0/job/left", other.clone()), ("/tasks/2/job/left", other)],
         ] {
             sandbox.write("answer.json", &altered(&answer, changes));

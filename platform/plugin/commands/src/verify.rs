@@ -18,7 +18,7 @@ pub(crate) fn run(args: &Verify, output: &Output) -> Exit {
 }
 
 fn verify(args: &Verify, output: &Output) -> Result<Exit, Exit> {
-    let help = "`tally calc EXPR --json` writes an answer with its certificates";
+    let help = "save the output of `tally calc EXPR --json`, or of `GET /v1/expressions/ID?certificate=true`, as UTF-8";
     let answer: Answer = read(&args.answer, help, output)?;
     let Some(text) = args.expr.as_ref().or(answer.expression.as_ref()) else {
         output.error(

@@ -13,6 +13,7 @@ use tally_model::{CertifiedTask, Failure, Job, Outcome, Protocol, PublicKeys, Re
 #[derive(Debug, Deserialize)]
 pub(super) struct Answer {
     id: RequestId,
+    status: Option<String>,
     pub(super) expression: Option<String>,
     pub(super) outcome: Outcome,
     value: Option<String>,
@@ -62,6 +63,11 @@ fn check_summary(answer: &Answer) -> Result<(), Flaw> {
         Err(failure) => (None, Some(failure)),
     };
 
+    if answer.status.as_deref() == Some("pending") {
+        return Err(Flaw::Invalid(
+            "it has an outcome, but its `status` is pending".into(),
+        ));
+    }
     let code = answer.error.as_ref().map(|error| error.code);
     if (answer.value.as_deref(), code) != expected {
         return Err(Flaw::Invalid("`value` or `error` differs from `outcome`".into()));
@@ -97,17 +103,22 @@ fn check_signatures(tasks: &[CertifiedTask], keys: &PublicKeys) -> Result<(), Fl
 
 /// Replays the expression with the certified outcomes. Tasks that a failure made needless may be present or absent.
 fn check_links(answer: &Answer, dag: Dag) -> Result<(), Flaw> {
-    let certified: BTreeMap<u16, &CertifiedTask> = answer
-        .tasks
-        .iter()
-        .map(|task| (task.job.task.index, task))
-        .collect();
-    let mut frontier = Frontier::new(dag);
+    let mut unlinked = BTreeMap::new();
+    for task in &answer.tasks {
+        let index = task.job.task.index;
+        if usize::from(index) >= dag.work() || unlinked.insert(index, task).is_some() {
+            return Err(Flaw::Invalid(format!(
+                "task {index} is one too many for this expression"
+            )));
+        }
+    }
+
+    let mut frontier = Frontier::exhaustive(dag);
     let mut ready = frontier.ready();
 
     while let Some(next) = ready.pop() {
         let index = next.index;
-        let Some(task) = certified.get(&index) else {
+        let Some(task) = unlinked.remove(&index) else {
             continue;
         };
         let expected = Job {
@@ -130,7 +141,10 @@ fn check_links(answer: &Answer, dag: Dag) -> Result<(), Flaw> {
     }
 
     match frontier.answer() {
-        Some(outcome) if outcome == answer.outcome => Ok(()),
+        Some(outcome) if outcome == answer.outcome => match unlinked.pop_first() {
+            Some((index, _)) => Err(Flaw::Unknown(format!("task {index} comes without its operands"))),
+            None => Ok(()),
+        },
         Some(outcome) => Err(Flaw::Invalid(format!(
             "the tasks give {outcome}, not {}",
             answer.outcome
