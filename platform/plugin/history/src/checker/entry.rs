@@ -73,8 +73,8 @@ impl Entry {
             fate: op.fate,
             intended: op.intended,
             sent: op.sent.is_some() || op.attempts > 0,
-            is_value: matches!(op.outcome, Some(Outcome::Value(_))),
-            needs_tasks: op.expression.contains(['+', '-', '*', '/']),
+            is_value: matches!(op.outcome, Some(Outcome::Value(_) | Outcome::Text(_))),
+            needs_tasks: has_tasks(&op.expression),
         }
     }
 
@@ -82,6 +82,12 @@ impl Entry {
     pub(crate) fn id(&self) -> Option<RequestId> {
         self.key.map(Id::request_id)
     }
+}
+
+/// Whether a valid expression has an operation or a call. A number with signs and parentheses has neither.
+fn has_tasks(expression: &str) -> bool {
+    let from_first_operand = expression.trim_start_matches(|c: char| !c.is_ascii_alphanumeric());
+    from_first_operand.contains(['+', '-', '*', '/', '('])
 }
 
 /// A later read or delivery of an outcome.
