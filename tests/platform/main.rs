@@ -18,6 +18,7 @@ mod program;
 mod calibration;
 mod chaos;
 mod drain;
+mod function_experiments;
 mod functions;
 mod gateway;
 mod golden;

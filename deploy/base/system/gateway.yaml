@@ -37,6 +37,8 @@ spec:
         - {name: TALLY_GRPC, value: "0.0.0.0:7000"}
         - {name: TALLY_HEALTH, value: "0.0.0.0:9090"}
         - {name: TALLY_HTTP, value: "0.0.0.0:8080"}
+        - name: TALLY_DEPLOY_TOKEN   # without it, nobody can deploy functions
+          valueFrom: {secretKeyRef: {name: tally-deploy, key: token, optional: true}}
         envFrom:
         - configMapRef: {name: tally-services}   # addresses of the queue and the store
         ports:
@@ -47,7 +49,7 @@ spec:
         livenessProbe: {httpGet: {path: /livez, port: health}, periodSeconds: 5, failureThreshold: 6}
         resources:
           requests: {cpu: 100m, memory: 64Mi}
-          limits: {cpu: "2", memory: 256Mi}
+          limits: {cpu: "2", memory: 512Mi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
         volumeMounts:
         - {name: config, mountPath: /etc/tally, readOnly: true}

@@ -147,11 +147,12 @@ pub trait Plugin: Debug + Sync {
     /// Updates the settings that follow from the rest of the experiment, such as its seed.
     fn derive_settings(&self, experiment: &mut Experiment);
 
-    /// Checks an experiment on its system as a whole. `faults` are the tables of [`Experiment::faults`].
+    /// Checks an experiment on its system as a whole. `loads` and `faults` are the tables of the experiment's.
     fn validate(
         &self,
         experiment: &Experiment,
         phases: &Reader,
+        loads: &[Reader],
         faults: &[Reader],
         diagnostics: &mut Diagnostics,
     );

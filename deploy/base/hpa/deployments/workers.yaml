@@ -195,3 +195,54 @@ spec:
       volumes:
       - {name: config, configMap: {name: tally-config}}
       - {name: tmp, emptyDir: {sizeLimit: 64Mi}}
+---
+# Runs functions. Tally scales it up from zero when the first request of an experiment with calls is due.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: worker-call
+  namespace: tally-workers
+  labels: {app.kubernetes.io/part-of: tally, app.kubernetes.io/component: worker, tally.dev/operation: call}
+spec:
+  replicas: 0
+  selector: {matchLabels: {app.kubernetes.io/part-of: tally, app.kubernetes.io/component: worker, tally.dev/operation: call}}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/part-of: tally, app.kubernetes.io/component: worker, tally.dev/operation: call}
+    spec:
+      serviceAccountName: worker
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      terminationGracePeriodSeconds: 10
+      securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, seccompProfile: {type: RuntimeDefault}}
+      containers:
+      - name: tally
+        image: tally:dev
+        imagePullPolicy: IfNotPresent
+        args: [serve, worker]
+        env:
+        - {name: TALLY_OPERATION, value: call}
+        - {name: TALLY_CONFIG, value: /etc/tally/platform.json}
+        - name: TALLY_CLUSTER
+          valueFrom: {configMapKeyRef: {name: tally-config, key: cluster}}
+        - name: TALLY_POD_NAME
+          valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        - name: TALLY_POD_IP
+          valueFrom: {fieldRef: {fieldPath: status.podIP}}
+        - {name: TALLY_GRPC, value: "0.0.0.0:7000"}
+        - {name: TALLY_HEALTH, value: "0.0.0.0:9090"}
+        ports:
+        - {name: grpc, containerPort: 7000}
+        - {name: health, containerPort: 9090}
+        readinessProbe: {httpGet: {path: /readyz, port: health}, periodSeconds: 1}
+        livenessProbe: {httpGet: {path: /livez, port: health}, periodSeconds: 5, failureThreshold: 6}
+        resources:
+          requests: {cpu: 10m, memory: 16Mi}
+          limits: {cpu: "1", memory: 512Mi}
+        securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+        volumeMounts:
+        - {name: config, mountPath: /etc/tally, readOnly: true}
+        - {name: tmp, mountPath: /tmp}
+      volumes:
+      - {name: config, configMap: {name: tally-config}}
+      - {name: tmp, emptyDir: {sizeLimit: 64Mi}}

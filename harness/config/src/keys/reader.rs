@@ -219,6 +219,11 @@ impl Reader {
         self.keys.iter().find(|key| key.is_called(name))
     }
 
+    /// The folder that paths are relative to, if this is the top table of a file.
+    pub fn folder(&self) -> Option<&std::path::Path> {
+        self.compose.as_ref().map(|(_, folder)| folder.as_path())
+    }
+
     fn entry(&self, name: &str) -> Option<&Entry> {
         let key = self.key(name)?;
         self.entries.iter().find(|entry| key.is_called(&entry.key))

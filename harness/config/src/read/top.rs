@@ -180,7 +180,7 @@ pub(super) fn read(
         plugin.derive_settings(&mut experiment);
     }
     if let Some(plugin) = plugin {
-        plugin.validate(&experiment, &phases, &places.faults, diagnostics);
+        plugin.validate(&experiment, &phases, &places.loads, &places.faults, diagnostics);
     }
     validate::check(&experiment, format, &places, diagnostics);
     if keys.expect.is_empty() {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures::{AsyncBufReadExt, StreamExt, TryStreamExt};
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{ConfigMap, Pod as KubePod, Service};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod as KubePod, Secret, Service};
 use kube::api::{DeleteParams, ListParams, LogParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt};
 use serde_json::json;
@@ -15,6 +15,7 @@ use tally_kubernetes::{Error, Mapped, NodeInfo, in_time, watch_objects};
 
 use crate::deployment::DeploymentSummary;
 use crate::fact::PodSummary;
+use crate::labels::{PART_OF, PLATFORM};
 use crate::pod::Template;
 
 /// A Kubernetes API client for operator actions.
@@ -52,6 +53,32 @@ impl ApiClient {
         in_time(format!("configure {namespace}/{name}"), request)
             .await
             .map(|_| ())
+    }
+
+    /// Creates or replaces a Secret with one key.
+    ///
+    /// # Errors
+    /// If the API call fails.
+    pub async fn store_secret(
+        &self,
+        namespace: &str,
+        name: &str,
+        key: &str,
+        value: &str,
+    ) -> Result<(), Error> {
+        let api: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
+        let patch = Patch::Apply(json!({
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": { "name": name, "labels": { PART_OF: PLATFORM } },
+            "stringData": { key: value },
+        }));
+
+        let parameters = PatchParams::apply(PLATFORM);
+        let request = api.patch(name, &parameters, &patch);
+        in_time(format!("store {namespace}/{name}"), request)
+            .await
+            .map(drop)
     }
 
     /// Sets the number of pods of every Deployment matching `labels`; returns their names.

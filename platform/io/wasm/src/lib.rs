@@ -5,9 +5,11 @@
 
 mod limits;
 mod memory;
+mod module;
 mod program;
 #[cfg(test)]
 mod tests;
 mod wasi;
 
+pub use module::{ECHO_MODULE, read_module, version_of};
 pub use program::{BadModule, HostOutOfMemory, Program};

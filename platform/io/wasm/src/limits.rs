@@ -5,6 +5,8 @@ use wasmi::errors::{LimiterError, MemoryError, TableError};
 
 /// About one unit for each instruction.
 pub(crate) const FUEL: u64 = 1_000_000_000;
+/// The fuel of a brief call.
+pub(crate) const BRIEF_FUEL: u64 = FUEL / 25;
 /// The price of a WASI call, besides one unit for each byte that it touches.
 pub(crate) const FUEL_PER_SYSCALL: u64 = 500;
 /// Makes bulk memory instructions take about as long for their fuel as others.

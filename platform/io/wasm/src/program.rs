@@ -9,7 +9,8 @@ use wasmi::{
 };
 
 use crate::limits::{
-    BYTES_COPIED_PER_FUEL, FUEL, FUEL_PER_SYSCALL, Limiter, MAX_CALL_DEPTH, MAX_MEMORY_BYTES, MAX_STACK_BYTES,
+    BRIEF_FUEL, BYTES_COPIED_PER_FUEL, FUEL, FUEL_PER_SYSCALL, Limiter, MAX_CALL_DEPTH, MAX_MEMORY_BYTES,
+    MAX_STACK_BYTES,
 };
 use crate::memory::Memory;
 use crate::wasi::{Parameters, Process, Stop, Syscall, syscall};
@@ -93,6 +94,16 @@ impl Program {
     /// # Errors
     /// If the host failed, so that another replica could come to another result.
     pub fn call(&self, call: &Call) -> Result<Outcome, HostOutOfMemory> {
+        self.run(call, FUEL)
+    }
+
+    /// The outcome of [`Self::call`], if that takes only a small part of its fuel. A guest cannot tell the difference.
+    pub fn call_briefly(&self, call: &Call) -> Option<Outcome> {
+        let outcome = self.run(call, BRIEF_FUEL).ok()?;
+        (outcome.value() != Err(Failure::OutOfFuel)).then_some(outcome)
+    }
+
+    fn run(&self, call: &Call, fuel: u64) -> Result<Outcome, HostOutOfMemory> {
         let guest = Guest {
             process: Process::new(call),
             limiter: Limiter::default(),
@@ -101,7 +112,7 @@ impl Program {
         store.limiter(|guest| &mut guest.limiter);
 
         let error = self
-            .start(&mut store)
+            .start(&mut store, fuel)
             .err()
             .filter(|error| error.i32_exit_status() != Some(0));
         let guest = store.into_data();
@@ -123,8 +134,8 @@ impl Program {
         Ok(Outcome::FailedCall(failure, describe(call, &cause, &guest)))
     }
 
-    fn start(&self, store: &mut Store<Guest>) -> Result<(), Error> {
-        store.set_fuel(FUEL)?;
+    fn start(&self, store: &mut Store<Guest>, fuel: u64) -> Result<(), Error> {
+        store.set_fuel(fuel)?;
         let instance = self.linker.instantiate_and_start(&mut *store, &self.module)?;
         instance
             .get_typed_func::<(), ()>(&*store, "_start")?

@@ -110,3 +110,16 @@ fn only_wasi_commands_compile() {
         assert!(error.to_string().contains(expected), "{error}");
     }
 }
+
+#[test]
+fn a_brief_call_gives_the_full_outcome_or_none() {
+    let call = Call {
+        name: "f".into(),
+        version: Version([0; 32]),
+        arguments: vec!["7".into()],
+    };
+    let briefly = |body: &str| Program::compile(&guest("", body)).unwrap().call_briefly(&call);
+
+    assert_eq!(briefly(ECHO), Some(Outcome::Value("7".into())));
+    assert_eq!(briefly(&endless_loop()), None);
+}

@@ -1,10 +1,7 @@
 //! `tally deploy` and `tally functions`: the life cycle of users' functions.
 
-use std::io::{self, Read};
-use std::path::Path;
-
 use serde_json::json;
-use tally_model::function::{Function, MAX_MODULE_BYTES, TOKEN_VARIABLE};
+use tally_model::function::Function;
 use tally_output::{Exit, Output};
 
 use crate::args::{Deploy, Functions};
@@ -13,17 +10,18 @@ use crate::gateway;
 const NO_PLATFORM_HELP: &str = "start one with `tally up`, or name one with --gateway";
 
 pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, Exit> {
-    let module = read_module(&args.module).map_err(|error| {
+    let module = tally_wasm::read_module(&args.module).map_err(|error| {
         output.error(&format!("{}: {error}", args.module.display()), None);
         Exit::BadInput
     })?;
     let mut client = gateway::connect(args.platform, NO_PLATFORM_HELP, output)?;
 
+    let token = gateway::deploy_token(args.platform);
     let path = format!("/v1/functions/{}", args.name);
-    let mut reply = client.change("PUT", &path, token().as_deref(), &module);
+    let mut reply = client.change("PUT", &path, token.as_deref(), &module);
     // A gateway that refuses the token closes the connection during a large upload. An empty one gets its reason.
     if reply.is_err()
-        && let Ok(refusal) = client.change("PUT", &path, token().as_deref(), &[])
+        && let Ok(refusal) = client.change("PUT", &path, token.as_deref(), &[])
         && matches!(refusal.status, 401 | 403)
     {
         reply = Ok(refusal);
@@ -42,7 +40,7 @@ pub(crate) fn run(args: &Functions, output: &Output) -> Result<Exit, Exit> {
         let reply = client.change(
             "DELETE",
             &format!("/v1/functions/{name}"),
-            token().as_deref(),
+            gateway::deploy_token(args.platform).as_deref(),
             &[],
         );
         let function: Function = gateway::read(reply, output)?;
@@ -68,22 +66,4 @@ pub(crate) fn run(args: &Functions, output: &Output) -> Result<Exit, Exit> {
     }
     output.document(&json!({ "functions": functions }));
     Ok(Exit::Pass)
-}
-
-fn token() -> Option<String> {
-    std::env::var(TOKEN_VARIABLE).ok()
-}
-
-fn read_module(path: &Path) -> io::Result<Vec<u8>> {
-    let mut module = Vec::new();
-    std::fs::File::open(path)?
-        .take(MAX_MODULE_BYTES as u64 + 1)
-        .read_to_end(&mut module)?;
-    if module.len() > MAX_MODULE_BYTES {
-        return Err(io::Error::other(format!(
-            "a module has at most {} MiB",
-            MAX_MODULE_BYTES >> 20
-        )));
-    }
-    Ok(module)
 }

@@ -6,19 +6,32 @@ use std::time::Duration;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tally_local::StateFile;
+use tally_model::function::TOKEN_VARIABLE;
 use tally_output::{Exit, Output};
 use tally_platform_target::gateway::{Client, ClientError, Reply};
 
 use crate::args::GatewayArgs;
+use crate::cluster_state::ClusterState;
 
 /// Long enough for the largest write on a slow disk.
 const TIMEOUT: Duration = Duration::from_mins(1);
 
-/// The gateway that the flags name, or else that of the local platform if it runs.
+/// The gateway that the flags name, or else that of `tally up`: on this machine, or on kind.
 pub(crate) fn find(args: GatewayArgs) -> Option<SocketAddr> {
-    args.gateway.or_else(|| {
+    let local = || {
         let state = StateFile::locate().read().ok()??;
         crate::up::is_alive(state.supervisor).then_some(state.http)
+    };
+    args.gateway
+        .or_else(local)
+        .or_else(|| Some(ClusterState::running()?.http))
+}
+
+/// The token for changing the functions of that gateway: the user's, or the one that `tally up` gave it.
+pub(crate) fn deploy_token(args: GatewayArgs) -> Option<String> {
+    std::env::var(TOKEN_VARIABLE).ok().or_else(|| {
+        let state = ClusterState::running()?;
+        (find(args) == Some(state.http)).then_some(state.deploy_token)
     })
 }
 

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use tally_config::{Access, Experiment, Touch};
-use tally_platform_config::PlatformExperiment;
+use tally_platform_config::{PlatformExperiment, calling_expressions};
 use tally_platform_target::deploy::{Arm, ClusterTarget, ETCD_IMAGE, IMAGE};
-use tally_platform_target::{Location, attached};
+use tally_platform_target::{Functions, Location, attached};
 use tally_runner::run::{Launch, Launcher, Settings};
 use tally_simulated::Costs;
 use tally_trial::{System, TrialError};
@@ -56,6 +56,11 @@ impl Launcher for Platform {
     }
 
     fn check(&self, experiment: &Experiment) -> Result<(), String> {
+        if self.target == Location::Sim && !calling_expressions(experiment).is_empty() {
+            return Err(crate::unsupported::NO_SIMULATED_FUNCTIONS.to_owned());
+        }
+        Functions::of(experiment)?;
+
         match self.attach.then(|| attached(experiment.platform())) {
             Some(Err(TrialError::Refused(problem))) => Err(problem),
             _ => Ok(()),
@@ -71,7 +76,7 @@ impl Launcher for Platform {
             touches.push(Touch::new(
                 Access::Load,
                 "the platform of `tally up`",
-                "it gets the load and the faults",
+                "it gets the load and the faults, and keeps any functions of the file",
             ));
         }
         let Some((cluster, arm)) = &self.cluster else {
@@ -126,6 +131,14 @@ impl Launcher for Platform {
             flags.extend([
                 "--set".to_owned(),
                 format!("platform.start_delay={}ms", start.as_millis()),
+            ]);
+        }
+        // The stored file is in another folder.
+        for (name, module) in experiment.functions() {
+            let module = std::env::current_dir().unwrap_or_default().join(module);
+            flags.extend([
+                "--set".to_owned(),
+                format!("platform.functions.{name}={}", module.display()),
             ]);
         }
         flags.extend(["--target".to_owned(), self.target.name().to_owned()]);

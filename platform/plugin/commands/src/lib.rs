@@ -5,6 +5,7 @@ mod arms;
 mod calc;
 mod calibrate;
 mod cli;
+mod cluster_state;
 mod demo;
 mod doctor;
 mod down;

@@ -4,6 +4,7 @@ use serde_json::json;
 use tally_platform_cluster::{LOAD, Operator, PodSummary, SYSTEM, WORKERS};
 
 use crate::args::{ClusterArgs, Down, Status, Up};
+use crate::cluster_state::ClusterState;
 use tally_output::{Exit, Output};
 use tally_platform_target::deploy::{self, Arm, Bundle, ClusterTarget, Deploy, Flags, install, start};
 
@@ -49,6 +50,18 @@ pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
     drop(progress);
     match started {
         Ok(platform) => {
+            let state = ClusterState {
+                context: target.context.clone(),
+                http: platform.http(),
+                cluster: platform.cluster().to_owned(),
+                deploy_token: platform.deploy_token().to_owned(),
+            };
+            if let Err(error) = state.save() {
+                output.note(&format!(
+                    "other commands need --gateway, because the address was not saved: {error}"
+                ));
+            }
+
             output.line(&format!("http://{}", platform.http()));
             output.document(
                 &json!({ "http": platform.http(), "context": target.context, "cluster": platform.cluster() }),
@@ -147,7 +160,7 @@ pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
         _ => deploy::remove(&target.context, &progress),
     };
     drop(progress);
-    match removed {
+    match removed.and_then(|()| ClusterState::forget(&target.context).map_err(|error| error.to_string())) {
         Ok(()) => {
             output.line("stopped");
             output.document(&json!({ "stopped": true }));

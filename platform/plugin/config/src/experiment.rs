@@ -1,5 +1,7 @@
 //! The platform's settings within an experiment.
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
@@ -13,6 +15,8 @@ pub(crate) struct Settings {
     pub(crate) platform: PlatformConfig,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) policies: Vec<Scaler>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) functions: BTreeMap<String, PathBuf>,
 }
 
 /// `Format::restore` refuses an experiment whose settings cannot be decoded, so the defaults are never a guess.
@@ -29,6 +33,9 @@ pub trait PlatformExperiment {
     /// The policies that `tally sim` compares; empty if the experiment uses only its own.
     fn policies(&self) -> &[Scaler];
 
+    /// The module of each function that the file declares.
+    fn functions(&self) -> &BTreeMap<String, PathBuf>;
+
     /// Changes the configuration of the platform.
     fn edit_platform(&mut self, edit: impl FnOnce(&mut PlatformConfig));
 }
@@ -40,6 +47,10 @@ impl PlatformExperiment for Experiment {
 
     fn policies(&self) -> &[Scaler] {
         &settings(self).policies
+    }
+
+    fn functions(&self) -> &BTreeMap<String, PathBuf> {
+        &settings(self).functions
     }
 
     fn edit_platform(&mut self, edit: impl FnOnce(&mut PlatformConfig)) {

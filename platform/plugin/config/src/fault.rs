@@ -19,6 +19,7 @@ pub use corrupt::{Corrupt, Lie};
 use self::clock::CLOCK;
 use self::corrupt::LIES;
 use crate::experiment::PlatformExperiment;
+use crate::functions::calling_expressions;
 
 /// The kinds of fault that only the platform has.
 pub(crate) const KINDS: &[FaultEntry] = &[FaultEntry::of::<Corrupt>(), FaultEntry::of::<Clock>()];
@@ -50,6 +51,7 @@ const OPERATIONS: Kind = Kind::Choice {
         ("sub", "Subtractions."),
         ("mul", "Multiplications."),
         ("div", "Divisions."),
+        ("call", "Calls of functions."),
     ],
     aliases: &[("+", "add"), ("-", "sub"), ("*", "mul"), ("/", "div")],
     instead: &[],
@@ -208,7 +210,7 @@ impl FaultTarget for Members {
         }
         check_role(role?, kind.map(|kind| kind.needs), table, diagnostics);
         let of_member = member.and_then(NodeId::set).map(|set| set.operation);
-        let operation = keys.operation.and_then(Operation::from_text).or(of_member);
+        let operation = keys.operation.and_then(Operation::from_name).or(of_member);
         let Value::Object(plugin) = json!(MemberSelector {
             role: role?,
             operation,
@@ -340,10 +342,13 @@ pub(crate) fn validate(
     table: &Reader,
     diagnostics: &mut Diagnostics,
 ) {
-    let Some(MemberSelector { role, .. }) = MemberSelector::of(&fault.selector) else {
+    let Some(MemberSelector { role, operation, .. }) = MemberSelector::of(&fault.selector) else {
         return;
     };
-    let platform = experiment.platform();
+    let may_hit_calls = operation.is_none() && !calling_expressions(experiment).is_empty();
+    let layer = operation.or(may_hit_calls.then_some(Operation::Call));
+    let platform = experiment.platform().of_layer(layer.unwrap_or(Operation::Add));
+
     let (wait, key) = match role {
         FaultType::ControlPlane => (platform.timing.visibility, "visibility"),
         FaultType::Worker | FaultType::Leader | FaultType::Follower => {

@@ -6,11 +6,13 @@ mod experiment;
 mod explain;
 mod expr;
 mod fault;
+mod functions;
 mod plan;
 mod plugin;
 mod settings;
 
 pub use experiment::PlatformExperiment;
 pub use fault::{CLUSTER_ONLY, Clock, Corrupt, LOCAL_ONLY, Lie, MemberSelector};
+pub use functions::{CallingExpression, ECHO, calling_expressions};
 pub use plan::{MAX_CLOSED, PlatformPlan, user_requests};
 pub use plugin::{Platform, format, parse_live};

@@ -66,12 +66,15 @@ impl PlatformPlan for Plan {
         let length = usize::try_from(self.measure_end().div_ceil(bucket)).unwrap_or(0);
         let mut arrivals: [Vec<f64>; 4] = std::array::from_fn(|_| vec![0.0; length]);
         for request in self.schedule.iter() {
-            let Ok(expression) = tally_expression::parse(request.payload) else {
+            let Ok(expression) = tally_expression::parse_with_calls(request.payload) else {
                 continue;
             };
             let bucket_index = usize::try_from(request.due / bucket).unwrap_or(usize::MAX);
             for (layer, tasks) in tasks_of(&expression.dag(), platform) {
-                if let Some(count) = arrivals[layer.index()].get_mut(bucket_index) {
+                if let Some(count) = arrivals
+                    .get_mut(layer.index())
+                    .and_then(|counts| counts.get_mut(bucket_index))
+                {
                     *count += tasks;
                 }
             }

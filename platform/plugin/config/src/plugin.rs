@@ -1,5 +1,6 @@
 //! Plugs the platform into the format of experiment files.
 
+use std::path::Path;
 use std::sync::LazyLock;
 
 use tally_base::Diagnostic;
@@ -11,7 +12,7 @@ use tally_expression::code;
 
 use crate::experiment::{PlatformExperiment, Settings};
 use crate::expr::{self, Expressions};
-use crate::{explain, fault, plan, settings};
+use crate::{explain, fault, functions, plan, settings};
 
 /// The table of changes for comparisons with a live autoscaler.
 const LIVE: &str = "live";
@@ -90,7 +91,7 @@ impl Plugin for Platform {
         let table: Option<Reader> = file.get("platform", diagnostics);
         Extension::new(
             table
-                .and_then(|table| settings::read(&table, diagnostics))
+                .and_then(|table| settings::read(&table, file.folder().unwrap_or(Path::new("")), diagnostics))
                 .unwrap_or_default(),
         )
     }
@@ -126,9 +127,13 @@ impl Plugin for Platform {
         &self,
         experiment: &Experiment,
         phases: &Reader,
+        loads: &[Reader],
         faults: &[Reader],
         diagnostics: &mut Diagnostics,
     ) {
+        for (load, table) in experiment.loads.iter().zip(loads) {
+            functions::validate(experiment, load, table, diagnostics);
+        }
         for (fault, table) in experiment.faults.iter().zip(faults) {
             fault::validate(experiment, fault, phases, table, diagnostics);
         }

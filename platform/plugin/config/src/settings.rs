@@ -3,6 +3,7 @@
 mod policy;
 mod work;
 
+use std::path::Path;
 use std::time::Duration;
 
 use tally_config::{DAY, Diagnostics, HOUR, Kind, Reader, Section, Table, choices, keys, quoted};
@@ -11,6 +12,7 @@ use tally_model::{
 };
 
 use crate::experiment::Settings;
+use crate::functions::Declared;
 use policy::{Policies, Policy, Shadows};
 use work::WorkKeys;
 
@@ -105,6 +107,9 @@ settings! {
         spares: Option<u32> = Kind::integer(0, 8) => [scaling.spares];
         /// The service time of the operations. Default: none.
         work: Option<Table<WorkKeys>>;
+        /// [Functions](../platform/functions.md#test-it) that `expr` can call: `{ score = "score.wasm" }`. Paths are relative to
+        /// the experiment file.
+        functions: Vec<Declared> = Kind::Pairs;
         /// The visibility timeout of a received message.
         visibility: Duration = wait(100), default "30s" => [timing.visibility];
         /// The interval between health probes of a member.
@@ -188,8 +193,8 @@ settings! {
     }
 }
 
-/// Reads the table.
-pub(crate) fn read(table: &Reader, diagnostics: &mut Diagnostics) -> Option<Settings> {
+/// Reads the table of a file in `folder`.
+pub(crate) fn read(table: &Reader, folder: &Path, diagnostics: &mut Diagnostics) -> Option<Settings> {
     let keys = PlatformKeys::read(table, diagnostics)?;
     let mut config = PlatformConfig::default();
     keys.apply(&mut config)?;
@@ -211,10 +216,16 @@ pub(crate) fn read(table: &Reader, diagnostics: &mut Diagnostics) -> Option<Sett
         .work
         .map(|table| work::read(&table, diagnostics))
         .unwrap_or_default();
+
     check_bounds(&config, table, diagnostics);
     check_protocol(&config, table, diagnostics);
     check_choices(&config, table, diagnostics);
+
+    let functions = keys.functions.into_iter();
     Some(Settings {
+        functions: functions
+            .map(|function| (function.name, folder.join(function.module)))
+            .collect(),
         platform: config,
         policies: keys.policies.map(|policies| policies.0).unwrap_or_default(),
     })

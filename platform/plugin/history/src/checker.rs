@@ -52,8 +52,8 @@ use self::entry::{Entry, LaterRead};
 use self::sample::Sample;
 use self::stray::Strays;
 use crate::files::PlatformReader as _;
+use crate::oracle::Oracle;
 use crate::record::{HistoryLine, Operation, RequestOutcome, TrialKeys};
-use crate::reference::evaluate;
 
 /// The audit of certificates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,6 +135,7 @@ struct SampledAnswer {
 #[derive(Debug, Default)]
 pub(crate) struct PlatformChecker {
     sample: Sample,
+    oracle: Oracle,
     expected: BTreeMap<u64, String>,
     /// How long the platform keeps an answer, if the trial has its settings.
     retention: Option<Duration>,
@@ -184,6 +185,12 @@ impl Checker for PlatformChecker {
         report.requests += self.cross_check(&entries, &reads, &trial.reader.events()?.0);
         self.strays
             .cross_check(&mut self.unexpected, &mut self.conflicting);
+        if self.oracle.has_calls() {
+            report
+                .notes
+                .push("calls were compared with a run of their modules in the same engine".to_owned());
+        }
+
         report.accepted += self.accepted;
         report.answered += self.answered;
         report.refused += self.refused;
@@ -218,6 +225,7 @@ impl PlatformChecker {
             .transpose()?;
         Ok(Box::new(Self {
             sample: sample.unwrap_or_default(),
+            oracle: trial.reader.oracle()?,
             expected: trial.options.expected.clone(),
             ..Self::default()
         }))
@@ -230,7 +238,7 @@ impl PlatformChecker {
             // The certificates are in another file, which may have lines whose history line was lost in a crash.
             sample.lines.retain(|n, _| self.sampled.contains_key(n));
         }
-        let mut audited = audit::audit(sample, &self.sampled, keys, trial.options);
+        let mut audited = audit::audit(sample, &self.sampled, &self.oracle, keys, trial.options);
         if certifies(keys) && !sample.is_torn {
             audit::report_missing_tasks(&self.entries, &sample.answers, &mut audited);
         }
@@ -305,7 +313,7 @@ impl PlatformChecker {
             self.failed.note_id(op.n, op.id, || failure.to_string());
             return;
         }
-        let correct = evaluate(&op.expression);
+        let correct = self.oracle.evaluate(&op.expression);
         if *outcome != correct {
             let detail = || {
                 format!(
@@ -354,7 +362,7 @@ impl PlatformChecker {
             self.refused += u64::from(op.sent.is_some());
         } else {
             self.unknown += 1;
-            self.strays.unknown(&op.expression);
+            self.strays.unknown(&self.oracle.evaluate(&op.expression));
         }
     }
 }

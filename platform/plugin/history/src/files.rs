@@ -8,12 +8,14 @@ use tally_history::{Result, Tail, TrialReader, TrialWriter, read_json};
 use tally_model::Observation;
 
 use crate::hpa::HpaLine;
+use crate::oracle::Oracle;
 use crate::record::{CertificateLine, HistoryLine, Operation, Read, Stray, TrialKeys};
 
 pub(crate) const CERTIFICATES: &str = "certificates.jsonl.zst";
 pub(crate) const EVENTS: &str = "events.jsonl";
 const SIMULATION: &str = "simulation.json";
 const KEYS: &str = "keys.json";
+const CALLS: &str = "calls.json";
 const HPA: &str = "hpa.jsonl";
 
 /// The platform's methods of a [`TrialWriter`]. Each fails if its file cannot be written.
@@ -29,6 +31,8 @@ pub trait PlatformWriter {
     fn event(&mut self, event: &Observation) -> Result<()>;
     /// Replaces `keys.json`. Call it whenever a set record is new, so that the certificates can be verified even after a crash.
     fn keys(&self, keys: &TrialKeys) -> Result<()>;
+    /// Writes `calls.json`.
+    fn oracle(&self, oracle: &Oracle) -> Result<()>;
     /// Records the inputs and decisions of live autoscalers.
     fn autoscalers(&mut self, lines: &[HpaLine]) -> Result<()>;
     /// Writes the simulation's own statistics.
@@ -67,6 +71,10 @@ impl PlatformWriter for TrialWriter {
         self.document(KEYS, keys)
     }
 
+    fn oracle(&self, oracle: &Oracle) -> Result<()> {
+        self.document(CALLS, oracle)
+    }
+
     fn autoscalers(&mut self, lines: &[HpaLine]) -> Result<()> {
         lines.iter().try_for_each(|line| self.lines(HPA)?.line(line))
     }
@@ -85,6 +93,8 @@ pub trait PlatformReader {
     fn events(&self) -> Result<(Vec<Observation>, Tail)>;
     /// `keys.json`.
     fn keys(&self) -> Result<Option<TrialKeys>>;
+    /// `calls.json`.
+    fn oracle(&self) -> Result<Oracle>;
     /// The inputs and decisions of live autoscalers.
     fn autoscalers(&self) -> Result<(Vec<HpaLine>, Tail)>;
     /// `simulation.json`, which must exist.
@@ -102,6 +112,10 @@ impl PlatformReader for TrialReader {
 
     fn keys(&self) -> Result<Option<TrialKeys>> {
         self.document(KEYS)
+    }
+
+    fn oracle(&self) -> Result<Oracle> {
+        Ok(self.document(CALLS)?.unwrap_or_default())
     }
 
     fn autoscalers(&self) -> Result<(Vec<HpaLine>, Tail)> {

@@ -6,6 +6,7 @@
 //!   certificates.jsonl.zst   CertificateLine: the tasks of every answer, with certificates
 //!   events.jsonl             the platform's observations, shifted to the start of the trial
 //!   keys.json                TrialKeys
+//!   calls.json               Oracle, in a trial that calls functions
 //!   hpa.jsonl                HpaLine, in a trial with live autoscalers
 //!   simulation.json          in a simulated trial
 //! ```
@@ -17,6 +18,7 @@ mod files;
 mod hpa;
 mod measurements;
 pub mod metric;
+mod oracle;
 mod reaction;
 mod record;
 pub mod reference;
@@ -27,6 +29,7 @@ pub use checker::Audit;
 pub use files::{PlatformReader, PlatformWriter};
 pub use hpa::{HPA_SETTLES, HpaFact, HpaLine};
 pub use measurements::{PlatformHistory, layers, view_changes};
+pub use oracle::Oracle;
 pub use reaction::{ScaleUp, Stage, scale_ups};
 pub use record::{
     CertificateLine, HistoryLine, LayerSample, Operation, Read, RequestOutcome, Sight, Stray, TrialKeys,

@@ -211,19 +211,21 @@ pub struct TrialKeys {
     pub sets: Vec<SetRecord>,
 }
 
-/// A [`Sample`] with the platform's fields. Arrays have one entry per layer, in the order of `tally_model::Operation::ALL`.
+const LAYERS: usize = tally_model::Operation::LAYERS.len();
+
+/// A [`Sample`] with the platform's fields. Arrays have one entry per layer, in the order of `tally_model::Operation::LAYERS`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LayerSample {
     /// When the sample was taken.
     pub at: u64,
     /// Visible messages.
-    pub visible: [u64; 4],
+    pub visible: [u64; LAYERS],
     /// Messages in flight.
-    pub in_flight: [u64; 4],
+    pub in_flight: [u64; LAYERS],
     /// Sets that take tasks.
-    pub ready: [u32; 4],
+    pub ready: [u32; LAYERS],
     /// Sets that are starting.
-    pub starting: [u32; 4],
+    pub starting: [u32; LAYERS],
     /// Accepted requests without an outcome.
     pub pending: u64,
     /// Resident memory in bytes: control plane, largest worker or replica, harness.
@@ -235,13 +237,29 @@ impl LayerSample {
     pub fn of(Sample { at, extra, rss }: &Sample) -> Self {
         Self {
             at: *at,
-            visible: extra.get("visible"),
-            in_flight: extra.get("in_flight"),
-            ready: extra.get("ready"),
-            starting: extra.get("starting"),
+            visible: Self::padded(&extra.get::<Vec<_>>("visible")),
+            in_flight: Self::padded(&extra.get::<Vec<_>>("in_flight")),
+            ready: Self::padded(&extra.get::<Vec<_>>("ready")),
+            starting: Self::padded(&extra.get::<Vec<_>>("starting")),
             pending: extra.get("pending"),
             rss: *rss,
         }
+    }
+
+    /// The values of the first layers, and zero for the others.
+    pub fn padded<T: Copy + Default>(values: &[T]) -> [T; LAYERS] {
+        std::array::from_fn(|layer| values.get(layer).copied().unwrap_or_default())
+    }
+
+    /// Whether the layer of calls has tasks or sets. Only then is it stored.
+    pub fn has_calls(&self) -> bool {
+        let at = tally_model::Operation::Call.index();
+        (
+            self.visible[at],
+            self.in_flight[at],
+            self.ready[at],
+            self.starting[at],
+        ) != (0, 0, 0, 0)
     }
 
     /// The sample to store, with the platform's CPU time so far if that is known.
@@ -266,11 +284,12 @@ impl LayerSample {
 
 impl From<LayerSample> for Sample {
     fn from(sample: LayerSample) -> Self {
+        let layers = LAYERS - usize::from(!sample.has_calls());
         let mut extra = Extra::default();
-        extra.set("visible", &sample.visible);
-        extra.set("in_flight", &sample.in_flight);
-        extra.set("ready", &sample.ready);
-        extra.set("starting", &sample.starting);
+        extra.set("visible", &sample.visible[..layers]);
+        extra.set("in_flight", &sample.in_flight[..layers]);
+        extra.set("ready", &sample.ready[..layers]);
+        extra.set("starting", &sample.starting[..layers]);
         extra.set("pending", &sample.pending);
         Self {
             at: sample.at,

@@ -10,6 +10,7 @@ mod number;
 use num_bigint::BigInt;
 use num_rational::BigRational;
 use num_traits::{One as _, Zero as _};
+use serde::{Deserialize, Serialize};
 use tally_model::{Failure, Operation, Outcome};
 
 use number::{Number, Value};
@@ -22,7 +23,7 @@ const BIT_LIMIT: u64 = 4_096;
 const STACK_CAPACITY: usize = 16;
 
 /// One operation of an expression, as it must have been computed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReferenceTask {
     /// The operation.
     pub operation: Operation,
@@ -35,7 +36,7 @@ pub struct ReferenceTask {
 }
 
 /// The correct outcome of an expression, with all steps.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reference {
     /// The correct answer, in canonical form.
     pub outcome: Outcome,

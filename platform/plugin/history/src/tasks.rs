@@ -33,7 +33,7 @@ pub struct LayerTimes {
 
 /// One thread's partial result.
 struct Part {
-    layers: [[Histogram<u64>; 2]; 4],
+    layers: [[Histogram<u64>; 2]; Layer::LAYERS.len()],
     /// Operation counts by kind, in unsplit expressions.
     operations: [u64; 4],
     waits: Vec<Waits>,
@@ -94,14 +94,19 @@ pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<
         }
     }
     let any_whole = total.operations != [0; 4];
-    let layers = Layer::ALL
+    let layers = Layer::LAYERS
         .into_iter()
         .zip(&total.layers)
+        .filter(|(layer, [wait, _])| *layer != Layer::Call || !wait.is_empty())
         .map(|(operation, [wait, compute])| LayerTimes {
             operation,
             queue_wait: Quantiles::of(wait),
             compute: Quantiles::of(compute),
-            operations: any_whole.then(|| total.operations[operation.index()]),
+            operations: total
+                .operations
+                .get(operation.index())
+                .copied()
+                .filter(|_| any_whole),
         })
         .collect();
     Ok((layers, total.waits))

@@ -24,7 +24,10 @@ pub(crate) fn sample_at(trial: &TrialReport, nanos: u64) -> Option<LayerSample> 
 
 /// `+ add`.
 pub(crate) fn label(layer: Operation) -> String {
-    format!("{} {layer}", layer.symbol())
+    match layer {
+        Operation::Call => layer.to_string(),
+        _ => format!("{} {layer}", layer.symbol()),
+    }
 }
 
 pub(crate) fn queues(doc: &mut Document, trial: &TrialReport) {
@@ -42,19 +45,22 @@ pub(crate) fn queues(doc: &mut Document, trial: &TrialReport) {
 }
 
 fn depth_chart(time: &Timeline, samples: &[LayerSample]) -> Result<Chart, Error> {
+    let has_calls = samples.iter().any(LayerSample::has_calls);
+    let layers = || {
+        Operation::LAYERS
+            .into_iter()
+            .filter(move |layer| has_calls || *layer != Operation::Call)
+    };
     let depths = |layer: Operation| {
         samples
             .iter()
             .map(move |sample| (sample.visible[layer.index()], layer, sample.at))
     };
-    let lines = Operation::ALL.map(|layer| {
+    let lines = layers().map(|layer| {
         let points = depths(layer).map(|(depth, _, at)| (at as f64 / 1e9, Some(depth as f64)));
         Line::straight(Style::series(layer.index()), points.collect())
     });
-    let deepest = Operation::ALL
-        .into_iter()
-        .flat_map(depths)
-        .max_by_key(|(depth, ..)| *depth);
+    let deepest = layers().flat_map(depths).max_by_key(|(depth, ..)| *depth);
     let description = match deepest {
         Some((depth, layer, at)) if depth > 0 => {
             format!(
@@ -69,24 +75,22 @@ fn depth_chart(time: &Timeline, samples: &[LayerSample]) -> Result<Chart, Error>
         "",
         [220, 200],
         &Axis::counts(deepest.map_or(0.0, |peak| peak.0 as f64)),
-        &lines,
+        &lines.collect::<Vec<_>>(),
         &[],
     )?;
-    let legend = time
-        .legend(Operation::ALL.map(|layer| LegendEntry::line(Style::series(layer.index()), &label(layer))));
+    let legend =
+        time.legend(layers().map(|layer| LegendEntry::line(Style::series(layer.index()), &label(layer))));
     let samples_per_row = per_row(samples.len(), ROWS);
     let rows = samples.chunks(samples_per_row).map(|group| {
-        let depths =
-            Operation::ALL.map(|layer| group.iter().map(|sample| sample.visible[layer.index()]).max());
-        let peak = depths
-            .into_iter()
-            .chain([group.iter().map(|sample| sample.pending).max()]);
+        let depths = layers().map(|layer| group.iter().map(|sample| sample.visible[layer.index()]).max());
+        let peak = depths.chain([group.iter().map(|sample| sample.pending).max()]);
         named_row(
             unit::moment(group[0].at),
             peak.map(|peak| unit::count(peak.unwrap_or(0))),
         )
     });
-    let table = Table::new(["at", "add", "sub", "mul", "div", "pending requests"], rows);
+    let head = std::iter::once("at").chain(layers().map(Operation::name));
+    let table = Table::new(head.chain(["pending requests"]), rows);
     let note = (samples_per_row > 1)
         .then(|| format!("Each row has the highest values of {samples_per_row} samples."));
     Ok(Chart::new("Queue depth per layer", description, vec![panel], legend).data(table, note))
@@ -110,7 +114,7 @@ fn sets_chart(
             .iter()
             .any(|sample| sample.ready[at] + sample.starting[at] > 0)
     };
-    let layers: Vec<Operation> = Operation::ALL.into_iter().filter(used).collect();
+    let layers: Vec<Operation> = Operation::LAYERS.into_iter().filter(used).collect();
     if layers.is_empty() {
         return Ok(None);
     }

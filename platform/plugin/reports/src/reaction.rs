@@ -258,7 +258,7 @@ fn no_reaction_summary(overloads: &[ScaleUp]) -> Option<String> {
         let count = own.count();
         (count > 0).then(|| format!("{operation} {count}"))
     };
-    let layers: Vec<String> = Operation::ALL.into_iter().filter_map(layer).collect();
+    let layers: Vec<String> = Operation::LAYERS.into_iter().filter_map(layer).collect();
     let count = unit::plural(overloads.len(), "overload");
     let durations = overloads.iter().filter_map(|one| {
         let over = one.at(Stage::OverThreshold)?;

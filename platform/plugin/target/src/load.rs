@@ -9,7 +9,8 @@ use tally_clients::LoadError;
 use tally_config::Share;
 use tally_core::Context as _;
 use tally_history::FaultRecord;
-use tally_platform_config::PlatformExperiment;
+use tally_model::Operation;
+use tally_platform_config::{PlatformExperiment, calling_expressions};
 use tally_platform_history::PlatformWriter as _;
 use tally_trial::{LaneReport, Load, Trial, TrialError, TrialStart};
 
@@ -34,6 +35,7 @@ pub(crate) struct PlatformLoad<'a> {
     driver: LoadDriver,
     recorder: Recorder,
     missed: Missed,
+    has_calls: bool,
     /// None if agents receive the answers.
     subscription: Mutex<Option<Subscription>>,
 }
@@ -55,8 +57,28 @@ impl<'a> PlatformLoad<'a> {
             world,
             driver,
             missed: Missed::new(),
+            has_calls: !calling_expressions(trial.experiment).is_empty(),
             subscription: Mutex::default(),
         })
+    }
+
+    /// Acts as an activator without any delay of its own: when the first request is due.
+    fn activate_functions(&self) {
+        let trial = self.trial;
+        let first = trial
+            .plan
+            .schedule
+            .iter()
+            .next()
+            .filter(|_| trial.plan.closed.is_empty());
+        let due = first.map_or(0, |request| request.due);
+        while trial.now() < due && !trial.is_cancelled() {
+            std::thread::sleep(POLL_INTERVAL.min(Duration::from_nanos(due.saturating_sub(trial.now()))));
+        }
+
+        if let Err(problem) = self.world.activate_functions() {
+            trial.event(&problem);
+        }
     }
 
     fn record(&self, event: Event) {
@@ -94,6 +116,10 @@ impl Load for PlatformLoad<'_> {
                     drop(stream);
                 });
             }
+            if self.has_calls {
+                scope.spawn(|| self.activate_functions());
+            }
+
             let cx = self.trial.with_grace(2 * GRACE);
             let mut rereader = Rereader::new(self.world.http(), &self.recorder, &cx);
             while !drained.load(Ordering::Acquire) {
@@ -116,7 +142,16 @@ impl Load for PlatformLoad<'_> {
     fn drain(&self) {
         let (trial, drain) = (self.trial, self.trial.plan.phases.drain);
         let now = || tally_model::Instant::from_nanos(trial.now());
-        let mut deadline = DrainDeadline::new(now(), drain, &trial.experiment.platform().timing);
+        let slowest = if self.has_calls {
+            Operation::Call
+        } else {
+            Operation::Add
+        };
+        let mut deadline = DrainDeadline::new(
+            now(),
+            drain,
+            &trial.experiment.platform().of_layer(slowest).timing,
+        );
         let cx = trial.with_grace(2 * GRACE);
         let mut rereader = Rereader::new(self.world.http(), &self.recorder, &cx);
         if !trial.is_cancelled() {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tally_history::SCHEMA_VERSION;
 use tally_history::Sample;
-use tally_model::{Epoch, SetId, SetRecord};
+use tally_model::{Epoch, Operation, SetId, SetRecord};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_history::LayerSample;
 use tally_platform_history::PlatformWriter as _;
@@ -59,7 +59,7 @@ impl<'a> Sampler<'a> {
             .into_iter()
             .flatten()
             .enumerate()
-            .take(4)
+            .take(Operation::LAYERS.len())
         {
             let number = |key: &str| layer[key].as_u64().unwrap_or(0);
             sample.visible[index] = number("visible");

@@ -10,10 +10,12 @@ use tally_history::Sample;
 use tally_local::Options;
 use tally_platform_config::PlatformExperiment;
 use tally_platform_config::PlatformPlan;
+use tally_platform_history::{Oracle, PlatformWriter as _};
 use tally_trial::{Deployment, Load, Memory, Target, Trial, TrialError};
 
 use crate::attached::attached;
 use crate::deploy::{Arm, ClusterTarget, start};
+use crate::functions::Functions;
 use crate::load::PlatformLoad;
 use crate::own_policy::with_absolute_path;
 use crate::ready::wait_until_ready;
@@ -34,6 +36,9 @@ pub struct Platform {
 
 impl Target for Platform {
     fn start<'a>(&'a self, trial: &'a Trial<'a>) -> Result<Box<dyn Deployment + 'a>, TrialError> {
+        let functions = Functions::of(trial.experiment).map_err(TrialError::Refused)?;
+        let oracle = functions.oracle(trial)?;
+
         let config = trial.experiment.platform();
         let (world, started): (Box<dyn World>, Option<Box<dyn StartedPlatform>>) = match &self.cluster {
             Some((target, arm)) => {
@@ -44,7 +49,7 @@ impl Target for Platform {
                     trial.event(&problem);
                 }
                 let platform = started.map_err(TrialError::Setup)?;
-                (Box::new(Cluster::of(&platform)), Some(Box::new(platform)))
+                (Box::new(Cluster(platform.clone())), Some(Box::new(platform)))
             }
             None if self.attach => (Box::new(Local(attached(config)?)), None),
             None => {
@@ -52,14 +57,22 @@ impl Target for Platform {
                 (Box::new(world), Some(Box::new(owned)))
             }
         };
-        Ok(Box::new(RunningPlatform {
+
+        let running = Box::new(RunningPlatform {
             sampler: Mutex::new(Sampler::new(trial, world.as_ref())),
             started: Mutex::new(started),
             is_descendant: self.cluster.is_none() && !self.attach,
             cluster: self.cluster.as_ref(),
             trial,
             world,
-        }))
+            oracle,
+        });
+
+        if let Err(problem) = functions.deploy(running.world.as_ref()) {
+            running.stop().unwrap_or_else(|problem| trial.event(&problem));
+            return Err(TrialError::Setup(problem));
+        }
+        Ok(running)
     }
 }
 
@@ -90,6 +103,7 @@ fn start_locally(trial: &Trial<'_>) -> Result<(Local, OwnedPlatform), TrialError
 struct RunningPlatform<'a> {
     trial: &'a Trial<'a>,
     world: Box<dyn World>,
+    oracle: Oracle,
     sampler: Mutex<Sampler<'a>>,
     /// None if the trial only attached to it.
     started: Mutex<Option<Box<dyn StartedPlatform>>>,
@@ -103,6 +117,9 @@ impl Deployment for RunningPlatform<'_> {
     }
 
     fn load(&self) -> Result<Box<dyn Load + '_>, TrialError> {
+        if self.oracle.has_calls() {
+            self.trial.write(|writer| writer.oracle(&self.oracle));
+        }
         Ok(Box::new(PlatformLoad::new(self.trial, self.world.as_ref())?))
     }
 

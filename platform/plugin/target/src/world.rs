@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tally_agents::AgentHosts;
 use tally_core::Capabilities;
+use tally_model::function::TOKEN_VARIABLE;
 use tally_model::{Observation, PlatformConfig};
 use tally_platform_history::HpaLine;
 
@@ -37,6 +38,17 @@ pub trait World: Sync {
     fn http(&self) -> SocketAddr;
     /// The platform's id, which is part of every signature: 32 hexadecimal digits.
     fn cluster(&self) -> String;
+    /// The token that deploying a function needs, if any.
+    fn deploy_token(&self) -> Option<String> {
+        std::env::var(TOKEN_VARIABLE).ok()
+    }
+    /// Starts the workers for functions, where the platform does not do that itself.
+    ///
+    /// # Errors
+    /// If the cluster refuses.
+    fn activate_functions(&self) -> Result<(), String> {
+        Ok(())
+    }
     /// Where the logs are, as a hint for error messages.
     fn logs(&self) -> String;
     /// The observations of its processes so far, with times of the wall clock, in no order.

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tally_kubernetes::NodeInfo;
 use tally_model::PlatformConfig;
+use tally_model::function::TOKEN_VARIABLE;
 use tally_platform_kubernetes::{COMPONENT, PodSummary};
 use tally_process::Error;
 
@@ -17,6 +18,8 @@ use deployments::{await_autoscalers, deploy};
 
 /// The config map that pods read (in both namespaces).
 const CONFIG: &str = "tally-config";
+/// The Secret from which the gateway reads the token for deploying functions.
+const DEPLOY_SECRET: &str = "tally-deploy";
 /// The gateway's port on every node of the cluster (deploy/kind/base/gateway-port.yaml).
 pub const NODE_PORT: u16 = 30_080;
 /// How long the roles may take to terminate gracefully; longer than the grace period in deploy/.
@@ -57,8 +60,10 @@ pub struct Options {
 }
 
 /// A platform that runs on a cluster.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Platform {
+    sets: Sets,
+    deploy_token: String,
     operator: Arc<Operator>,
     cluster: String,
     http: SocketAddr,
@@ -77,8 +82,11 @@ impl Platform {
             None => gateway(&operator.nodes()?)?,
         };
         halt(&operator)?;
+
         let cluster = format!("{:032x}", rand::random::<u128>());
         configure(&operator, &options.platform, &cluster)?;
+        let deploy_token = store_deploy_token(&operator)?;
+
         let roles = scale(&operator, 1)?;
         deploy(&operator, options, &cluster)?;
         if roles.is_empty() {
@@ -96,6 +104,8 @@ impl Platform {
         })?;
         await_autoscalers(&operator, options.sets, options.platform.seed)?;
         Ok(Self {
+            sets: options.sets,
+            deploy_token,
             operator: Arc::new(operator),
             cluster,
             http,
@@ -110,6 +120,19 @@ impl Platform {
     /// Its name, part of everything signed: 32 hexadecimal digits.
     pub fn cluster(&self) -> &str {
         &self.cluster
+    }
+
+    /// The token that its gateway requires for deploying functions.
+    pub fn deploy_token(&self) -> &str {
+        &self.deploy_token
+    }
+
+    /// Scales the Deployment for functions up from zero, if the workers are Deployments.
+    ///
+    /// # Errors
+    /// If the API call fails.
+    pub fn activate_functions(&self) -> Result<(), Error> {
+        deployments::activate_functions(&self.operator, self.sets)
     }
 
     /// The operator's view of it.
@@ -204,6 +227,17 @@ fn configure(operator: &Operator, platform: &PlatformConfig, cluster: &str) -> R
         api.configure(SYSTEM, CONFIG, &data).await?;
         api.configure(WORKERS, CONFIG, &data).await
     })
+}
+
+/// Gives the gateway the user's token, or else a random one.
+fn store_deploy_token(operator: &Operator) -> Result<String, Error> {
+    let given = std::env::var(TOKEN_VARIABLE)
+        .ok()
+        .filter(|token| !token.trim().is_empty());
+    let token = given.unwrap_or_else(|| format!("{:032x}", rand::random::<u128>()));
+
+    operator.call(async |api| api.store_secret(SYSTEM, DEPLOY_SECRET, "token", &token).await)?;
+    Ok(token)
 }
 
 /// The address of the gateway's port on a node of the cluster, if possible on one that runs Kubernetes' control plane,

@@ -6,7 +6,6 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Instant;
 
 use tally_consensus::Message;
 use tally_expression::Call;
@@ -16,10 +15,9 @@ use tally_roles::packet::Packet;
 use tally_roles::worker::Execution;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 
-use crate::modules::{CALLS_PER_MODULE, Modules};
+use crate::guests::Guests;
+use crate::modules::Modules;
 
-/// Guests that run at a time.
-const MAX_RUNNING: usize = CALLS_PER_MODULE + 1;
 /// Results that are remembered, because a call comes in several messages: far more than are in flight.
 const MAX_RESULTS: usize = 512;
 /// Packets of one sender that wait for results. Further ones are lost, as the transport allows.
@@ -37,7 +35,7 @@ struct Results {
 pub(crate) struct Calls {
     me: NodeId,
     modules: Modules,
-    running: Semaphore,
+    guests: Guests,
     results: Mutex<Results>,
     held: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
 }
@@ -47,7 +45,7 @@ impl Calls {
         Arc::new(Self {
             me,
             modules: Modules::new(transport),
-            running: Semaphore::new(MAX_RUNNING),
+            guests: Guests::new(),
             results: Mutex::default(),
             held: Mutex::default(),
         })
@@ -148,20 +146,6 @@ impl Calls {
     async fn execute(&self, job: &Job) -> Option<Execution> {
         let call = Call::of(job)?;
         let module = self.modules.get(call.version).await?;
-        let _turn = module.turns.acquire().await;
-        let _running = self.running.acquire().await;
-
-        let started = Instant::now();
-        let guest = Arc::clone(&module);
-        let outcome = tokio::task::spawn_blocking(move || guest.program.call(&call))
-            .await
-            .ok()?;
-        let outcome = outcome
-            .inspect_err(|error| tracing::warn!(%error, "a call did not run"))
-            .ok()?;
-        Some(Execution {
-            outcome: Arc::new(outcome),
-            worked: started.elapsed(),
-        })
+        self.guests.run(&module, call).await
     }
 }

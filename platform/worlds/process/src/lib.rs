@@ -12,6 +12,7 @@ mod error;
 mod fail_fast;
 pub mod fleet;
 pub mod gateway;
+mod guests;
 mod history;
 mod lies;
 mod modules;

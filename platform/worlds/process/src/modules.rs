@@ -8,10 +8,11 @@ use tally_model::NodeId;
 use tally_model::function::{MAX_MODULE_BYTES, Version};
 use tally_ports::Transport;
 use tally_roles::packet::{ModuleChunk, Packet};
-use tally_wasm::Program;
+use tally_wasm::version_of;
 use tokio::sync::{OnceCell, Semaphore, broadcast};
 
-use crate::registry::{CHUNK_BYTES, version_of};
+use crate::guests::Module;
+use crate::registry::CHUNK_BYTES;
 
 /// The most cached modules.
 const MAX_CACHED: usize = 256;
@@ -19,20 +20,10 @@ const MAX_CACHED: usize = 256;
 const MAX_CACHED_BYTES: usize = 2 * MAX_MODULE_BYTES;
 /// Modules that are fetched and compiled at a time.
 const MAX_LOADS: usize = 2;
-/// Calls of one module that run at a time. A member runs more in all, so that a slow function leaves room for others.
-pub(crate) const CALLS_PER_MODULE: usize = 2;
 /// After this time a chunk is requested again, because the transport may have lost it.
 const CHUNK_TIMEOUT: Duration = Duration::from_millis(500);
 /// Requests for one chunk before the call goes back to the scheduler.
 const CHUNK_ATTEMPTS: usize = 6;
-
-/// A compiled module.
-pub(crate) struct Module {
-    pub(crate) program: Program,
-    /// A running call holds a permit.
-    pub(crate) turns: Semaphore,
-    bytes: usize,
-}
 
 type Slot = Arc<OnceCell<Arc<Module>>>;
 
@@ -114,11 +105,7 @@ impl Modules {
             if version_of(&module) != version {
                 return Err("it has another digest".to_owned());
             }
-            Ok(Arc::new(Module {
-                program: Program::compile(&module).map_err(|error| error.to_string())?,
-                turns: Semaphore::new(CALLS_PER_MODULE),
-                bytes: module.len(),
-            }))
+            Module::compile(&module)
         });
         compiled.await.map_err(|error| error.to_string())?
     }

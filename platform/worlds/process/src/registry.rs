@@ -18,7 +18,7 @@ use tally_model::function::{Function, Version};
 use tally_model::{Instant, Precondition};
 use tally_ports::{Clock, MetadataStore};
 use tally_runtime::SystemClock;
-use tally_wasm::Program;
+use tally_wasm::{Program, version_of};
 use tokio::sync::Mutex;
 
 /// Fits a packet and a request to etcd. The last chunk of a module is shorter, and may be empty.
@@ -193,10 +193,6 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
             Ok(function)
         })
     }
-}
-
-pub(crate) fn version_of(module: &[u8]) -> Version {
-    Version(blake3::hash(module).into())
 }
 
 /// One part of a module, if it is stored.

@@ -150,7 +150,7 @@ pub(crate) struct Calc {
 /// Which running platform a command talks to.
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct GatewayArgs {
-    /// Address of the gateway [default: that of the local platform].
+    /// Address of the gateway [default: that of `tally up`].
     #[arg(long, value_name = "HOST:PORT", value_parser = super::serve::address)]
     pub(crate) gateway: Option<std::net::SocketAddr>,
 }
@@ -160,7 +160,7 @@ pub(crate) struct Verify {
     /// The output of `calc --json`, or of `GET /v1/expressions/ID?certificate=true`.
     #[arg(value_name = "ANSWER")]
     pub(crate) answer: PathBuf,
-    /// Trust only these keys, saved from `GET /v1/keys`, and use no network [default: ask the local platform].
+    /// Trust only these keys, saved from `GET /v1/keys`, and use no network [default: ask the platform of `tally up`].
     #[arg(long, value_name = "FILE")]
     pub(crate) keys: Option<PathBuf>,
     /// The expression that it must answer [default: the one in the file].

@@ -245,10 +245,10 @@ impl SimulatedRunner<'_> {
         let layers = self.world.layers();
         let sample = LayerSample {
             at: self.now(),
-            visible: layers.map(|layer| layer.visible),
-            in_flight: layers.map(|layer| layer.in_flight),
-            ready: layers.map(|layer| layer.ready),
-            starting: layers.map(|layer| layer.starting),
+            visible: LayerSample::padded(&layers.map(|layer| layer.visible)),
+            in_flight: LayerSample::padded(&layers.map(|layer| layer.in_flight)),
+            ready: LayerSample::padded(&layers.map(|layer| layer.ready)),
+            starting: LayerSample::padded(&layers.map(|layer| layer.starting)),
             pending: self.world.pending(),
             rss: [0; 3],
         };

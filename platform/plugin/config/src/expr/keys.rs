@@ -71,7 +71,7 @@ keys! {
     struct Listed in "an expression of a list" {
         /// The expression to send.
         text: Option<(String, Node)>, required;
-        /// The expected answer: a number, a fraction, or `error:NAME`.
+        /// The expected answer: a number, a fraction, `error:NAME`, or `text:` and the output of a function.
         answer: Option<String>;
     }
 }
@@ -344,11 +344,12 @@ fn listed(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<FixedExpre
     Some(FixedExpression { text, answer })
 }
 
-/// A number in any form the language has, or `error:NAME`.
+/// A number in any form the language has, `error:NAME` or `text:OUTPUT`.
 fn read_answer(text: &str, reader: &Reader, diagnostics: &mut Diagnostics) -> Option<Outcome> {
-    let outcome = match text.strip_prefix("error:") {
-        Some(name) => Failure::from_name(name).map(Outcome::Error),
-        None => tally_expression::parse(text)
+    let outcome = match text.split_once(':') {
+        Some(("error", name)) => Failure::from_name(name).map(Outcome::Error),
+        Some(("text", output)) => Some(tally_expression::outcome_of_result(output)),
+        _ => tally_expression::parse(text)
             .ok()
             .map(|expression| expression.evaluate()),
     };
@@ -366,14 +367,14 @@ fn read_answer(text: &str, reader: &Reader, diagnostics: &mut Diagnostics) -> Op
             )
             .label("neither a number nor an error")
             .help(format!(
-                "write a number, a fraction such as `1/3`, or `error:` and one of {}",
+                "write a number, a fraction such as `1/3`, `text:` and a function's output, or `error:` and one of {}",
                 names.join(", ")
             ));
     }
     outcome
 }
 
-/// Reports an error in an expression, unless it is the expected answer. Returns the answer.
+/// Reports an error in an expression, unless it is the expected answer. Returns the answer, unless a function decides it.
 fn check(
     node: &Node,
     text: &str,
@@ -383,7 +384,7 @@ fn check(
     let expected = |failure| answer == Some(&Outcome::Error(failure));
     let found: Vec<Diagnostic> = match tally_expression::parse(text) {
         Err(ParseError { failure, .. }) if expected(failure) => return None,
-        Err(error) => error.diagnostics,
+        Err(_) => tally_expression::parse_with_calls(text).err()?.diagnostics,
         Ok(expression) => match tally_expression::lint(&expression) {
             lints if lints.is_empty() || expected(Failure::DivByZero) => return Some(expression.evaluate()),
             lints => lints,

@@ -11,6 +11,7 @@ pub(crate) const PLATFORM: &[(&str, &str, &str)] = &[
     ("protocol", "", "\"vote\""),
     ("suite", "", "\"report\""),
     ("replicas", "", "7"),
+    ("functions", "", "{ f = \"f.wasm\" }"),
     ("count-leader-vote", "protocol = \"collect\"", "false"),
     ("leader", "protocol = \"collect\"", "\"admin-replace\""),
     ("leader-lock", "protocol = \"collect\"", "true"),

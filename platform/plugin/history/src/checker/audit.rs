@@ -9,6 +9,7 @@ use tally_model::{CertifiedTask, Failure, Outcome, Protocol, RequestId};
 use super::entry::Entry;
 use super::sample::Sample;
 use super::{NoteWithId as _, SampledAnswer, quoted_outcome};
+use crate::oracle::Oracle;
 use crate::record::{CertificateLine, TrialKeys};
 use crate::reference::{Reference, ReferenceTask, trace};
 
@@ -49,7 +50,8 @@ pub(super) fn certifies(keys: Option<&TrialKeys>) -> bool {
 }
 
 /// Audits answers one after another.
-pub(super) struct Auditor {
+pub(super) struct Auditor<'a> {
+    oracle: &'a Oracle,
     pub(super) verifier: Option<Verifier>,
     pub(super) certifies: bool,
     pub(super) found: AuditResult,
@@ -57,7 +59,7 @@ pub(super) struct Auditor {
     current: (u64, Option<RequestId>),
 }
 
-impl Auditor {
+impl Auditor<'_> {
     /// Checks the line of one answer against what the history says about it; `line` is none if it cannot be read.
     pub(super) fn answer(&mut self, n: u64, line: Option<CertificateLine>, sampled: Option<&SampledAnswer>) {
         self.found.answers += 1;
@@ -69,7 +71,7 @@ impl Auditor {
             return self.report_flaw("other_request", "of a request that is not in the history");
         };
         self.current = (n, sampled.id);
-        let reference = trace(&sampled.expression);
+        let reference = self.oracle.trace(&sampled.expression);
         let mut present = vec![false; reference.tasks.len()];
         for task in &line.tasks {
             self.task(sampled, &reference, &mut present, task);
@@ -221,13 +223,15 @@ impl Auditor {
         let ran = |task: &ReferenceTask| {
             matches!((&task.left, &task.right), (Outcome::Value(_), Outcome::Value(_)))
         };
-        let failed = Outcome::Error(failure);
         let mut failed_tasks = reference
             .tasks
             .iter()
             .zip(present)
-            .filter(|(task, _)| ran(task) && task.outcome == failed);
-        if !reference.tasks.is_empty() && !failed_tasks.any(|(_, present)| *present) {
+            .filter(|(task, _)| ran(task) && task.outcome.value() == Err(failure))
+            .peekable();
+
+        // A syntax error, or a result that is no number, is the failure of no task.
+        if failed_tasks.peek().is_some() && !failed_tasks.any(|(_, present)| *present) {
             self.report_flaw(
                 "incomplete",
                 &format!("the task that ended in {failure} is missing"),
@@ -258,6 +262,7 @@ fn flaw_name(flaw: CertificateError) -> &'static str {
 pub(super) fn audit(
     sample: &Sample,
     sampled: &BTreeMap<u64, SampledAnswer>,
+    oracle: &Oracle,
     keys: Option<&TrialKeys>,
     options: &Options,
 ) -> AuditResult {
@@ -265,6 +270,7 @@ pub(super) fn audit(
     let chunk_size = lines.len().div_ceil(options.threads.max(1)).max(1);
     let work = |part: &[(&u64, &Vec<u8>)]| {
         let mut auditor = Auditor {
+            oracle,
             verifier: keys.and_then(verifier),
             certifies: certifies(keys),
             found: AuditResult::default(),

@@ -11,7 +11,6 @@ use tally_model::{Outcome, RequestId};
 use super::NoteWithId as _;
 use super::entry::OutcomeDigest;
 use crate::record::Stray;
-use crate::reference::evaluate;
 
 /// Stands for the number of a request that is not known.
 const UNKNOWN_REQUEST: u64 = u64::MAX;
@@ -46,12 +45,9 @@ impl Strays {
         });
     }
 
-    /// A request of unknown outcome.
-    pub(crate) fn unknown(&mut self, expression: &str) {
-        *self
-            .unknown
-            .entry(OutcomeDigest::of(&evaluate(expression)))
-            .or_default() += 1;
+    /// A request of unknown outcome, by its correct answer.
+    pub(crate) fn unknown(&mut self, correct: &Outcome) {
+        *self.unknown.entry(OutcomeDigest::of(correct)).or_default() += 1;
     }
 
     /// Reports answers that no such request explains, and ids with two different outcomes.

@@ -2,29 +2,33 @@
 
 use tally_expression::{Operand, Task};
 
-/// The tasks whose results are the left and right operand; none for a number.
-pub(crate) type Operands = [Option<u16>; 2];
+/// The tasks whose results a task needs.
+pub(crate) type Operands = Vec<u16>;
 
 /// Empty if the text is not an expression.
 fn tasks(expression: &str) -> Vec<Task> {
-    tally_expression::parse(expression).map_or_else(|_| Vec::new(), |parsed| parsed.dag().tasks)
+    tally_expression::parse_with_calls(expression).map_or_else(|_| Vec::new(), |parsed| parsed.dag().tasks)
 }
 
 /// The operands of every task of `expression`, by number.
 pub(crate) fn operands(expression: &str) -> Vec<Operands> {
-    let index = |operand| match operand {
+    let index = |operand: &Operand| match *operand {
         Operand::Task { index, .. } => Some(index),
         Operand::Literal(_) => None,
     };
     let tasks = tasks(expression).into_iter();
-    tasks.map(|task| [task.left, task.right].map(index)).collect()
+    tasks
+        .map(|task| task.operands().filter_map(index).collect())
+        .collect()
 }
 
 /// How many operations of each kind `expression` has, in the order of the layers.
 pub(crate) fn operations(expression: &str) -> [u64; 4] {
     let mut counts = [0; 4];
     for task in tasks(expression) {
-        counts[task.operation.index()] += 1;
+        if let Some(count) = counts.get_mut(task.operation.index()) {
+            *count += 1;
+        }
     }
     counts
 }
@@ -52,15 +56,13 @@ mod tests {
         for (text, expected) in [
             ("7", vec![]),
             ("-7", vec![]),
-            ("1+2", vec![[None, None]]),
-            ("1+2*3", vec![[None, None], [None, Some(0)]]),
-            ("1-2-3", vec![[None, None], [Some(0), None]]),
-            (
-                "(3+5)*(4/2)",
-                vec![[None, None], [None, None], [Some(0), Some(1)]],
-            ),
-            ("-(1+2)*-3", vec![[None, None], [Some(0), None]]),
-            ("2 * (1.5 - -4)", vec![[None, None], [None, Some(0)]]),
+            ("f(g(), 1, 2+3)", vec![vec![], vec![], vec![0, 1]]),
+            ("1+2", vec![vec![]]),
+            ("1+2*3", vec![vec![], vec![0]]),
+            ("1-2-3", vec![vec![], vec![0]]),
+            ("(3+5)*(4/2)", vec![vec![], vec![], vec![0, 1]]),
+            ("-(1+2)*-3", vec![vec![], vec![0]]),
+            ("2 * (1.5 - -4)", vec![vec![], vec![0]]),
         ] {
             assert_eq!(operands(text), expected, "{text}");
         }

@@ -57,7 +57,6 @@ impl Waits {
         for (task, operands) in tasks.iter().zip(&dependencies) {
             let below = operands
                 .iter()
-                .flatten()
                 .filter_map(|below| longest.get(usize::from(*below)));
             let below = below.max().copied().unwrap_or(0);
             longest.push(below.saturating_add(task.service()));
@@ -79,11 +78,7 @@ fn total_queue_wait(tasks: &[TaskTimes], dependencies: &[super::dependencies::Op
     let mut sum = 0_u64;
     loop {
         sum = sum.saturating_add(tasks.get(at)?.wait());
-        let below = dependencies
-            .get(at)?
-            .iter()
-            .flatten()
-            .map(|below| usize::from(*below));
+        let below = dependencies.get(at)?.iter().map(|below| usize::from(*below));
         // Operands have smaller numbers than their task, so this ends.
         match below.max_by_key(|below| tasks.get(*below).map(|task| task.done)) {
             Some(next) if next < at => at = next,

@@ -108,6 +108,6 @@ pub fn start(
     };
     cx.step(&format!("starting the roles on {}", target.context));
     let platform = Platform::start(&options).map_err(|error| error.to_string())?;
-    wait_until_ready(&Cluster::of(&platform), &options.platform, START_TIMEOUT, cx)?;
+    wait_until_ready(&Cluster(platform.clone()), &options.platform, START_TIMEOUT, cx)?;
     Ok(platform)
 }

@@ -68,7 +68,7 @@ impl Selection {
     /// # Errors
     /// If its selector is not one of the platform's.
     pub fn of(platform: &PlatformConfig, injection: &Injection<'_>) -> Result<Self, FaultError> {
-        let sets = platform.bounds.max as usize * 4;
+        let sets = platform.bounds.max as usize * Operation::LAYERS.len();
         let count = match injection.selector.pick {
             Pick::One => 1,
             Pick::Minority => usize::from(platform.faulty()).max(1).min(sets),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use tally_agents::{AgentHosts, attach, wall};
 use tally_core::Capabilities;
 use tally_model::{Observation, PlatformConfig, Step};
-use tally_platform_cluster::{Agents, LOAD, LiveFact, Operator, Platform, SYSTEM};
+use tally_platform_cluster::{Agents, LOAD, LiveFact, Platform, SYSTEM};
 use tally_platform_history::HpaLine;
 
 use super::{MemoryUsage, StartedPlatform, World, hpa};
@@ -15,29 +15,23 @@ use crate::fault::{PlatformFaults, Site};
 
 /// A platform whose pods an operator watches.
 #[derive(Debug)]
-pub(crate) struct Cluster {
-    http: SocketAddr,
-    name: String,
-    operator: Arc<Operator>,
-}
-
-impl Cluster {
-    pub(crate) fn of(platform: &Platform) -> Self {
-        Self {
-            http: platform.http(),
-            name: platform.cluster().to_owned(),
-            operator: Arc::clone(platform.operator()),
-        }
-    }
-}
+pub(crate) struct Cluster(pub(crate) Platform);
 
 impl World for Cluster {
     fn http(&self) -> SocketAddr {
-        self.http
+        self.0.http()
     }
 
     fn cluster(&self) -> String {
-        self.name.clone()
+        self.0.cluster().to_owned()
+    }
+
+    fn deploy_token(&self) -> Option<String> {
+        Some(self.0.deploy_token().to_owned())
+    }
+
+    fn activate_functions(&self) -> Result<(), String> {
+        self.0.activate_functions().map_err(|error| error.to_string())
     }
 
     fn logs(&self) -> String {
@@ -46,13 +40,13 @@ impl World for Cluster {
 
     /// Without the responses of the metrics adapter, which are part of `autoscalers`.
     fn observations(&self) -> Vec<Observation> {
-        let mut observations = self.operator.observations();
+        let mut observations = self.0.operator().observations();
         observations.retain(|one| one.step != Step::MetricServed);
         observations
     }
 
     fn autoscalers(&self, trial_start: u64) -> Vec<HpaLine> {
-        let received = self.operator.live();
+        let received = self.0.operator().live();
         if !received
             .iter()
             .any(|(_, fact)| matches!(fact, LiveFact::Autoscaler(_)))
@@ -60,14 +54,14 @@ impl World for Cluster {
             return Vec::new();
         }
         // Without it decisions cannot be recomputed, and `hpa-replay` says so; the run itself is not affected.
-        let version = self.operator.version().unwrap_or_else(|error| {
+        let version = self.0.operator().version().unwrap_or_else(|error| {
             tracing::warn!(%error, "the version of the API server is not known");
             String::new()
         });
         hpa::lines(
             version,
             received,
-            &self.operator.observations(),
+            &self.0.operator().observations(),
             trial_start,
             wall(),
         )
@@ -79,8 +73,9 @@ impl World for Cluster {
     }
 
     fn agent_hosts(&self, agents: u32, time_limit: Duration) -> Result<AgentHosts, String> {
-        let agents = Agents::start(&self.operator, agents, time_limit).map_err(|error| error.to_string())?;
-        let attach = |pod: &String| attach(self.operator.context(), LOAD, pod);
+        let agents =
+            Agents::start(self.0.operator(), agents, time_limit).map_err(|error| error.to_string())?;
+        let attach = |pod: &String| attach(self.0.operator().context(), LOAD, pod);
         Ok(AgentHosts {
             commands: agents.pods().iter().map(attach).collect(),
             addresses: vec![agents.gateway()],
@@ -90,8 +85,8 @@ impl World for Cluster {
 
     fn capabilities<'a>(&'a self, config: &'a PlatformConfig) -> Capabilities<'a> {
         let faults = PlatformFaults {
-            site: Site::Cluster(Arc::clone(&self.operator)),
-            gateway: self.http,
+            site: Site::Cluster(Arc::clone(self.0.operator())),
+            gateway: self.0.http(),
             config,
             observations: Box::new(|| self.observations()),
         };

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tally_model::{Operation, sync_phase};
-use tally_platform_kubernetes::{Autoscaler, Metric};
+use tally_platform_kubernetes::{Autoscaler, Metric, OPERATION};
 use tally_process::Error;
 
 use super::{Options, Sets};
@@ -26,7 +26,9 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, cluster: &str) -> R
         Sets::ScaledByCpu(_) | Sets::ScaledByDepth(_) => bounds.min,
         Sets::Deployed(pods) => pods,
     };
-    let deployments = operator.call(async |api| api.scale(WORKERS, &platform_selector(), pods).await)?;
+
+    let arithmetic = format!("{},{OPERATION}!={}", platform_selector(), Operation::Call);
+    let deployments = operator.call(async |api| api.scale(WORKERS, &arithmetic, pods).await)?;
     operator.autoscalers(async |autoscalers| autoscalers.delete_all().await)?;
     for operation in Operation::ALL {
         let name = format!("worker-{operation}");
@@ -53,6 +55,20 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, cluster: &str) -> R
         operator.autoscalers(async |autoscalers| autoscalers.apply(&wanted).await.map(|_| ()))?;
     }
     Ok(())
+}
+
+/// The Deployment for functions has no autoscaler.
+pub(crate) fn activate_functions(operator: &Operator, sets: Sets) -> Result<(), Error> {
+    let pods = match sets {
+        Sets::Managed => return Ok(()),
+        Sets::ScaledByCpu(_) | Sets::ScaledByDepth(_) => 1,
+        Sets::Deployed(pods) => pods.max(1),
+    };
+
+    let functions = format!("{},{OPERATION}={}", platform_selector(), Operation::Call);
+    operator
+        .call(async |api| api.scale(WORKERS, &functions, pods).await)
+        .map(drop)
 }
 
 /// The metric of the live autoscaler; none if there is no such autoscaler.

@@ -142,7 +142,7 @@ impl Reader<'_> {
         if let Some(operation) = self.optional("TALLY_OPERATION") {
             let Some(operation) = Operation::from_name(&operation) else {
                 self.problems.push(format!(
-                    "TALLY_OPERATION=`{operation}`: expected add, sub, mul or div"
+                    "TALLY_OPERATION=`{operation}`: expected add, sub, mul, div or call"
                 ));
                 return None;
             };

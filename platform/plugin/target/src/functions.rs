@@ -1,0 +1,135 @@
+//! The functions of an experiment: runs them here to know their answers, and deploys them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tally_config::Experiment;
+use tally_core::Context;
+use tally_expression::Call;
+use tally_model::function::{Function, Versions};
+use tally_model::{Job, Outcome};
+use tally_platform_config::{CallingExpression, ECHO, PlatformExperiment as _, calling_expressions};
+use tally_platform_history::Oracle;
+use tally_trial::TrialError;
+use tally_wasm::{ECHO_MODULE, Program, read_module, version_of};
+
+use crate::gateway::Client;
+use crate::world::World;
+
+/// Long enough for the largest module on a slow disk.
+const TIMEOUT: Duration = Duration::from_mins(1);
+
+/// The compiled modules of an experiment, and the expressions that call them.
+#[derive(Debug, Default)]
+pub struct Functions {
+    modules: BTreeMap<String, (Vec<u8>, Program)>,
+    versions: Versions,
+    expressions: Vec<CallingExpression>,
+}
+
+impl Functions {
+    /// Reads and compiles the modules.
+    ///
+    /// # Errors
+    /// The first that cannot be a function.
+    pub fn of(experiment: &Experiment) -> Result<Self, String> {
+        let mut functions = Self::default();
+        for (name, path) in experiment.functions() {
+            read_module(path)
+                .map_err(|error| error.to_string())
+                .and_then(|module| functions.add(name, module))
+                .map_err(|problem| format!("function `{name}`: {}: {problem}", path.display()))?;
+        }
+
+        functions.expressions = calling_expressions(experiment);
+        let calls_echo = |one: &CallingExpression| one.expression.calls().any(|(name, _)| name == ECHO);
+        if !functions.modules.contains_key(ECHO) && functions.expressions.iter().any(calls_echo) {
+            functions.add(ECHO, ECHO_MODULE.to_vec())?;
+        }
+        Ok(functions)
+    }
+
+    fn add(&mut self, name: &str, module: Vec<u8>) -> Result<(), String> {
+        let program = Program::compile(&module).map_err(|error| error.to_string())?;
+        self.versions.insert(name.to_owned(), version_of(&module));
+        self.modules.insert(name.to_owned(), (module, program));
+        Ok(())
+    }
+
+    /// Computes every expression once.
+    pub(crate) fn oracle(&self, cx: &dyn Context) -> Result<Oracle, TrialError> {
+        let mut oracle = Oracle::default();
+        for (
+            done,
+            CallingExpression {
+                text,
+                expression,
+                answer,
+            },
+        ) in self.expressions.iter().enumerate()
+        {
+            cx.status(&format!(
+                "computing the answers of functions: {done} of {}",
+                self.expressions.len()
+            ));
+            oracle.learn(text, expression.dag().pinned(&self.versions), |job| {
+                self.run(job, cx)
+            })?;
+
+            // A function that fails every time would otherwise pass, since the platform reports that correctly.
+            let actual = oracle.evaluate(text);
+            let problem = match answer {
+                Some(answer) if *answer != actual => format!("not the `answer` {answer}"),
+                None if actual.value().is_err() => "which needs an `answer` if it is intended".to_owned(),
+                _ => continue,
+            };
+            return Err(TrialError::Refused(format!(
+                "`{text:.200}` gives {:.200}, {problem}",
+                actual.text()
+            )));
+        }
+        Ok(oracle)
+    }
+
+    fn run(&self, job: &Job, cx: &dyn Context) -> Result<Outcome, TrialError> {
+        if cx.is_cancelled() {
+            return Err(TrialError::Setup("interrupted before the load".to_owned()));
+        }
+        let Some(call) = Call::of(job) else {
+            return Ok(tally_expression::compute(job));
+        };
+
+        let (_, program) = &self.modules[&call.name];
+        program
+            .call(&call)
+            .map_err(|error| TrialError::Environment(error.to_string()))
+    }
+
+    /// Deploys the modules. It replaces none, because a platform of `tally up` has its user's functions.
+    pub(crate) fn deploy(&self, world: &dyn World) -> Result<(), String> {
+        let mut client = Client::new(world.http(), TIMEOUT);
+        for (name, (module, _)) in &self.modules {
+            let path = format!("/v1/functions/{name}");
+            let mut reply = client.get(&path).map_err(|error| error.to_string())?;
+            if reply.status == 404 {
+                reply = client
+                    .change("PUT", &path, world.deploy_token().as_deref(), module)
+                    .map_err(|error| error.to_string())?;
+            }
+
+            let Ok(deployed) = serde_json::from_slice::<Function>(&reply.body) else {
+                let body = String::from_utf8_lossy(&reply.body);
+                return Err(format!(
+                    "function `{name}` was not deployed: {} {body:.500}",
+                    reply.status
+                ));
+            };
+            if deployed.version != self.versions[name] {
+                return Err(format!(
+                    "the platform has another function `{name}`; replace it with `tally deploy`, or leave out --attach"
+                ));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,76 @@
+//! Tests experiments whose loads call functions.
+
+use crate::guest::guest;
+use crate::program::{Sandbox, turn};
+
+/// The users keep the layer of calls busy, however long its first set takes to start.
+const FILE: &str = r#"
+version = 1
+name = "calls"
+phases = { measure = "2s", drain = "60s" }
+
+[platform]
+protocol = "direct"
+scaler = "fixed-1"
+functions = { half = "half.wasm", fail = "fail.wasm" }
+
+[[load]]
+name = "calls"
+users = 16
+think = "200ms"
+expr = [
+  { text = '(half() + echo(3)) * 2', answer = "7" },
+  { text = 'echo("a \"b\"")', answer = 'text:a "b"' },
+  { text = 'fail() + echo(echo(1))', answer = "error:exit" },
+  { text = 'echo("a") + 1', answer = "error:not_a_number" },
+  "-(7)",
+]
+
+[[expect]]
+that = "lost == 0 && wrong == 0 && conflicting == 0"
+"#;
+
+fn with_file(text: &str) -> Sandbox {
+    let sandbox = Sandbox::new();
+    std::fs::create_dir(sandbox.path("own")).unwrap();
+    sandbox.write("own/calls.toml", text);
+
+    for (file, body) in [
+        ("own/half.wasm", "(call $write (i32.const 1) (i32.const 3))"),
+        ("own/fail.wasm", "(call $exit (i32.const 1))"),
+    ] {
+        std::fs::write(sandbox.path(file), guest("0.5", body)).unwrap();
+    }
+    sandbox
+}
+
+#[test]
+fn answers_of_functions_are_checked_without_their_modules() {
+    let _turn = turn();
+    let sandbox = with_file(FILE);
+    sandbox.tally(&["run", "own/calls.toml"]).expect(0);
+    std::fs::remove_dir_all(sandbox.path("own")).unwrap();
+    sandbox.tally(&["check", "runs/calls/latest"]).expect(0);
+
+    let oracle = sandbox.path("runs/calls/latest/trials/0001/calls.json");
+    let stored = std::fs::read_to_string(&oracle).unwrap();
+    std::fs::write(oracle, stored.replace("text:", "text:other ")).unwrap();
+    sandbox.tally(&["check", "runs/calls/latest"]).expect(4);
+}
+
+#[test]
+fn mistakes_about_functions_are_refused_before_the_load() {
+    for (from, to, cause) in [
+        ("half() +", "whole() +", "there is no function `whole`"),
+        ("half.wasm", "missing.wasm", "missing.wasm"),
+        ("half.wasm", "calls.toml", "not a WebAssembly module"),
+        (r#"answer = "7""#, r#"answer = "8""#, "gives 7"),
+        (r#", answer = "error:exit""#, "", "gives error:exit"),
+    ] {
+        let sandbox = with_file(&FILE.replace(from, to));
+        let refused = sandbox.tally(&["run", "own/calls.toml"]).expect(2);
+        assert!(refused.err.contains(cause), "{}", refused.err);
+    }
+
+    with_file(FILE).tally(&["sim", "own/calls.toml"]).expect(2);
+}
