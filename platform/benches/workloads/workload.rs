@@ -42,6 +42,8 @@ pub(crate) struct Workload {
     /// The experiment it is made from.
     catalog: &'static str,
     arrivals: Arrivals,
+    /// Whether each request calls a function instead.
+    calls: bool,
     /// Length of the measure phase in a full run.
     seconds: u64,
     /// Trials of a full run.
@@ -59,6 +61,7 @@ const NONE: Workload = Workload {
     about: "one operation per request, 64 users, no service time, no replicas",
     catalog: "steady",
     arrivals: Arrivals::Saturating,
+    calls: false,
     seconds: 6,
     trials: 5,
     main: Metric::Throughput,
@@ -81,6 +84,21 @@ pub(crate) const WORKLOADS: &[Workload] = &[
         about: "the same, every task agreed on by four replicas before it is certified",
         catalog: "steady-pbft",
         target: Some(("throughput-none", 0.25)),
+        ..NONE
+    },
+    Workload {
+        name: "functions-none",
+        about: "one call of a trivial function per request, 64 users, no replicas",
+        calls: true,
+        target: Some(("throughput-none", 0.8)),
+        ..NONE
+    },
+    Workload {
+        name: "functions-pbft",
+        about: "the same, every call run and agreed on by four replicas",
+        catalog: "steady-pbft",
+        calls: true,
+        target: Some(("throughput-pbft", 0.8)),
         ..NONE
     },
     Workload {
@@ -195,6 +213,10 @@ impl Workload {
             }
             Arrivals::Catalog => {}
         }
+        if self.calls {
+            first.insert("expr".into(), Value::Array(vec!["echo(1)".into()]));
+        }
+
         // Speed is judged here, answers by the harness.
         let always = |expectation: &Value| expectation.get("when").and_then(Value::as_str) == Some("always");
         file.get_mut("expect")
