@@ -169,7 +169,7 @@ fn a_scaling_topic_lists_its_settings_plots_its_costs_and_stores_its_figures() {
 
     let figures = read("scaling.csv");
     for metric in ["first_reaction", "pod_seconds", "cpu_seconds"] {
-        let prefix = format!("{metric},threshold,1,9300,");
+        let prefix = format!("{metric},threshold,1,19300,");
         let value = figures.lines().find_map(|line| line.strip_prefix(&prefix));
         assert!(value.unwrap().parse::<f64>().unwrap() > 0.0, "{figures}");
     }

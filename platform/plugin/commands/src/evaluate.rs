@@ -20,7 +20,18 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
     let target = Location::from_name(&args.target).unwrap_or(Location::Sim);
     let is_selected =
         |topic: &&Topic| args.only.is_empty() || args.only.iter().any(|name| name == topic.name);
-    let topics: Vec<&Topic> = TOPICS.iter().filter(is_selected).collect();
+    let (topics, impossible): (Vec<&Topic>, Vec<&Topic>) = TOPICS
+        .iter()
+        .filter(is_selected)
+        .partition(|topic| topic.arms(venue(target)).is_some());
+    if let Some(topic) = impossible.first().filter(|_| !args.only.is_empty()) {
+        output.error(
+            &format!("the topic `{}` needs a cluster", topic.name),
+            Some("add --target kind"),
+        );
+        return Exit::BadInput;
+    }
+
     let schedule = match Schedule::new(&topics, target, args.trials, &global.runs_dir) {
         Ok(schedule) => schedule,
         Err(problem) => {
@@ -124,7 +135,7 @@ fn write_report(evaluation: &Evaluation, into: &std::path::Path, exit: Exit, out
         page.display()
     ));
     output.line(&format!(
-        "{}  exit {}  (that of the worst trial)",
+        "{}  exit {}  (that of the worst trial, not counting the lies of a baseline)",
         exit.word(),
         exit.code()
     ));

@@ -81,8 +81,16 @@ impl Evaluation {
             doc.lead(Text::strong("These figures were measured on a Kubernetes cluster, against its own autoscaler and kubelet."));
             doc.paragraph(origin);
         }
-        doc.paragraph(
-"This table compares the first two arms of each topic. Its section describes all arms, the settings in which they differ, and its limits.");
+
+        let summarized = self.sections.iter().filter(|section| section.summarized > 0);
+        let pairs: Vec<String> = summarized.map(EvaluationSection::summarized_arms).collect();
+        if !pairs.is_empty() {
+            doc.paragraph(
+                Text::from(format!("This table compares {}. ", pairs.join(", "))).then(
+                    "The sections describe all arms, the settings in which they differ, and their limits.",
+                ),
+            );
+        }
         doc.table(self.summary());
         for section in &self.sections {
             if let Some(sentence) = section.dominance() {

@@ -10,7 +10,7 @@ use crate::metrics::{events, scaling};
 
 type Figure = fn(&ComparedRun, &TrialReport) -> Option<f64>;
 
-const FIGURES: [(&str, &str, Unit, Figure); 3] = [
+const FIGURES: [(&str, &str, Unit, Figure); 4] = [
     ("pod_seconds", "pod-seconds", Unit::SetSeconds, pod_seconds),
     ("cpu_seconds", "CPU-seconds", Unit::SetSeconds, cpu_seconds),
     (
@@ -19,10 +19,11 @@ const FIGURES: [(&str, &str, Unit, Figure); 3] = [
         Unit::Nanoseconds,
         first_reaction,
     ),
+    ("longest_wait", "longest wait", Unit::Nanoseconds, longest_wait),
 ];
 
-/// The costs and the first reaction of arms whose runs have one trial each, in the order of their pairs.
-pub fn evaluation_metrics(arms: &[Arm]) -> [MetricResult; 3] {
+/// The costs, the first reaction and the longest wait of arms whose runs have one trial each, in the order of their pairs.
+pub fn evaluation_metrics(arms: &[Arm]) -> [MetricResult; 4] {
     FIGURES.map(|(key, name, unit, figure)| {
         let of_run = |run: &ComparedRun| {
             figure(
@@ -71,4 +72,9 @@ fn cpu_seconds(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
 fn first_reaction(_: &ComparedRun, trial: &TrialReport) -> Option<f64> {
     let delays = scaling(trial).durations(Metric::ScaleUpDelay, &[trial.measure_phase()?]);
     delays.first().copied().flatten().map(|nanos| nanos as f64)
+}
+
+fn longest_wait(_: &ComparedRun, trial: &TrialReport) -> Option<f64> {
+    let latency = &trial.summary.window("always")?.latency;
+    (latency.count > 0).then_some(latency.max as f64)
 }

@@ -28,8 +28,8 @@ pub(crate) struct Topic {
     pub(super) description: &'static str,
     /// Without them, the topic is simulated on every target.
     pub(super) on_cluster: Option<Arms>,
-    /// In virtual time and on local processes.
-    pub(super) modelled: Arms,
+    /// In virtual time and on local processes. Without them, the topic needs a cluster.
+    pub(super) modelled: Option<Arms>,
     /// The default number of trials of each arm.
     pub(super) trials: u32,
     /// Keys of the comparison's numbers that the report shows.
@@ -46,7 +46,7 @@ pub(super) enum Question {
 }
 
 #[derive(Debug)]
-pub(super) struct Arms {
+pub(crate) struct Arms {
     /// The tuned baseline, the platform's arm of the summary, then the others.
     pub(super) all: &'static [ArmSpec],
     pub(super) description: &'static str,
@@ -71,15 +71,20 @@ impl Topic {
         }
     }
 
-    const fn arms(&self, venue: Venue) -> &Arms {
+    /// None if it cannot run there.
+    pub(crate) const fn arms(&self, venue: Venue) -> Option<&Arms> {
         match (venue, &self.on_cluster) {
-            (Venue::Cluster, Some(arms)) => arms,
-            _ => &self.modelled,
+            (Venue::Cluster, Some(arms)) => Some(arms),
+            _ => self.modelled.as_ref(),
         }
     }
 
     pub(super) fn method(&self, venue: Venue) -> String {
-        format!("{} {}", self.description, self.arms(venue).description)
+        format!(
+            "{} {}",
+            self.description,
+            self.arms(venue).map_or("", |arms| arms.description)
+        )
     }
 
     /// The experiment of every arm and pair.
@@ -92,7 +97,7 @@ impl Topic {
             arms: Vec::new(),
         };
 
-        for (label, changes) in self.arms(venue).all {
+        for (label, changes) in self.arms(venue).into_iter().flat_map(|arms| arms.all) {
             let mut changes: Vec<_> = changes.iter().map(|(key, value)| change(key, value)).collect();
             if venue == Venue::Simulation {
                 // The machine whose costs were fitted to a kind cluster.

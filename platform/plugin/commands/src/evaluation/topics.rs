@@ -73,7 +73,7 @@ pub(crate) const TOPICS: &[Topic] = &[
             ],
             description: "The baselines are live HorizontalPodAutoscalers on queue depth.",
         }),
-        modelled: Arms {
+        modelled: Some(Arms {
             all: &[
                 ("hpa+tuned", &[MODEL, TUNED_TARGET, TUNED_WINDOW]),
                 KALMAN,
@@ -87,7 +87,7 @@ pub(crate) const TOPICS: &[Topic] = &[
                 KNATIVE,
             ],
             description: "The baselines are models of a HorizontalPodAutoscaler on queue depth, and of Knative's autoscaler.",
-        },
+        }),
         trials: TRIALS,
         numbers: LATENCY_AND_COST,
         summarized: 2,
@@ -100,7 +100,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         description: "Trees and chains of operations that take 30 ms each, on four workers for each operation. The platform \
             splits an expression into tasks and runs the independent ones in parallel.",
         on_cluster: Some(WHOLE_AND_SPLIT),
-        modelled: WHOLE_AND_SPLIT,
+        modelled: Some(WHOLE_AND_SPLIT),
         trials: TRIALS,
         numbers: LATENCY_AND_COST,
         summarized: 1,
@@ -118,7 +118,7 @@ pub(crate) const TOPICS: &[Topic] = &[
             description: "It is a live HorizontalPodAutoscaler on queue depth. The period is a flag of the whole cluster, \
                 which Tally leaves alone; the simulated report has an arm with 1 s.",
         }),
-        modelled: Arms {
+        modelled: Some(Arms {
             all: &[
                 ("hpa+eager", &[MODEL, EAGER]),
                 THRESHOLD,
@@ -126,7 +126,7 @@ pub(crate) const TOPICS: &[Topic] = &[
             ],
             description: "It is a model of a HorizontalPodAutoscaler on queue depth. The last arm shows what an operator \
                 gains who can shorten the period.",
-        },
+        }),
         // So that one lucky sync does not decide.
         trials: 12,
         numbers: &[
@@ -148,7 +148,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         description: "No worker runs at first. For ten minutes, bursts of 30 requests/s and about 20 s alternate at random \
             with silences of about 100 s. No policy was tuned on this load.",
         on_cluster: None,
-        modelled: Arms {
+        modelled: Some(Arms {
             all: &[
                 ("keda", &[(SCALER, "keda")]),
                 KALMAN,
@@ -158,9 +158,52 @@ pub(crate) const TOPICS: &[Topic] = &[
             ],
             description: "This topic runs in virtual time on every target, against models of KEDA and Knative with their \
                 defaults: Tally's live HorizontalPodAutoscaler keeps at least one pod.",
-        },
+        }),
         trials: TRIALS,
         numbers: LATENCY_AND_COST,
+        summarized: 0,
+    },
+    Topic {
+        name: "trace",
+        title: "A production trace, simulated",
+        question: Question::Scaling,
+        source: include_str!("trace.toml"),
+        description: "Ten hours of requests to a load balancer, from the Numenta Anomaly Benchmark, are replayed 150 times \
+            as fast over four operations of 140 ms each. The rate changes every 2 s. No policy was tuned on this load.",
+        on_cluster: None,
+        modelled: Some(Arms {
+            all: &[
+                ("hpa+tuned", &[MODEL, TUNED_TARGET, TUNED_WINDOW]),
+                KALMAN,
+                ("hpa", &[MODEL]),
+                FIXED,
+            ],
+            description: "This topic runs in virtual time on every target, against models of a HorizontalPodAutoscaler.",
+        }),
+        trials: TRIALS,
+        numbers: LATENCY_AND_COST,
+        summarized: 0,
+    },
+    Topic {
+        name: "cold",
+        title: "Cold starts",
+        question: Question::Latency,
+        source: include_str!("cold.toml"),
+        description: "No worker runs when a function gets its first call, so the longest wait is the cold start. The function \
+            returns its input, and the image is already on the nodes.",
+        on_cluster: Some(Arms {
+            all: &[
+                ("kubelet", &[]),
+                ("one worker", &[]),
+                ("direct", &[(PROTOCOL, "direct")]),
+            ],
+            description: "The baseline is a Deployment of the same worker. It is scaled from zero to one at the moment when \
+                the first call is due, which no activator can beat, and has the shortest readiness period, 1 s. The \
+                platform has to notice the call, then creates its pods and probes them itself.",
+        }),
+        modelled: None,
+        trials: TRIALS,
+        numbers: &["longest_wait", "cpu_seconds", "success_rate"],
         summarized: 0,
     },
     Topic {
@@ -173,7 +216,8 @@ pub(crate) const TOPICS: &[Topic] = &[
             baseline has two plain pods, direct has three replicas, and pbft has two sets of a worker and four \
             replicas. Every replica spends the service time, so direct has half the capacity of the others. No arm \
             has a spare. All have Tally's gateway, queues and scheduler, which sends a task elsewhere when a \
-            connection breaks or after 500 ms, and then avoids the silent set.",
+            connection breaks or after 500 ms, and then avoids the silent set. That timeout bounds the \
+            baseline's wait after a hang; direct waits for no timeout.",
         on_cluster: Some(Arms {
             all: &[("kubelet", &[]), DIRECT, PBFT],
             description: "Only the kubelet repairs the baseline's pods. They are unready after three failed probes 1 s \
@@ -181,11 +225,11 @@ pub(crate) const TOPICS: &[Topic] = &[
                 probes are faster, which shortens its repairs and the waits of pbft. Members of pbft request 25m \
                 of CPU, and all others 10m.",
         }),
-        modelled: Arms {
+        modelled: Some(Arms {
             all: &[("plain pods", &[]), DIRECT, PBFT],
             description: "There is no model of the kubelet: the platform detects and replaces the baseline's failed pods \
-                too, so this shows only what replication changes.",
-        },
+                too, and diverts their tasks once a probe is 125 ms late. So this shows only what replication changes.",
+        }),
         trials: TRIALS,
         numbers: &[
             "latency_p50",
@@ -214,6 +258,9 @@ mod tests {
         for (topic, venue) in TOPICS.iter().flat_map(|topic| {
             [Venue::Simulation, Venue::Processes, Venue::Cluster].map(|venue| (topic, venue))
         }) {
+            if topic.arms(venue).is_none() {
+                continue;
+            }
             let plan = topic.plan(venue, Some(1)).unwrap();
             let first = || plan.experiments.iter().map(|pairs| &pairs[0]);
             let settings: Vec<_> = first().map(|one| serde_json::to_value(one).unwrap()).collect();
@@ -242,6 +289,8 @@ mod tests {
             Some(Sets::Managed),
             Some(Sets::ScaledByDepth(1)),
             None,
+            None,
+            Some(Sets::Deployed(0)),
             Some(Sets::Deployed(2)),
         ];
         assert_eq!(objects.collect::<Vec<_>>(), expected);

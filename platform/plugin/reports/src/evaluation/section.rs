@@ -65,6 +65,14 @@ impl EvaluationSection {
         rows
     }
 
+    /// The two arms of those rows.
+    pub(super) fn summarized_arms(&self) -> String {
+        format!(
+            "{} with {} ({})",
+            self.arms[0].label, self.arms[OWN].label, self.name
+        )
+    }
+
     /// The files beside the Markdown, each with its name.
     pub(super) fn files(&self) -> Result<Vec<(String, String)>, Error> {
         let origin = match self.venue {
