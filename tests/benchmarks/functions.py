@@ -1,15 +1,14 @@
 #!/usr/bin/env python3
-"""Measures users' functions beside their peers:  tests/benchmarks/functions.py TALLY SCORE.wasm PRIMES.wasm
+"""Measures users' functions beside their peers:  tests/benchmarks/functions.py TALLY MODULES
 
-The modules are those of examples/functions. Needs wasmtime and functions-framework from PyPI, which are neither durable
-nor replicated. Every response is checked.
+MODULES is the folder of tests/functions/build. Needs wasmtime and functions-framework from PyPI, and workerd from npm
+on the PATH. Every response is checked.
 """
 
 import contextlib
 import http.client
 import importlib
 import os
-import signal
 import socket
 import statistics
 import subprocess
@@ -21,29 +20,42 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
-CLIENTS = 8
-CALLS = 50
+CLIENTS = 32
+CALLS = 150
 REPEATS = 7
+IDLE_SECONDS = 10
 LIMIT = "5000000"
 PRIMES = b"348513"
-SCORE = """
-POINTS = [1, 3, 3, 2, 1, 4, 2, 4, 1, 8, 5, 1, 3, 1, 1, 3, 10, 1, 1, 1, 1, 4, 4, 8, 4, 10]
+POINTS = "[1, 3, 3, 2, 1, 4, 2, 4, 1, 8, 5, 1, 3, 1, 1, 3, 10, 1, 1, 1, 1, 4, 4, 8, 4, 10]"
+PEER_FILES = {
+    "main.py": f"""
+POINTS = {POINTS}
 def score(request):
     return str(sum(POINTS[letter - 97] for letter in request.get_data().strip().lower()))
-"""
+""",
+    "score.js": f"const POINTS = {POINTS};"
+    """
+export default { async fetch(request) {
+  const letters = [...(await request.text()).trim().toLowerCase()];
+  return new Response(letters.reduce((sum, letter) => sum + POINTS[letter.charCodeAt(0) - 97], 0));
+} };
+""",
+    "score.capnp": """
+using Workerd = import "/workerd/workerd.capnp";
+const config :Workerd.Config = (
+  services = [(name = "score", worker = (
+    modules = [(name = "score", esModule = embed "score.js")], compatibilityDate = "2025-01-01"))],
+  sockets = [(name = "http", http = (), service = "score")]);
+""",
+}
+PEERS = {
+    "functions-framework": "functions-framework --target=score --host=127.0.0.1 --port={}",
+    "workerd": "workerd serve score.capnp --socket-addr=http=127.0.0.1:{}",
+}
 
 
-def send(
-    port: int,
-    method: str,
-    name: str,
-    body: bytes,
-    expected: bytes | None = None,
-    times: int = 1,
-) -> None:
-    with contextlib.closing(
-        http.client.HTTPConnection("127.0.0.1", port, timeout=60)
-    ) as connection:
+def send(port: int, method: str, name: str, body: bytes, expected: bytes | None = None, times: int = 1) -> None:
+    with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
         for _ in range(times):
             connection.request(method, f"/v1/functions/{name}", body)
             response = connection.getresponse()
@@ -56,29 +68,36 @@ def score(port: int, times: int = 1) -> None:
     send(port, "POST", "score", b"quiz", b"22", times)
 
 
+def version(module: bytes, number: int) -> bytes:
+    """A custom section makes it another module."""
+    return module + bytes([0, 3, 0]) + number.to_bytes(2)
+
+
 def millis(action: Callable[[], object]) -> float:
     started = time.perf_counter()
     action()
     return (time.perf_counter() - started) * 1000
 
 
-def cpu_seconds(folder: str) -> float:
-    """The CPU time of the processes that were started for this folder."""
-    ticks = 0
+def median_millis(action: Callable[[], object]) -> float:
+    return statistics.median(millis(action) for _ in range(REPEATS))
+
+
+def processes(folder: str) -> Iterator[tuple[bytes, list[str]]]:
+    """The command line of each process that was started in this folder, and its `stat` after the name."""
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             if os.readlink(process / "cwd") == folder:
-                ticks += sum(
-                    map(
-                        int,
-                        (process / "stat").read_text().rsplit(")", 1)[1].split()[11:13],
-                    )
-                )
-    return ticks / os.sysconf("SC_CLK_TCK")
+                yield (process / "cmdline").read_bytes(), (process / "stat").read_text().rsplit(")", 1)[1].split()
+
+
+def cpu_seconds(folder: str) -> float:
+    """Including that of children that have ended."""
+    return sum(sum(map(int, stat[11:15])) for _, stat in processes(folder)) / os.sysconf("SC_CLK_TCK")
 
 
 def warm(port: int, folder: str) -> str:
-    latency = statistics.median(millis(partial(score, port)) for _ in range(REPEATS))
+    latency = median_millis(partial(score, port))
 
     before = cpu_seconds(folder)
     with ThreadPoolExecutor(CLIENTS) as pool:
@@ -87,36 +106,29 @@ def warm(port: int, folder: str) -> str:
 
 
 @contextlib.contextmanager
-def platform(tally: Path, protocol: str, folder: str) -> Iterator[int]:
-    run = partial(
-        subprocess.check_output,
-        cwd=folder,
-        env={**os.environ, "TALLY_STATE_DIR": folder},
-    )
-    url = run([tally, "-q", "up", "--protocol", protocol])
-    try:
-        yield int(url.split(":")[-1])
-    finally:
-        run([tally, "-q", "down"])
+def platform(tally: Path, protocol: str) -> Iterator[tuple[int, str]]:
+    """One set for each layer, as each peer has one process."""
+    with tempfile.TemporaryDirectory() as folder:
+        run = partial(subprocess.check_output, cwd=folder, env={**os.environ, "TALLY_STATE_DIR": folder})
+        url = run([tally, "-q", "up", "steady", "--protocol", protocol])
+        try:
+            yield int(url.split(b":")[-1]), folder
+        finally:
+            run([tally, "-q", "down"])
 
 
 def measure_platform(tally: Path, protocol: str, module: bytes, primes: bytes) -> str:
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        platform(tally, protocol, folder) as port,
-    ):
+    with platform(tally, protocol) as (port, folder):
         send(port, "PUT", "score", module)
         from_zero = millis(partial(score, port))
 
         uncached = []
         for number in range(REPEATS):
-            # A custom section makes it another version.
-            send(port, "PUT", "score", module + bytes([0, 2, 0, number]))
+            send(port, "PUT", "score", version(module, number))
             uncached.append(millis(partial(score, port)))
 
         send(port, "PUT", "primes", primes)
-        send(port, "POST", "primes", b"10", b"4")
-        sieve = millis(partial(send, port, "POST", "primes", LIMIT.encode(), PRIMES))
+        sieve = median_millis(partial(send, port, "POST", "primes", LIMIT.encode(), PRIMES))
         return f"{from_zero:.0f} | {statistics.median(uncached):.1f} | {warm(port, folder)} | {sieve:.0f}"
 
 
@@ -125,28 +137,21 @@ def first_response(server: subprocess.Popen[bytes], port: int) -> None:
         with contextlib.suppress(ConnectionError):
             return score(port)
         time.sleep(0.002)
-    sys.exit("functions-framework ended")
+    sys.exit(f"{server.args!r} ended")
 
 
-def measure_framework() -> str:
+def measure_peer(command: str) -> str:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
-    command = [
-        sys.executable,
-        "-m",
-        "functions_framework",
-        "--target=score",
-        "--host=127.0.0.1",
-        f"--port={port}",
-    ]
 
     with tempfile.TemporaryDirectory() as folder:
-        Path(folder, "main.py").write_text(SCORE)
-        with subprocess.Popen(command, cwd=folder) as server:
+        for name, text in PEER_FILES.items():
+            Path(folder, name).write_text(text)
+        with subprocess.Popen(command.format(port).split(), cwd=folder) as server:
             try:
                 return f"{millis(partial(first_response, server, port)):.0f} | | {warm(port, folder)} |"
             finally:
-                server.send_signal(signal.SIGTERM)
+                server.terminate()
 
 
 def measure_wasmtime(primes: bytes) -> str:
@@ -156,34 +161,53 @@ def measure_wasmtime(primes: bytes) -> str:
     linker = wasmtime.Linker(engine)
     linker.define_wasi()
 
-    with tempfile.NamedTemporaryFile() as output:
-        wasi = wasmtime.WasiConfig()
-        wasi.argv = ["primes", LIMIT]
-        wasi.stdout_file = output.name
-        store = wasmtime.Store(engine)
-        store.set_wasi(wasi)
+    def sieve() -> None:
+        with tempfile.NamedTemporaryFile() as output:
+            wasi = wasmtime.WasiConfig()
+            wasi.argv = ["primes", LIMIT]
+            wasi.stdout_file = output.name
+            store = wasmtime.Store(engine)
+            store.set_wasi(wasi)
 
-        sieve = millis(
-            lambda: linker.instantiate(store, module).exports(store)["_start"](store)
-        )
-        if output.read().strip() != PRIMES:
-            sys.exit("wasmtime counted other primes")
-    return f"| | | | {sieve:.0f}"
+            linker.instantiate(store, module).exports(store)["_start"](store)
+            if output.read().strip() != PRIMES:
+                sys.exit("wasmtime counted other primes")
+
+    return f"| | | | {median_millis(sieve):.0f}"
 
 
-def main(tally: Path, module: Path, primes: Path) -> None:
-    print(
-        "| | from zero, ms | new module, ms | warm, ms | calls per CPU-second | sieve, ms |\n|---|--:|--:|--:|--:|--:|"
-    )
+def measure_many(tally: Path, module: bytes) -> None:
+    print("\n| functions, each called once | idle share of a core | memory of their worker |\n|--:|--:|--:|")
+    with platform(tally, "none") as (port, folder):
+        for number in range(1, 1001):
+            send(port, "PUT", f"f{number}", version(module, number))
+            send(port, "POST", f"f{number}", b"quiz", b"22")
+            if number not in (1, 500, 1000):
+                continue
+
+            time.sleep(IDLE_SECONDS / 2)
+            before = cpu_seconds(folder)
+            time.sleep(IDLE_SECONDS)
+            share = (cpu_seconds(folder) - before) / IDLE_SECONDS
+            pages = max(int(stat[21]) for command, stat in processes(folder) if b"\0worker" in command)
+            print(f"| {number} | {100 * share:.1f} % | {pages * os.sysconf('SC_PAGE_SIZE') >> 20} MiB |", flush=True)
+
+
+def main(tally: Path, modules: Path) -> None:
+    module, primes = ((modules / f"{name}.wasm").read_bytes() for name in ("score", "primes"))
+
+    print("| | from zero, ms | new module, ms | warm, ms | calls per CPU-second | sieve, ms |")
+    print("|---|--:|--:|--:|--:|--:|")
     for protocol in ("none", "direct", "pbft"):
-        print(
-            f"| `{protocol}` | {measure_platform(tally, protocol, module.read_bytes(), primes.read_bytes())} |"
-        )
-    print(f"| functions-framework | {measure_framework()} |")
-    print(f"| wasmtime, in process | {measure_wasmtime(primes.read_bytes())} |")
+        print(f"| `{protocol}` | {measure_platform(tally, protocol, module, primes)} |", flush=True)
+    for name, command in PEERS.items():
+        print(f"| {name} | {measure_peer(command)} |", flush=True)
+    print(f"| wasmtime, in process | {measure_wasmtime(primes)} |")
+
+    measure_many(tally, module)
 
 
 if __name__ == "__main__":
-    if len(sys.argv) != 4:
+    if len(sys.argv) != 3:
         sys.exit(__doc__)
     main(*(Path(argument).resolve() for argument in sys.argv[1:]))
