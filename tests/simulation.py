@@ -12,7 +12,7 @@ import tempfile
 import time
 from typing import Any, NoReturn
 
-KIND_TRIALS = 7
+KIND_TRIALS = 6
 
 
 def stop(problem: str) -> NoReturn:

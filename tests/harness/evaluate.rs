@@ -24,9 +24,9 @@ fn an_evaluation_says_how_long_it_takes_before_it_touches_a_cluster() {
         .expect(0)
         .out;
     for part in [
-        "burst: 28 of 28 trials to run (hpa-queue+tuned, kalman, hpa-queue, fixed-3)",
-        "recovery: 21 of 21 trials to run (kubelet, direct, pbft)",
-        "This takes about 2 h ",
+        "burst: 24 of 24 trials to run (hpa-queue+tuned, kalman, hpa-queue, fixed-3)",
+        "recovery: 18 of 18 trials to run (kubelet, direct, pbft)",
+        "This takes about 1 h ",
     ] {
         assert!(plan.contains(part), "{plan}");
     }
@@ -96,7 +96,7 @@ fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
             .expect(0)
             .json()
     };
-    evaluate("dependent");
+    evaluate("dependent,recovery");
     let result = evaluate("recovery");
     let recovery = &result["topics"][0]["recovery"];
     let medians = |metric: &serde_json::Value| [0, 1].map(|arm| metric["arms"][arm]["median"].as_f64());
@@ -144,7 +144,7 @@ fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
 fn the_lies_of_the_baseline_do_not_make_an_interrupted_evaluation_unsafe() {
     let sandbox = Sandbox::new();
     let mut job = sandbox.start(&["evaluate", "--only", "recovery", "--progress", "plain"]);
-    job.says("run 4 of 21");
+    job.says("run 4 of 18");
     send(job.process(), Signal::TERM);
     let done = job.wait().expect(143);
     assert!(done.err.contains("UNSAFE"), "{}", done.err);

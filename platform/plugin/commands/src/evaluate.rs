@@ -154,8 +154,9 @@ fn command(args: &Evaluate) -> String {
     if let Some(trials) = args.trials {
         command.push_str(&format!(" --trials {trials}"));
     }
-    if !args.only.is_empty() {
-        command.push_str(&format!(" --only {}", args.only.join(",")));
+    // With a comma, Markdown would not set the command as code, by which a later call recognizes the report.
+    for topic in &args.only {
+        command.push_str(&format!(" --only {topic}"));
     }
     // An absolute path means nothing to another reader.
     let is_shell_safe = |c: char| c.is_ascii_alphanumeric() || "/-_.".contains(c);

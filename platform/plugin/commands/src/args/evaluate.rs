@@ -13,7 +13,7 @@ pub(crate) struct Evaluate {
     /// Where: `sim` (virtual time against models, minutes), `local` (processes against models), `kind` (a cluster on this machine, hours), `kube` (any cluster).
     #[arg(long, default_value = "sim", value_parser = ["sim", "local", "kind", "kube"], hide_possible_values = true)]
     pub(crate) target: String,
-    /// Trials of each arm; an interval needs six valid ones [default: 7, and 12 for scaling].
+    /// Trials of each arm; an interval needs six valid ones [default: 6, and 10 for scaling].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     pub(crate) trials: Option<u32>,
     /// Only these topics; an existing README.md of the report keeps the others.

@@ -2,8 +2,8 @@
 
 use super::topic::{ArmSpec, Arms, Question, Topic};
 
-/// One more than an interval needs, for a trial that turns out invalid.
-const TRIALS: u32 = 7;
+/// The fewest that give an interval. With more, all topics together would take over two hours on kind.
+const TRIALS: u32 = 6;
 
 const SCALER: &str = "platform.scaler";
 const PROTOCOL: &str = "platform.protocol";
@@ -128,7 +128,7 @@ pub(crate) const TOPICS: &[Topic] = &[
                 gains who can shorten the period.",
         }),
         // So that one lucky sync does not decide.
-        trials: 12,
+        trials: 10,
         numbers: &[
             "first_reaction",
             "backlog",
@@ -192,14 +192,10 @@ pub(crate) const TOPICS: &[Topic] = &[
         description: "No worker runs when a function gets its first call, so the longest wait is the cold start. The function \
             returns its input, and the image is already on the nodes.",
         on_cluster: Some(Arms {
-            all: &[
-                ("kubelet", &[]),
-                ("one worker", &[]),
-                ("direct", &[(PROTOCOL, "direct")]),
-            ],
+            all: &[("kubelet", &[]), ("one worker", &[])],
             description: "The baseline is a Deployment of the same worker. It is scaled from zero to one at the moment when \
                 the first call is due, which no activator can beat, and has the shortest readiness period, 1 s. The \
-                platform has to notice the call, then creates its pods and probes them itself.",
+                platform has to notice the call, then creates its pod and probes it itself.",
         }),
         modelled: None,
         trials: TRIALS,
