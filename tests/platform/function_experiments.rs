@@ -54,8 +54,11 @@ fn answers_of_functions_are_checked_without_their_modules() {
 
     let oracle = sandbox.path("runs/calls/latest/trials/0001/calls.json");
     let stored = std::fs::read_to_string(&oracle).unwrap();
-    std::fs::write(oracle, stored.replace("text:", "text:other ")).unwrap();
+    std::fs::write(&oracle, stored.replace("text:", "text:other ")).unwrap();
     sandbox.tally(&["check", "runs/calls/latest"]).expect(4);
+
+    std::fs::remove_file(oracle).unwrap();
+    sandbox.tally(&["check", "runs/calls/latest"]).expect(3);
 }
 
 #[test]
@@ -72,5 +75,8 @@ fn mistakes_about_functions_are_refused_before_the_load() {
         assert!(refused.err.contains(cause), "{}", refused.err);
     }
 
+    with_file(&FILE.replace("half.wasm", "calls.toml"))
+        .tally(&["validate", "own/calls.toml"])
+        .expect(2);
     with_file(FILE).tally(&["sim", "own/calls.toml"]).expect(2);
 }

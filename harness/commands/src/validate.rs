@@ -57,8 +57,15 @@ pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
 pub(crate) fn with_files(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
     let experiment = &loaded.1;
     if experiment.service().is_none() {
+        if let Some(check) = tally_runner::registry().check_files
+            && let Err(problem) = check(experiment)
+        {
+            output.error(&format!("{}: {problem}", file.display()), None);
+            return Err(Exit::BadInput);
+        }
         return Ok(loaded);
     }
+
     let checked = check_inputs(
         experiment,
         &Plan::expand(experiment, &tally_runner::registry().format),

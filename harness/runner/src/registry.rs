@@ -11,6 +11,8 @@ pub struct Registry {
     pub format: tally_config::Format,
     /// The plug-ins of reports.
     pub reports: Vec<&'static dyn tally_reports::Sections>,
+    /// Checks the files that an experiment names for a plug-in's system.
+    pub check_files: Option<fn(&tally_config::Experiment) -> Result<(), String>>,
 }
 
 static REGISTRY: OnceLock<Registry> = OnceLock::new();

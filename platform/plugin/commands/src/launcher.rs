@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tally_config::{Access, Experiment, Touch};
 use tally_platform_config::{PlatformExperiment, calling_expressions};
 use tally_platform_target::deploy::{Arm, ClusterTarget, ETCD_IMAGE, IMAGE};
-use tally_platform_target::{Functions, Location, attached};
+use tally_platform_target::{Location, attached};
 use tally_runner::run::{Launch, Launcher, Settings};
 use tally_simulated::Costs;
 use tally_trial::{System, TrialError};
@@ -59,7 +59,6 @@ impl Launcher for Platform {
         if self.target == Location::Sim && !calling_expressions(experiment).is_empty() {
             return Err(crate::unsupported::NO_SIMULATED_FUNCTIONS.to_owned());
         }
-        Functions::of(experiment)?;
 
         match self.attach.then(|| attached(experiment.platform())) {
             Some(Err(TrialError::Refused(problem))) => Err(problem),

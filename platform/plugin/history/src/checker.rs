@@ -314,7 +314,11 @@ impl PlatformChecker {
             return;
         }
         let correct = self.oracle.evaluate(&op.expression);
-        if *outcome != correct {
+        if *outcome != correct && self.oracle.lacks(&op.expression) {
+            self.sample.lines.remove(&op.n);
+            self.malformed
+                .note_id(op.n, op.id, || "calls.json lacks its correct answer".into());
+        } else if *outcome != correct {
             let detail = || {
                 format!(
                     "{} is {}, not {}",

@@ -69,6 +69,12 @@ impl Oracle {
         !self.expressions.is_empty()
     }
 
+    /// Whether this expression calls a function and has not been computed.
+    pub(crate) fn lacks(&self, text: &str) -> bool {
+        !self.expressions.contains_key(text)
+            && tally_expression::parse_with_calls(text).is_ok_and(|parsed| parsed.calls().next().is_some())
+    }
+
     /// The correct answer.
     pub fn evaluate(&self, text: &str) -> Outcome {
         match self.expressions.get(text) {
@@ -78,7 +84,7 @@ impl Oracle {
     }
 
     /// The correct answer, and every task on the way.
-    pub(crate) fn trace(&self, text: &str) -> Reference {
+    pub fn trace(&self, text: &str) -> Reference {
         self.expressions
             .get(text)
             .cloned()

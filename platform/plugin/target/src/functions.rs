@@ -9,7 +9,7 @@ use tally_expression::Call;
 use tally_model::function::{Function, Versions};
 use tally_model::{Job, Outcome};
 use tally_platform_config::{CallingExpression, ECHO, PlatformExperiment as _, calling_expressions};
-use tally_platform_history::Oracle;
+use tally_platform_history::{Oracle, Reference};
 use tally_trial::TrialError;
 use tally_wasm::{ECHO_MODULE, Program, read_module, version_of};
 
@@ -75,18 +75,8 @@ impl Functions {
             oracle.learn(text, expression.dag().pinned(&self.versions), |job| {
                 self.run(job, cx)
             })?;
-
-            // A function that fails every time would otherwise pass, since the platform reports that correctly.
-            let actual = oracle.evaluate(text);
-            let problem = match answer {
-                Some(answer) if *answer != actual => format!("not the `answer` {answer}"),
-                None if actual.value().is_err() => "which needs an `answer` if it is intended".to_owned(),
-                _ => continue,
-            };
-            return Err(TrialError::Refused(format!(
-                "`{text:.200}` gives {:.200}, {problem}",
-                actual.text()
-            )));
+            check_answer(&oracle.trace(text), answer.as_ref())
+                .map_err(|problem| TrialError::Refused(format!("`{text:.200}` {problem}")))?;
         }
         Ok(oracle)
     }
@@ -132,4 +122,23 @@ impl Functions {
         }
         Ok(())
     }
+}
+
+/// A failure must be the stated answer. Otherwise a broken function would pass, since the platform reports it correctly.
+fn check_answer(actual: &Reference, stated: Option<&Outcome>) -> Result<(), String> {
+    let problem = match stated {
+        Some(stated) if *stated != actual.outcome => format!("not the `answer` {stated}"),
+        None if actual.outcome.value().is_err() => "which needs an `answer` if it is intended".to_owned(),
+        _ => return Ok(()),
+    };
+
+    let cause = actual.tasks.iter().find_map(|task| match &task.outcome {
+        Outcome::FailedCall(_, detail) => Some(format!(": {detail}")),
+        _ => None,
+    });
+    Err(format!(
+        "gives {:.200}, {problem}{}",
+        actual.outcome.text(),
+        cause.unwrap_or_default()
+    ))
 }

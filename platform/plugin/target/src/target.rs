@@ -118,7 +118,7 @@ impl Deployment for RunningPlatform<'_> {
 
     fn load(&self) -> Result<Box<dyn Load + '_>, TrialError> {
         if self.oracle.has_calls() {
-            self.trial.write(|writer| writer.oracle(&self.oracle));
+            self.trial.writer()?.write(|writer| writer.oracle(&self.oracle));
         }
         Ok(Box::new(PlatformLoad::new(self.trial, self.world.as_ref())?))
     }

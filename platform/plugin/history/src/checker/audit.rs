@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use tally_checkers::{Finding, Options, quoted};
 use tally_consensus::{CertificateError, Verifier, hexadecimal};
-use tally_model::{CertifiedTask, Failure, Outcome, Protocol, RequestId};
+use tally_model::{CertifiedTask, Failure, Operation, Outcome, Protocol, RequestId};
 
 use super::entry::Entry;
 use super::sample::Sample;
@@ -109,12 +109,11 @@ impl Auditor<'_> {
                 && sampled.id == Some(job.task.request)
         });
         let Some(expected) = expected else {
-            let what = format!(
-                "{} {} {}",
-                quoted(&job.left),
-                job.operation.symbol(),
-                quoted(&job.right)
-            );
+            let (left, right) = (quoted(&job.left), quoted(&job.right));
+            let what = match job.operation {
+                Operation::Call => format!("a call of {left} with {right}"),
+                operation => format!("{left} {} {right}", operation.symbol()),
+            };
             let detail = format!(
                 "task {index} is {}, which is not of {}",
                 what,
