@@ -178,3 +178,15 @@ fn a_scaling_topic_lists_its_settings_plots_its_costs_and_stores_its_figures() {
     sandbox.tally(&arguments).expect(2);
     assert_eq!(read("scaling.csv"), "mine");
 }
+
+#[test]
+fn a_topic_outside_the_summary_prints_its_result_when_run_alone() {
+    let sandbox = Sandbox::new();
+    let summary = sandbox
+        .tally(&["evaluate", "--only", "idle", "--trials", "1"])
+        .expect(0)
+        .out;
+    assert!(summary.contains("From zero, simulated: p99 latency"), "{summary}");
+
+    sandbox.tally(&["evaluate", "--only", "cold"]).expect(2);
+}

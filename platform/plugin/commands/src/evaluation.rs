@@ -183,6 +183,7 @@ impl Schedule {
 
         let recovering = arms.iter().skip(1).filter(|_| topic.is_recovery());
         let recoveries = recovering.map(|arm| Recovery::read(&arms[0], arm));
+        let has_summary = self.plans.iter().any(|(topic, _)| topic.summarized > 0);
         Ok(EvaluationSection {
             name: topic.name,
             title: topic.title,
@@ -190,7 +191,7 @@ impl Schedule {
             venue: topic.venue(self.venue),
             plots_cost: topic.plots_cost(),
             numbers: topic.numbers,
-            summarized: topic.summarized,
+            summarized: if has_summary { topic.summarized } else { 1 },
             recoveries: recoveries.collect::<Result<_, _>>()?,
             comparison,
             arms,

@@ -84,13 +84,10 @@ impl Evaluation {
 
         let summarized = self.sections.iter().filter(|section| section.summarized > 0);
         let pairs: Vec<String> = summarized.map(EvaluationSection::summarized_arms).collect();
-        if !pairs.is_empty() {
-            doc.paragraph(
-                Text::from(format!("This table compares {}. ", pairs.join(", "))).then(
-                    "The sections describe all arms, the settings in which they differ, and their limits.",
-                ),
-            );
-        }
+        doc.paragraph(
+            Text::from(format!("This table compares {}. ", pairs.join(", ")))
+                .then("The sections describe all arms, the settings in which they differ, and their limits."),
+        );
         doc.table(self.summary());
         for section in &self.sections {
             if let Some(sentence) = section.dominance() {
