@@ -26,8 +26,16 @@ fn every_workload_has_a_row() {
 
 #[test]
 fn a_target_is_a_ratio_to_another_workload_of_the_run() {
-    let results = [(0, 100.0), (1, 25.0), (2, 24.0), (3, 2.0), (4, 10.0), (6, 1.0)].map(|(index, value)| {
-        let workload = &WORKLOADS[index];
+    let results = [
+        ("throughput-none", 100.0),
+        ("throughput-collect", 25.0),
+        ("throughput-pbft", 24.0),
+        ("latency-none", 2.0),
+        ("latency-collect", 10.0),
+        ("latency-collect-alone", 1.0),
+    ];
+    let results = results.map(|(name, value)| {
+        let workload = WORKLOADS.iter().find(|workload| workload.name == name).unwrap();
         (workload, Ok(Trials([(workload.main, vec![value])].into())))
     });
     assert_eq!(
