@@ -7,7 +7,14 @@ use tally_base::Sanitizer;
 /// Of several lines, those after the first are dropped first, because a log ends with its error.
 pub fn sanitize(text: &str) -> String {
     const MAX: usize = 600;
-    let rules = Sanitizer::replacing(&[('\n', " "), ('\t', " ")]).truncating(MAX, "\u{2026}");
+    // Besides control characters, XML 1.0 forbids U+FFFE and U+FFFF (section 2.2).
+    let rules = Sanitizer::replacing(&[
+        ('\n', " "),
+        ('\t', " "),
+        ('\u{fffe}', "\\u{fffe}"),
+        ('\u{ffff}', "\\u{ffff}"),
+    ])
+    .truncating(MAX, "\u{2026}");
     let Some((first, mut rest)) = text
         .trim_end()
         .split_once('\n')

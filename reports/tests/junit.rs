@@ -1,9 +1,10 @@
 //! JUnit XML as CI systems read it.
 
-use tally_reports::{JunitFound, JunitSuite, junit};
+use tally_reports::chart::{Axis, Chart, LegendEntry, Row, Rows, Style};
+use tally_reports::{JunitFound, JunitSuite, junit, to_svg};
 
 use crate::arms::three;
-use crate::render::compare;
+use crate::render::{compare, html};
 use crate::synthetic;
 
 fn suite<'a>(name: &'a str, report: Option<&'a tally_reports::RunReport>) -> JunitSuite<'a> {
@@ -101,5 +102,36 @@ fn every_arm_is_a_suite_with_its_own_expectations() {
         "INCONCLUSIVE: 1 of 3 trials did not pass",
     ] {
         assert!(text.contains(part), "{part}: {text}");
+    }
+}
+
+#[test]
+fn no_xml_has_a_character_that_xml_forbids() {
+    let forbidden = ('\0'..' ').filter(|c| *c != '\n').chain(['\u{fffe}', '\u{ffff}']);
+    let name: String = forbidden.rev().collect();
+    let mut report = synthetic::run(30);
+    report.expectations[2].shown.clone_from(&name);
+
+    let axis = Axis::counts(1.0);
+    let rows = Rows {
+        rows: &[Row {
+            name: name.clone(),
+            ..Row::default()
+        }],
+        x: [&axis; 2],
+        shaded: None,
+        upright: None,
+    };
+    let legend = vec![LegendEntry::line(Style::Bound, &name)];
+    let chart = Chart::new(&name, &name, vec![rows.panel(&name).unwrap()], legend);
+
+    for written in [
+        junit(&[suite(&name, Some(&report))]),
+        to_svg(&name, &chart),
+        html(&report),
+    ] {
+        let written = written.unwrap();
+        assert!(written.contains("\\u{ffff}\\u{fffe}"));
+        assert_eq!(written.chars().find(|c| name.contains(*c)), None);
     }
 }
