@@ -43,8 +43,8 @@ pub use metric::{ComparedMetric, Difference, Estimate, MetricResult, Significanc
 pub use plugin::{Plugins, Sections, Slot, Subject};
 pub use recovery::{FaultRecovery, RecoveryComparison, SystemResult};
 pub use run_report::{
-    AgentFacts, Attachment, Correctness, ExpectationLine, GeneratorFacts, Memory, RunReport, TrialReport,
-    Violation, Warning,
+    AgentFacts, Attachment, Correctness, ExpectationLine, ExpectedLatency, GeneratorFacts, Memory, RunReport,
+    TrialReport, Violation, Warning,
 };
 pub use sections::overview_chart;
 pub use service::violation_row;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use tally_history::{
-    CheckResult, Draw, Extra, FaultRecord, InvalidReason, Loss, Sample, Step, Summary, TrialValidity,
-    Validity, Window, WorkloadSummary, independent, is_default,
+    CheckCounts, CheckResult, Draw, Extra, FaultRecord, InvalidReason, Loss, Sample, Step, Summary,
+    TrialValidity, Validity, Window, WorkloadSummary, independent, is_default,
 };
 
 use crate::claim::{Claim, Reason};
@@ -84,6 +84,12 @@ pub struct TrialReport {
     /// Why it is invalid, apart from a late generator; see [`TrialReport::validity`].
     #[serde(default, skip_serializing_if = "TrialValidity::counts")]
     pub void: TrialValidity,
+    /// Its time zero, in nanoseconds since the Unix epoch; none in a simulation and in older reports.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started: Option<u64>,
+    /// The latencies that expectations name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub expected_latency: Vec<ExpectedLatency>,
     /// Counts and latencies, per window and per second.
     pub summary: Summary,
     /// Samples over time. They are stored only in `series.jsonl`; see [`RunReport::attach`].
@@ -109,6 +115,22 @@ pub struct TrialReport {
     /// The fields of plug-ins.
     #[serde(flatten)]
     pub extra: Extra,
+}
+
+/// A function of latency that expectations name, over time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ExpectedLatency {
+    /// The function and its requests: `p95`, `p99 [load shop.pay]`.
+    pub name: String,
+    /// The name of a window, and the limit within it.
+    pub limits: Vec<(String, u64)>,
+    /// Its value in each second of the trial; 0 without a success.
+    pub per_second: Vec<u64>,
+}
+
+impl ExpectedLatency {
+    /// The most that a trial keeps; more would crowd its timeline.
+    pub const MAX: usize = 3;
 }
 
 /// A value of a plug-in's own type. It is not part of the results, so it never makes two reports unequal.
@@ -170,6 +192,9 @@ pub struct Correctness {
     /// For a service: the lost or corrupted writes, by node and fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<Loss>,
+    /// The results of each check with `when = "after"`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_backs: Vec<CheckCounts>,
     /// Gaps in the record itself, in words.
     #[serde(default)]
     pub gaps: Vec<String>,

@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tally_history::{
-    CheckResult, Coverage, Doubt, Found, Line, Loss, Metric, Outcome, ReadBack, RequestRecord, Result, Step,
+    CheckCounts, CheckResult, Coverage, Doubt, Found, Line, Loss, Metric, Outcome, ReadBack, RequestRecord,
+    Result, Step,
 };
 
 use crate::checker::{Checker, OpLines, Trial, step};
@@ -150,7 +151,9 @@ impl Checker for Durability {
         let mut groups = BTreeMap::<State, Group>::new();
         let mut losses = BTreeMap::new();
         for verdict in self
-            .verdicts(trial)
+            .verdicts(trial, |name, state| {
+                count_check(&mut report.read_backs, name, state)
+            })
             .filter(|verdict| verdict.state != State::Kept)
         {
             let group = groups.entry(verdict.state).or_default();
@@ -212,6 +215,26 @@ impl Checker for Durability {
     }
 }
 
+/// Counts what the check `name` found of one write on one node.
+fn count_check(all: &mut Vec<CheckCounts>, name: &str, state: State) {
+    let index = all
+        .iter()
+        .position(|counts| counts.name == name)
+        .unwrap_or(all.len());
+    if index == all.len() {
+        all.push(CheckCounts {
+            name: name.to_owned(),
+            ..CheckCounts::default()
+        });
+    }
+
+    match state {
+        State::Kept | State::Late => all[index].passed += 1,
+        State::Stale | State::Missed(_) => all[index].failed += 1,
+        State::Unread => all[index].not_evaluated += 1,
+    }
+}
+
 /// Reports the losses in the order of time, and charges them to their faults.
 fn attribute(mut losses: Vec<Loss>, report: &mut CheckReport) {
     losses.sort_by_key(|loss| loss.from);
@@ -258,7 +281,11 @@ impl Durability {
     }
 
     /// The verdict on each write: the worst of its checks and nodes. Writes and reads must be sorted.
-    fn verdicts<'a>(&'a self, trial: &'a Trial<'_>) -> impl Iterator<Item = Verdict> + 'a {
+    fn verdicts<'a>(
+        &'a self,
+        trial: &'a Trial<'_>,
+        mut on_check: impl FnMut(&str, State) + 'a,
+    ) -> impl Iterator<Item = Verdict> + 'a {
         let mut reads = self.reads.chunk_by(|a, b| a.id == b.id).peekable();
         self.writes.iter().map(move |write| {
             while reads.next_if(|reads| reads[0].id < write.id).is_some() {}
@@ -274,7 +301,11 @@ impl Durability {
                 let from = own.partition_point(|read| (usize::from(read.check), read.node) < (check, node));
                 let to = own.partition_point(|read| (usize::from(read.check), read.node) <= (check, node));
                 let is_strict = checks.get(check).is_some_and(|check| check.read_your_writes);
-                judge(&own[from..to], is_strict)
+                let judged = judge(&own[from..to], is_strict);
+                if let Some(check) = checks.get(check) {
+                    on_check(&check.name, judged.0);
+                }
+                judged
             });
             // Among equals the first check counts: later ones are not tried after it has failed.
             let worst = states.rev().max_by_key(|(state, _)| *state);
@@ -305,7 +336,7 @@ impl Durability {
             "let the run finish",
         )];
         coverage.extend(trial.fault_coverage(
-            self.verdicts(trial).filter_map(|verdict| Some((verdict.acknowledged, verdict.witnessed?))),
+            self.verdicts(trial, |_, _| ()).filter_map(|verdict| Some((verdict.acknowledged, verdict.witnessed?))),
             "keep items from before the fault: give each write its own with `{{ id }}`, and delete only some",
         ));
         coverage.extend(crate::restarts::coverage(&trial.faults));

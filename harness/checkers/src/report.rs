@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use tally_history::{CheckResult, Doubt, Extra, Loss, Metric, Validity, is_default};
+use tally_history::{CheckCounts, CheckResult, Doubt, Extra, Loss, Metric, Validity, is_default};
 
 use crate::finding::Finding;
 
@@ -168,6 +168,9 @@ pub struct CheckReport {
     /// The same writes, and those that met no fault, by node and fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub losses: Vec<Loss>,
+    /// The results of each check with `when = "after"`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub read_backs: Vec<CheckCounts>,
     /// For each load with errors before the first fault: the millionths of its requests that may fail after a recovery.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub error_budgets: BTreeMap<String, u32>,

@@ -2,6 +2,7 @@
 //!
 //! Memory does not grow with the number of requests: each takes 48 bytes of a temporary file.
 
+mod checks;
 mod classes;
 mod distribution;
 mod failover;

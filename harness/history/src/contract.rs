@@ -56,6 +56,9 @@ pub struct LoadContract {
     pub steps: Vec<String>,
     /// Whether its responses have to pass checks.
     pub has_checks: bool,
+    /// Those checks, in the order in which they are applied. Empty in older trials.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<CheckContract>,
     /// Whether its requests read keys of a register.
     pub reads_keys: bool,
     /// Its model.
@@ -87,6 +90,18 @@ impl LoadContract {
             .iter()
             .position(|tolerance| step.is_none_or(|step| tolerance.steps.contains(&step)))
     }
+}
+
+/// A check of responses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckContract {
+    /// Its name; `LOAD.STEP` for the `check` of a step.
+    pub name: String,
+    /// Its condition.
+    pub that: String,
+    /// The step that it applies to; none if the load is no scenario.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<u16>,
 }
 
 /// The share of some responses that may fail their checks.

@@ -71,7 +71,7 @@ pub use comparison::{
     ArmRecord, ArmTrial, ComparisonReader, ComparisonRecord, ComparisonStart, ComparisonWriter,
     comparison_directory, write_documents,
 };
-pub use contract::{Contract, InitialState, LoadContract, ReadBackContract, Tolerance};
+pub use contract::{CheckContract, Contract, InitialState, LoadContract, ReadBackContract, Tolerance};
 pub use coverage::Coverage;
 pub use data::{DataAccess, keep_data, remove_data};
 pub use durable::read_json;
@@ -107,8 +107,8 @@ pub use seal::{describe_changes, seal, verify_seal};
 pub use selection::Selection;
 pub use status::{Code, Meaning, Status, StatusName};
 pub use summary::{
-    Breakdown, Counts, CustomSummary, FaultTimes, Group, Quantiles, Second, Summary, UserSummary,
-    WindowSummary, histogram, histogram_of,
+    Breakdown, CheckCounts, Counts, CustomSummary, FaultTimes, Group, Quantiles, Second, Summary,
+    UserSummary, WindowSummary, histogram, histogram_of,
 };
 pub use tally_secrets::mask;
 pub use trial::{TrialReader, TrialWriter};

@@ -186,6 +186,9 @@ pub struct Completion {
     pub failed_check: Option<String>,
     /// That check failed only because of the response's duration.
     pub too_slow: bool,
+    /// Whether the response passed each of its checks, in the order of the contract; none for one that was not evaluated. Empty if
+    /// it passed them all, or if there is no response.
+    pub checks: Vec<Option<bool>>,
     /// The response is a 401, after which the user logs in again and repeats the request.
     pub session_expired: bool,
     /// The result of a read of a key; none if the response does not show one.
@@ -222,6 +225,7 @@ impl Completion {
             needs_read_back: false,
             failed_check: None,
             too_slow: false,
+            checks: Vec::new(),
             session_expired: false,
             observed: None,
             output: None,

@@ -2,7 +2,7 @@
 
 mod breakdown;
 
-pub use breakdown::{Breakdown, CustomSummary, Group, UserSummary};
+pub use breakdown::{Breakdown, CheckCounts, CustomSummary, Group, UserSummary};
 
 use std::collections::BTreeMap;
 

@@ -319,6 +319,7 @@ impl<'a> ModelLoad<'a> {
             Some(Ok(Some(reply))) => {
                 (done.outcome, done.cause, done.reason) = (Outcome::Ok, None, None);
                 done.failed_check = None;
+                done.checks.fill(None);
                 Some(reply)
             }
             Some(Err(why)) => {

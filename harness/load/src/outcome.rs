@@ -202,6 +202,7 @@ fn responded(
     if is_error && done.observed.is_none() && !status.is_cluster_redirect() {
         done.failed_check = failed_status_check(load, response, request, values);
     }
+    done.checks = each_check(load, response, request, sent, values, &objection);
     let (cause, mut reason) = match objection {
         // A correct Redis Cluster says this to a client that does not know all its nodes.
         Objection::Status | Objection::Check { .. } if status.is_cluster_redirect() => (
@@ -232,6 +233,37 @@ fn responded(
     }
     (done.cause, done.reason) = (Some(cause), Some(reason));
     (done, String::new())
+}
+
+/// Whether a response that is no success passes each check on its own.
+fn each_check(
+    load: &BoundLoad,
+    response: &Response,
+    request: &PreparedRequest,
+    sent: &Sent,
+    values: &Values<'_>,
+    objection: &Objection,
+) -> Vec<Option<bool>> {
+    if load.checks.is_empty() {
+        return Vec::new();
+    }
+
+    let judged = request.decode(response, Duration::from_nanos(sent.response_ns()), |decoded| {
+        let results = load.checks.iter().map(|(_, check)| {
+            if matches!(objection, Objection::Status) && !check.asks_status() {
+                return None;
+            }
+            match check.judge(decoded, values) {
+                CheckOutcome::Passed => Some(true),
+                CheckOutcome::Undecided(_) => None,
+                // What Tally cannot evaluate is never the service's fault.
+                _ if matches!(objection, Objection::Undecided(_)) => None,
+                _ => Some(false),
+            }
+        });
+        results.collect()
+    });
+    judged.unwrap_or_else(|_| vec![None; load.checks.len()])
 }
 
 /// The first check about the status that an error response fails. Other checks describe a success, and say nothing about an error.

@@ -1,5 +1,6 @@
 //! Builds each request of a trial from its load and its index in that load.
 
+mod checks;
 mod credentials;
 mod items;
 pub(crate) mod origins;
@@ -399,6 +400,7 @@ pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadC
             .zip(spec.scenario.iter().flat_map(Scenario::measured))
             .filter_map(|(number, step)| step.is_optional.then_some(number))
             .collect(),
+        checks: checks::of(&load.name, spec, service),
         tolerances: tolerances::of(&load.name, spec, service),
         metrics: spec
             .samples()

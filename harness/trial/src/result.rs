@@ -27,6 +27,8 @@ impl From<Result<TrialResult, TrialError>> for Ended {
 /// The results of a trial that ran to its end.
 #[derive(Debug, Default)]
 pub struct TrialResult {
+    /// Time zero, in nanoseconds since the Unix epoch; none in a simulation.
+    pub started: Option<u64>,
     /// The fault log.
     pub faults: Vec<FaultRecord>,
     /// One report per run of the generator.

@@ -180,6 +180,7 @@ impl Running<'_> {
             let mut crashes = self.deployment.crashes(&faults);
             crashes.extend(stayed_down);
             Ok(TrialResult {
+                started: Some(self.trial.start().wall),
                 lanes: lanes.and_then(|lanes| read.map(|()| lanes))?,
                 faults,
                 memory,

@@ -240,6 +240,8 @@ pub(crate) fn slow_down(trial: &mut TrialReport, factor: f64, noise: f64) {
 pub(crate) fn trial(number: u32, seconds: u64) -> TrialReport {
     TrialReport {
         number,
+        started: None,
+        expected_latency: Vec::new(),
         draw: None,
         void: TrialValidity::default(),
         summary: summary(seconds),

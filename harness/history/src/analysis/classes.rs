@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::checks::CheckCounter;
 use crate::contract::Contract;
 use crate::failures::FailureCount;
 use crate::op::{Cause, Outcome, RegisterOp, RequestRecord};
@@ -66,6 +67,7 @@ pub(super) struct Class {
 pub(super) struct Classes {
     pub(super) contract: Contract,
     pub(super) all: Vec<Class>,
+    pub(super) check_counter: CheckCounter,
     /// Whether [`Cause::Stopped`] is left out of the failures.
     pub(super) ignores_stop: bool,
     indices: BTreeMap<Class, u32>,
@@ -79,14 +81,18 @@ pub(super) struct Classes {
 impl Classes {
     pub(super) fn new(contract: Contract) -> Self {
         Self {
+            check_counter: CheckCounter::new(&contract),
             contract,
             all: vec![Class::default()],
             ..Self::default()
         }
     }
 
-    /// The index of the request's class.
-    pub(super) fn of(&mut self, RequestRecord { op, done }: &RequestRecord) -> u32 {
+    /// Counts the request's checks, and returns the index of its class.
+    pub(super) fn of(&mut self, record: &RequestRecord) -> u32 {
+        self.check_counter.add(record);
+
+        let RequestRecord { op, done } = record;
         // The query of a URL does not make another endpoint.
         let path = op
             .function

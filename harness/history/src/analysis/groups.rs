@@ -7,6 +7,8 @@ use hdrhistogram::Histogram;
 use super::classes::Class;
 use super::{Analysis, LAST_SECOND};
 use crate::metric::Function;
+use crate::row::Row;
+use crate::selection::Selection;
 use crate::summary::{Breakdown, Group, Quantiles, WindowSummary, growing_histogram};
 
 /// One way to divide the requests.
@@ -100,6 +102,7 @@ impl Analysis {
         Some(Breakdown {
             users,
             metrics,
+            checks: classes.check_counter.counts.clone(),
             url: classes.contract.url.clone(),
             node_count: classes.contract.nodes.len(),
             loads,
@@ -107,6 +110,20 @@ impl Analysis {
             nodes,
             errors,
         })
+    }
+
+    /// `function` of the latency of the selected requests that were due in each second, in nanoseconds; 0 without a success.
+    pub fn latency_per_second(&self, selection: &Selection, function: Function) -> Vec<u64> {
+        let selected = self.classes.select(selection);
+        let mut series = vec![0; (self.rows.last_due / super::SECOND).min(LAST_SECOND) as usize + 1];
+        self.rows.by_second(|second, rows| {
+            let rows = rows
+                .iter()
+                .filter(|row| selected[row.class as usize] == Some(true));
+            let value = function.of_values(rows.filter_map(Row::latency).collect());
+            series[second.min(LAST_SECOND) as usize] = value.unwrap_or(0.0) as u64;
+        });
+        series
     }
 
     /// `describe` returns the sort key, the name and the request of a class's group.

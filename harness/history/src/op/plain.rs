@@ -42,6 +42,7 @@ impl RequestRecord {
             needs_read_back: _,
             failed_check: None,
             too_slow: false,
+            ref checks,
             session_expired: false,
             observed: None,
             output: None,
@@ -71,7 +72,7 @@ impl RequestRecord {
         else {
             return false;
         };
-        samples.is_empty() && function.bytes().all(is_literal)
+        checks.is_empty() && samples.is_empty() && function.bytes().all(is_literal)
     }
 
     /// Appends the history line of a plain request, without its newline.

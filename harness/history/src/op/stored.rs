@@ -91,6 +91,9 @@ struct Stored<'a> {
     /// That check failed only on the duration.
     #[serde(default, skip_serializing_if = "Not::not")]
     too_slow: bool,
+    /// For a response that is no success: whether it passed each of its checks in `contract.json`, or `null` if that was not evaluated.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    checks: Vec<Option<bool>>,
     /// The user logged in again after this response, and repeated the request.
     #[serde(default, skip_serializing_if = "Not::not")]
     session_expired: bool,
@@ -218,6 +221,7 @@ impl Serialize for RequestRecord {
             elsewhere: done.elsewhere,
             owed: done.needs_read_back,
             unmet: done.failed_check.as_ref().map(Cow::from),
+            checks: done.checks.clone(),
             too_slow: done.too_slow,
             session_expired: done.session_expired,
             access: access.map(|(key, value, write)| Access {
@@ -288,6 +292,7 @@ impl<'de> Deserialize<'de> for RequestRecord {
                 unconfirmed,
                 needs_read_back: stored.owed && !unconfirmed,
                 failed_check: stored.unmet.map(Cow::into_owned),
+                checks: stored.checks,
                 too_slow: stored.too_slow,
                 iteration: stored.iteration,
                 samples: stored.samples.into_owned(),

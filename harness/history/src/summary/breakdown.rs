@@ -29,6 +29,25 @@ pub struct Breakdown {
     /// The custom metrics.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metrics: Vec<CustomSummary>,
+    /// The checks of responses.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub checks: Vec<CheckCounts>,
+}
+
+/// How the requests of all phases fared in one check, whatever their other checks said.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CheckCounts {
+    /// Its name; `LOAD.STEP` for the `check` of a step.
+    pub name: String,
+    /// Its condition; empty for a read-back.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub that: String,
+    /// The responses that passed it.
+    pub passed: u64,
+    /// Those that failed it, even if a fault or a tolerance excuses them.
+    pub failed: u64,
+    /// The requests without a response that it could be applied to.
+    pub not_evaluated: u64,
 }
 
 /// The virtual users of a load, and the iterations that they began in the measure phase.
@@ -90,6 +109,13 @@ pub struct Group {
 }
 
 impl Group {
+    /// Whether it is a step with a default name, such as `shop.step-2`.
+    pub fn is_unnamed_step(&self) -> bool {
+        self.name
+            .split_once(".step-")
+            .is_some_and(|(_, number)| number.parse::<u16>().is_ok())
+    }
+
     /// Whether requests were sent, and each of them is known to have failed.
     pub const fn failed_entirely(&self) -> bool {
         self.counts.sent > 0 && self.counts.answered + self.counts.undecided == 0

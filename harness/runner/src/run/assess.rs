@@ -14,7 +14,7 @@ use super::checking::check_options;
 use super::claims::{self, Extent};
 use super::expectations::{Disturbance, Evaluator, measure};
 use super::generator::{Generator, ran_dry};
-use super::report_data::{memory_lines, report_correctness};
+use super::report_data::{expected_latency, memory_lines, report_correctness};
 use super::verdict::verdict;
 use super::warnings;
 use super::watch::Stop;
@@ -78,6 +78,7 @@ pub(super) fn assess(
     let expectations = trial.expectations();
     let claims = trial.claims(&expectations);
     let warnings = trial.warnings(&claims, &expectations);
+    let expected_latency = expected_latency(experiment, &expectations, &analysis);
     analysis.verify()?;
 
     let mut report = TrialReport {
@@ -87,6 +88,8 @@ pub(super) fn assess(
             plan: plan.fingerprint.clone(),
         }),
         void: validity,
+        started: result.started,
+        expected_latency,
         summary,
         samples: reader.series()?.0,
         attachment: Attachment::default(),

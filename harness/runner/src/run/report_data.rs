@@ -1,9 +1,9 @@
 //! Converts results into the data of reports.
 
 use tally_checkers::CheckReport;
-use tally_config::Expectation;
-use tally_history::{Environment, Validity};
-use tally_reports::{Correctness, ExpectationLine, Memory, Violation};
+use tally_config::{Expectation, Experiment, Function, Limit, Metric, Sample};
+use tally_history::{Analysis, Environment, Validity};
+use tally_reports::{Correctness, ExpectationLine, ExpectedLatency, Memory, Violation};
 use tally_trial::Memory as Sizes;
 
 /// The count of every kind of violation; zeros are shown too, so that nothing is left open.
@@ -155,6 +155,7 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
         by_fault: check.by_fault.clone(),
         maybe_by_fault: check.maybe_by_fault.clone(),
         losses: check.losses.clone(),
+        read_backs: check.read_backs.clone(),
         extra: tally_history::Extra::default(),
         gaps: check.gaps.describe(),
         examples,
@@ -162,6 +163,64 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
         checkers: check.checkers.clone(),
         violations,
     }
+}
+
+/// The latencies that expectations name, for each second. Those of failed expectations come first.
+pub(super) fn expected_latency(
+    experiment: &Experiment,
+    judged: &[ExpectationLine],
+    analysis: &Analysis,
+) -> Vec<ExpectedLatency> {
+    let mut expectations = Vec::from_iter(&experiment.expectations);
+    expectations.sort_by_key(|one| {
+        !judged
+            .iter()
+            .any(|line| line.held == Some(false) && line.text == one.text())
+    });
+
+    let mut all: Vec<ExpectedLatency> = Vec::new();
+    for expectation in expectations {
+        let selection = &expectation.selection;
+        for metric in expectation.condition.metrics() {
+            let function = metric.function;
+            if metric.sample != Sample::One(Metric::Latency)
+                || matches!(function, Function::Count | Function::Sum)
+            {
+                continue;
+            }
+
+            let name = if selection.is_all() {
+                function.to_string()
+            } else {
+                format!("{function} [{selection}]")
+            };
+            let limit =
+                latency_limit(expectation, function).map(|nanos| (expectation.when.to_string(), nanos));
+            if let Some(known) = all.iter_mut().find(|known| known.name == name) {
+                known.limits.extend(limit);
+            } else if all.len() < ExpectedLatency::MAX {
+                all.push(ExpectedLatency {
+                    name,
+                    limits: Vec::from_iter(limit),
+                    per_second: analysis.latency_per_second(selection, function),
+                });
+            }
+        }
+    }
+    all
+}
+
+/// The constant limit that `expectation` sets on a percentile or the maximum of latency.
+fn latency_limit(expectation: &Expectation, function: Function) -> Option<u64> {
+    let share = if function == Function::Max {
+        1.0
+    } else {
+        function.share()?
+    };
+    expectation.condition.limits().find_map(|limit| match limit {
+        Limit::Latency { nanos, beyond } if (share + beyond - 1.0).abs() < 1e-9 => Some(nanos),
+        _ => None,
+    })
 }
 
 /// Sizes that could not be measured are left out.

@@ -1,0 +1,61 @@
+//! Counts how often each check of responses passed and failed.
+
+use std::collections::BTreeMap;
+
+use crate::contract::Contract;
+use crate::op::{Cause, RequestRecord};
+use crate::summary::CheckCounts;
+
+#[derive(Debug, Default)]
+pub(super) struct CheckCounter {
+    pub(super) counts: Vec<CheckCounts>,
+    /// By load and step: the indices of its checks in `counts`. A check may cover several loads and steps.
+    applied: BTreeMap<(u16, Option<u16>), Vec<usize>>,
+}
+
+impl CheckCounter {
+    pub(super) fn new(contract: &Contract) -> Self {
+        let mut counter = Self::default();
+        let mut indices = BTreeMap::new();
+        for (number, load) in (0..).zip(&contract.loads) {
+            for check in &load.checks {
+                let index = *indices.entry((&check.name, &check.that)).or_insert_with(|| {
+                    counter.counts.push(CheckCounts {
+                        name: check.name.clone(),
+                        that: check.that.clone(),
+                        ..CheckCounts::default()
+                    });
+                    counter.counts.len() - 1
+                });
+                counter
+                    .applied
+                    .entry((number, check.step))
+                    .or_default()
+                    .push(index);
+            }
+        }
+        counter
+    }
+
+    pub(super) fn add(&mut self, RequestRecord { op, done }: &RequestRecord) {
+        let of_step = self.applied.get(&(op.load, op.step));
+        let Some(applied) = of_step.or_else(|| self.applied.get(&(op.load, None))) else {
+            return;
+        };
+        // After a new login, the checks apply to the repeated request.
+        if done.session_expired || done.timing.sent.is_none() {
+            return;
+        }
+
+        // A capture or a loop can fail a response that has passed its checks.
+        let unlisted = matches!(done.cause, None | Some(Cause::Check)).then_some(true);
+        for (place, index) in applied.iter().enumerate() {
+            let counts = &mut self.counts[*index];
+            match done.checks.get(place).copied().unwrap_or(unlisted) {
+                Some(true) => counts.passed += 1,
+                Some(false) => counts.failed += 1,
+                None => counts.not_evaluated += 1,
+            }
+        }
+    }
+}
