@@ -152,7 +152,7 @@ impl Checker for Durability {
         let mut losses = BTreeMap::new();
         for verdict in self
             .verdicts(trial, |name, state| {
-                count_check(&mut report.read_backs, name, state)
+                count_check(&mut report.read_backs, name, state);
             })
             .filter(|verdict| verdict.state != State::Kept)
         {
