@@ -1,5 +1,7 @@
 //! A pattern and a length become due times in integer nanoseconds.
 
+use std::sync::Arc;
+
 use crate::rate_curve::{self, Piece, Span};
 use crate::{Pattern, Rate, Stream};
 
@@ -9,7 +11,7 @@ const SCALE: u128 = 1_000_000_000_000_000;
 /// Due times of one load in nanoseconds since the start of the trial, never decreasing. Empty for `closed`.
 #[derive(Clone, Debug)]
 pub struct Arrivals {
-    pieces: Vec<Piece>,
+    pieces: Arc<[Piece]>,
     piece: usize,
     /// Requests made by the current piece.
     made: u64,
@@ -23,7 +25,7 @@ pub struct Arrivals {
 impl Arrivals {
     /// The arrivals of `pattern` over `span`; only random ones read `stream`.
     pub fn new(pattern: &Pattern, span: Span, mut stream: Stream) -> Self {
-        let pieces = rate_curve::pieces(pattern, span, &mut stream);
+        let pieces = rate_curve::pieces(pattern, span, &mut stream).into();
         Self {
             pieces,
             piece: 0,

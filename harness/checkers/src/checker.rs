@@ -150,17 +150,32 @@ impl<'a> Trial<'a> {
         remedy: &str,
     ) -> Option<Coverage> {
         self.faults.first()?;
-        let (mut acknowledged, mut read): (Vec<u64>, Vec<u64>) =
-            found.map(|(at, read)| (at, read.max(at))).unzip();
-        acknowledged.sort_unstable();
-        read.sort_unstable();
-        let counts = self.faults_under_load().filter_map(|fault| {
+        let spans = self.faults_under_load().filter_map(|fault| {
             let begin = fault.effective.as_ref()?.at;
-            let end = begin.max(fault.planned.saturating_add(fault.duration));
-            // A write that was last read before the fault is among those acknowledged before it.
-            let count = acknowledged.partition_point(|at| *at < end) - read.partition_point(|at| *at < begin);
-            Some((count as u64, &fault.name))
+            Some((
+                begin,
+                begin.max(fault.planned.saturating_add(fault.duration)),
+                &fault.name,
+            ))
         });
+        let spans: Vec<_> = spans.collect();
+
+        // Times are counted between the moments at which faults begin or end.
+        let mut moments: Vec<u64> = spans.iter().flat_map(|(begin, end, _)| [*begin, *end]).collect();
+        moments.sort_unstable();
+        let interval = |at: u64| moments.partition_point(|moment| *moment <= at);
+        let mut acknowledged = vec![0_u64; moments.len() + 1];
+        let mut read = acknowledged.clone();
+        for (at, last_read) in found {
+            acknowledged[interval(at)] += 1;
+            read[interval(last_read.max(at))] += 1;
+        }
+
+        // A write that was last read before the fault is among those acknowledged before it.
+        let before = |counts: &[u64], moment| counts[..interval(moment)].iter().sum::<u64>();
+        let counts = spans
+            .iter()
+            .map(|(begin, end, name)| (before(&acknowledged, *end) - before(&read, *begin), name));
         let (count, name) = counts.min_by_key(|(count, _)| *count)?;
         Some(Coverage::required(
             format!("writes read back across `{name}`"),

@@ -4,6 +4,8 @@
 //! missed and then found is *late*. A check that finds every write proves something only if its negative control shows that it can
 //! miss one.
 
+mod ledger;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use tally_history::{
@@ -14,11 +16,23 @@ use tally_history::{
 use crate::checker::{Checker, OpLines, Trial, step};
 use crate::finding::{EXAMPLES, Example, Finding};
 use crate::report::CheckReport;
+use ledger::{Ledger, Read, Write};
+
+pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
+    Ok(Box::new(Durability {
+        ledger: Ledger::new(trial.reader.directory()),
+        ..Durability::default()
+    }))
+}
 
 #[derive(Debug, Default)]
-pub(crate) struct Durability {
-    writes: Vec<Write>,
-    reads: Vec<Read>,
+struct Durability {
+    ledger: Ledger,
+    writes: u64,
+    /// By load: when its first write was acknowledged.
+    first_writes: BTreeMap<usize, u64>,
+    reads: u64,
+    misses: u64,
     /// The sets of faults that reads are attributed to, each with its index.
     suspects: BTreeMap<Vec<String>, u32>,
     /// The negative controls.
@@ -27,31 +41,6 @@ pub(crate) struct Durability {
     unconfirmed: Vec<u64>,
     /// By load without steps: requests with an unknown outcome.
     unknown: BTreeMap<usize, u64>,
-}
-
-/// An acknowledged write.
-#[derive(Clone, Copy, Debug)]
-struct Write {
-    id: u32,
-    load: u16,
-    /// `u16::MAX` without a cluster; an `Option` would make every write half as large again.
-    node: u16,
-    acknowledged: u64,
-}
-
-/// A read-back without its text.
-#[derive(Clone, Copy, Debug)]
-struct Read {
-    id: u32,
-    check: u16,
-    /// 0 unless the check reads from every node.
-    node: u16,
-    at: u64,
-    found: Found,
-    provisional: bool,
-    early: bool,
-    overwritten: bool,
-    suspects: Option<u32>,
 }
 
 /// What one check's reads show of a write, from the best to the worst.
@@ -76,6 +65,44 @@ struct Verdict {
     acknowledged: u64,
     /// When it was last found before anything overwrote it.
     witnessed: Option<u64>,
+}
+
+impl Verdict {
+    /// The worst of the write's checks and nodes.
+    fn of(write: Write, own: &[Read], trial: &Trial<'_>, mut on_check: impl FnMut(&str, State)) -> Self {
+        let load = trial.contract.loads.get(usize::from(write.load));
+        let checks = load.map_or(&[][..], |load| &load.read_backs);
+        let nodes = |check: usize| checks.get(check).and_then(|check| check.nodes).unwrap_or(1);
+        let places =
+            (0..checks.len().max(1)).flat_map(|check| (0..nodes(check)).map(move |node| (check, node)));
+        let is_gone = |node| tally_history::is_retired(&trial.faults, &trial.contract.nodes, node);
+        let places = places.filter(|(check, node)| nodes(*check) == 1 || !is_gone(*node));
+        let states = places.map(|(check, node)| {
+            let from = own.partition_point(|read| (usize::from(read.check), read.node) < (check, node));
+            let to = own.partition_point(|read| (usize::from(read.check), read.node) <= (check, node));
+            let is_strict = checks.get(check).is_some_and(|check| check.read_your_writes);
+            let judged = judge(&own[from..to], is_strict);
+            if let Some(check) = checks.get(check) {
+                on_check(&check.name, judged.0);
+            }
+            judged
+        });
+        // Among equals the first check counts: later ones are not tried after it has failed.
+        let worst = states.rev().max_by_key(|(state, _)| *state);
+        let (state, read) = worst.unwrap_or((State::Unread, None));
+        Self {
+            id: write.id,
+            node: write.node,
+            state,
+            read,
+            acknowledged: write.acknowledged,
+            witnessed: own
+                .iter()
+                .filter(|read| read.found == Found::Kept && !read.overwritten)
+                .map(|read| read.at)
+                .max(),
+        }
+    }
 }
 
 /// Judges the reads of one write by one check, which are in the order of time.
@@ -119,11 +146,15 @@ impl Checker for Durability {
             *self.unknown.entry(load).or_default() += 1;
         }
         if done.needs_read_back {
-            self.writes.push(Write {
+            let acknowledged = done.timing.done.unwrap_or(op.intended);
+            let first = self.first_writes.entry(load).or_insert(acknowledged);
+            *first = acknowledged.min(*first);
+            self.writes += 1;
+            self.ledger.add_write(Write {
                 id: op.id as u32,
                 load: op.load,
                 node: op.node.unwrap_or(u16::MAX),
-                acknowledged: done.timing.done.unwrap_or(op.intended),
+                acknowledged,
             });
         }
     }
@@ -138,24 +169,22 @@ impl Checker for Durability {
             .loads
             .iter()
             .any(|load| !load.read_backs.is_empty());
-        if !is_promised && self.writes.is_empty() {
+        if !is_promised && self.writes == 0 {
             return Ok(None);
         }
-        self.writes.sort_unstable_by_key(|write| write.id);
-        self.reads
-            .sort_unstable_by_key(|read| (read.id, read.check, read.node, read.at, read.found));
-        report.reads += self
-            .reads
-            .chunk_by(|a, b| (a.id, a.check) == (b.id, b.check))
-            .count() as u64;
+
+        let mut ledger = std::mem::take(&mut self.ledger);
         let mut groups = BTreeMap::<State, Group>::new();
         let mut losses = BTreeMap::new();
-        for verdict in self
-            .verdicts(trial, |name, state| {
+        for (write, reads) in ledger.joined() {
+            report.reads += reads.chunk_by(|a, b| a.check == b.check).count() as u64;
+            let verdict = Verdict::of(write, &reads, trial, |name, state| {
                 count_check(&mut report.read_backs, name, state);
-            })
-            .filter(|verdict| verdict.state != State::Kept)
-        {
+            });
+            if verdict.state == State::Kept {
+                continue;
+            }
+
             let group = groups.entry(verdict.state).or_default();
             group.count += 1;
             if group.first.len() < EXAMPLES {
@@ -176,6 +205,7 @@ impl Checker for Durability {
             }
         }
         attribute(losses.into_values().collect(), report);
+
         let cited = groups.values().flat_map(|group| &group.first);
         let lines = trial.fetch(
             &cited
@@ -202,15 +232,18 @@ impl Checker for Durability {
             .absorb(finding);
         }
         report.gaps.unread += unread.count;
-        let examined = self.writes.len() as u64 - unread.count;
+
+        let examined = self.writes - unread.count;
         let metrics = [Metric::Lost, Metric::Wrong, Metric::Duplicated];
         let doubt = self.doubt(trial, &unread);
+        let coverage = if violated {
+            Vec::new()
+        } else {
+            self.coverage(&mut ledger, trial)
+        };
+        ledger.verify()?;
         Ok(Some(
-            CheckResult::new("durability", &metrics, examined, violated, doubt).covering(if violated {
-                Vec::new()
-            } else {
-                self.coverage(trial)
-            }),
+            CheckResult::new("durability", &metrics, examined, violated, doubt).covering(coverage),
         ))
     }
 }
@@ -267,65 +300,25 @@ impl Durability {
         let names: Vec<String> = read.fault.iter().chain(&read.suspects).cloned().collect();
         let next = self.suspects.len() as u32;
         let suspects = (!names.is_empty()).then(|| *self.suspects.entry(names).or_insert(next));
-        self.reads.push(Read {
-            id: read.n as u32,
-            check: read.check,
-            node: read.node.unwrap_or(0),
-            at: read.at,
-            found: read.found,
-            provisional: read.provisional,
-            early: read.early,
-            overwritten: read.overwritten,
-            suspects,
-        });
+
+        self.reads += 1;
+        self.misses += u64::from(read.found.is_miss());
+        self.ledger.add_read(
+            read.n as u32,
+            Read {
+                check: read.check,
+                node: read.node.unwrap_or(0),
+                at: read.at,
+                found: read.found,
+                provisional: read.provisional,
+                early: read.early,
+                overwritten: read.overwritten,
+                suspects,
+            },
+        );
     }
 
-    /// The verdict on each write: the worst of its checks and nodes. Writes and reads must be sorted.
-    fn verdicts<'a>(
-        &'a self,
-        trial: &'a Trial<'_>,
-        mut on_check: impl FnMut(&str, State) + 'a,
-    ) -> impl Iterator<Item = Verdict> + 'a {
-        let mut reads = self.reads.chunk_by(|a, b| a.id == b.id).peekable();
-        self.writes.iter().map(move |write| {
-            while reads.next_if(|reads| reads[0].id < write.id).is_some() {}
-            let own = reads.next_if(|reads| reads[0].id == write.id).unwrap_or_default();
-            let load = trial.contract.loads.get(usize::from(write.load));
-            let checks = load.map_or(&[][..], |load| &load.read_backs);
-            let nodes = |check: usize| checks.get(check).and_then(|check| check.nodes).unwrap_or(1);
-            let places =
-                (0..checks.len().max(1)).flat_map(|check| (0..nodes(check)).map(move |node| (check, node)));
-            let is_gone = |node| tally_history::is_retired(&trial.faults, &trial.contract.nodes, node);
-            let places = places.filter(|(check, node)| nodes(*check) == 1 || !is_gone(*node));
-            let states = places.map(|(check, node)| {
-                let from = own.partition_point(|read| (usize::from(read.check), read.node) < (check, node));
-                let to = own.partition_point(|read| (usize::from(read.check), read.node) <= (check, node));
-                let is_strict = checks.get(check).is_some_and(|check| check.read_your_writes);
-                let judged = judge(&own[from..to], is_strict);
-                if let Some(check) = checks.get(check) {
-                    on_check(&check.name, judged.0);
-                }
-                judged
-            });
-            // Among equals the first check counts: later ones are not tried after it has failed.
-            let worst = states.rev().max_by_key(|(state, _)| *state);
-            let (state, read) = worst.unwrap_or((State::Unread, None));
-            Verdict {
-                id: write.id,
-                node: write.node,
-                state,
-                read,
-                acknowledged: write.acknowledged,
-                witnessed: own
-                    .iter()
-                    .filter(|read| read.found == Found::Kept && !read.overwritten)
-                    .map(|read| read.at)
-                    .max(),
-            }
-        })
-    }
-
-    fn coverage(&self, trial: &Trial<'_>) -> Vec<Coverage> {
+    fn coverage(&self, ledger: &mut Ledger, trial: &Trial<'_>) -> Vec<Coverage> {
         let controls = self
             .controls
             .iter()
@@ -335,8 +328,13 @@ impl Durability {
             controls.count() as u64,
             "let the run finish",
         )];
+
+        let verdicts = ledger
+            .joined()
+            .map(|(write, reads)| Verdict::of(write, &reads, trial, |_, _| {}));
+        let witnessed = verdicts.filter_map(|verdict| Some((verdict.acknowledged, verdict.witnessed?)));
         coverage.extend(trial.fault_coverage(
-            self.verdicts(trial, |_, _| ()).filter_map(|verdict| Some((verdict.acknowledged, verdict.witnessed?))),
+            witnessed,
             "keep items from before the fault: give each write its own with `{{ id }}`, and delete only some",
         ));
         coverage.extend(crate::restarts::coverage(&trial.faults));
@@ -354,9 +352,8 @@ impl Durability {
     /// Why the writes that were found do not show that the service keeps what it acknowledges.
     fn doubt(&self, trial: &Trial<'_>, unread: &Finding) -> Option<Doubt> {
         let loads = trial.contract.loads.iter().enumerate();
-        let mut untested = loads.filter(|(index, load)| {
-            !load.read_backs.is_empty() && self.writes.iter().all(|write| usize::from(write.load) != *index)
-        });
+        let mut untested = loads
+            .filter(|(index, load)| !load.read_backs.is_empty() && !self.first_writes.contains_key(index));
         if let Some((index, load)) = untested.next() {
             let remedy = match self.unconfirmed.get(index) {
                 Some(1..) => {
@@ -389,22 +386,19 @@ impl Durability {
                 format!(
                     "{} of {} acknowledged writes could not be read back{}",
                     unread.count,
-                    self.writes.len(),
+                    self.writes,
                     first.unwrap_or_default()
                 ),
                 "check the read-back request, and let the run finish",
             ));
         }
-        if !self.reads.is_empty()
-            && self.reads.iter().all(|read| read.found.is_miss())
-            && trial.faults.is_empty()
-        {
+        if self.reads > 0 && self.misses == self.reads && trial.faults.is_empty() {
             return Some(Doubt::new(
                 "no write passed its read-back, although there was no fault",
                 "the check itself may be wrong: compare it with the responses in the evidence",
             ));
         }
-        trial.untested_fault(self.writes.iter().map(|write| write.acknowledged).min()?)
+        trial.untested_fault(*self.first_writes.values().min()?)
     }
 }
 

@@ -36,7 +36,7 @@ impl Default for Registry {
                 new_checker::<shards::Shards>,
                 responses::new,
                 availability::new,
-                new_checker::<durability::Durability>,
+                durability::new,
                 new_checker::<atomicity::Atomicity>,
                 new_checker::<model::declared::Declared>,
                 model::new,

@@ -322,7 +322,7 @@ impl Prefetch<'_> {
     fn order(&self, len: usize) -> Option<Vec<u32>> {
         let due = |index: u32| self.source.scheduled(index as usize).due_ns;
         let all = || (0..len).map(|place| (self.part + place * self.of) as u32);
-        if !self.sorted || all().is_sorted_by_key(due) {
+        if !self.sorted || self.source.is_sorted() || all().is_sorted_by_key(due) {
             return None;
         }
         let mut order: Vec<u32> = all().collect();

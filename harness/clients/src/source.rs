@@ -25,6 +25,11 @@ pub trait Source: Debug + Send + Sync {
         self.len() == 0
     }
 
+    /// Whether the requests are known to be in the order of their due times, which spares a pass over all of them.
+    fn is_sorted(&self) -> bool {
+        false
+    }
+
     /// Request `index`, from 0 and below [`Source::len`].
     fn scheduled(&self, index: usize) -> ScheduledRequest;
 

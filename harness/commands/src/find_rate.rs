@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tally_config::{Experiment, MAX_REQUESTS, Metric, MetricRef, Scenario, Service, amount_keys};
+use tally_config::{Experiment, MAX_OPEN_SERVICE, Metric, MetricRef, Scenario, Service, amount_keys};
 use tally_output::{Exit, Output};
 use tally_runner::capacity::RateSearch;
 use tally_runner::comparison::publish;
@@ -183,7 +183,7 @@ pub(crate) fn run(
     let per_arrival = requests.sum::<f64>() / file.total();
     let longest = (file.warmup + 2 * phases.measure).as_secs_f64();
     let highest = (first.safety.max_rate.micro() as f64 / 1e6 / per_arrival)
-        .min(MAX_REQUESTS as f64 / longest)
+        .min(MAX_OPEN_SERVICE as f64 / longest)
         .max(1.0) as u64;
     // At a lower rate, a run has too few requests for the percentiles that are expected.
     let is_too_low = |rate: &u64| {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use serde_json::json;
-use tally_history::{Analysis, Document, RunReader};
+use tally_history::{Analysis, Document, RunReader, RunStatus};
 use tally_reports::{FORMATS, Format, MeasuredRun, RunReport, Warning};
 use tally_runner::registry;
 
@@ -35,10 +35,9 @@ pub(crate) fn formats(offered: fn(&Format) -> bool) -> impl TypedValueParser<Val
 }
 
 /// How runs are named.
-const NAMES: &str =
-    "runs are named `latest`, `burst/latest`, or by their path; a crashed run can be checked only";
+const NAMES: &str = "runs are named `latest`, `burst/latest`, or by their path";
 
-/// Renders every run; results must have been stored.
+/// Renders every run.
 pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
     if args.html.is_some() && args.runs.len() != 1 {
         output.error(
@@ -121,9 +120,16 @@ fn measured(run: &RunReader, report: RunReport) -> Result<MeasuredRun, String> {
 /// A run and its results as they were stored, with a warning if they were edited.
 fn stored(wanted: &str, global: &Global, output: &Output) -> Result<(RunReader, RunReport), String> {
     let run = RunReader::open(&global.runs_dir, wanted).map_err(|error| error.to_string())?;
-    let mut report: RunReport = run
-        .document(Document::Results)
-        .map_err(|error| error.to_string())?;
+    let report = match (run.document(Document::Results), run.record().status) {
+        (Err(_), RunStatus::Running) => return Err(format!("{} is still running", run.id())),
+        (Err(_), RunStatus::Crashed) => {
+            output.note(&format!("{} was killed: reading its history", run.id()));
+            tally_runner::run::report_killed(&run)
+        }
+        (stored, _) => stored,
+    };
+    let mut report: RunReport = report.map_err(|error| error.to_string())?;
+
     let changed = run.changed().map_err(|error| error.to_string())?;
     if let Some(text) = tally_history::describe_changes(&changed) {
         let warning = Warning {

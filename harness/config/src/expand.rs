@@ -4,7 +4,8 @@ use tally_base::nanos;
 use tally_workloads::{Arrivals, Fingerprint, Pattern, Span, Stream};
 
 use crate::{
-    ClosedLoad, Experiment, Format, Load, MAX_REQUESTS, Payload, Plan, PlannedLoad, Schedule, fault,
+    ClosedLoad, Experiment, Format, Generated, Load, MAX_OPEN_SERVICE, MAX_REQUESTS, Payload, Plan,
+    PlannedLoad, Schedule, Service, fault,
 };
 
 /// How many requests of each closed-loop user a fingerprint covers.
@@ -12,7 +13,7 @@ const FINGERPRINTED_PER_USER: usize = 20;
 
 impl Plan {
     /// Makes the plan of a trial. Equal experiments give equal plans, and adding a load changes neither the due times nor the
-    /// payloads of the others. A plan never has more than [`MAX_REQUESTS`] requests.
+    /// payloads of the others.
     pub fn expand(experiment: &Experiment, format: &Format) -> Self {
         let mut plan = Self {
             version: 1,
@@ -20,7 +21,10 @@ impl Plan {
             seed: experiment.seed,
             phases: experiment.phases,
             loads: Vec::with_capacity(experiment.loads.len()),
-            schedule: Schedule::default(),
+            schedule: experiment
+                .service()
+                .map(|service| generate(experiment, service).into())
+                .unwrap_or_default(),
             closed: Vec::new(),
             faults: fault::plan(
                 &experiment.faults,
@@ -44,12 +48,14 @@ impl Plan {
                     },
                     extension: load.extension.clone(),
                 }),
+                None if experiment.service().is_some() => {}
                 None => add_requests(experiment, index, load, format, &mut plan.schedule),
             }
+            let generated = plan.schedule.generated().of_loads(&[index as u16]).count();
             plan.loads.push(PlannedLoad {
                 name: load.name.clone(),
                 pattern: load.pattern.clone(),
-                requests: (plan.schedule.len() - before) as u64,
+                requests: generated + (plan.schedule.len() - before) as u64,
             });
         }
         // A stable sort keeps the order of the file for requests that are due at the same time. Each load is already
@@ -88,26 +94,39 @@ impl Plan {
     }
 }
 
-fn add_requests(experiment: &Experiment, index: u32, load: &Load, format: &Format, schedule: &mut Schedule) {
+fn arrivals(experiment: &Experiment, load: &Load) -> Arrivals {
     let span = Span {
         warmup: experiment.phases.warmup,
         measure: experiment.phases.measure,
     };
+    Arrivals::new(
+        &load.pattern,
+        span,
+        Stream::new(experiment.seed, &load.name, "arrivals"),
+    )
+}
+
+fn generate(experiment: &Experiment, service: &Service) -> Generated {
+    let loads = experiment.loads.iter().zip(&service.loads).map(|(load, spec)| {
+        let count = match load.pattern.users() {
+            Some(_) => 0,
+            None => spec.iterations.total.map_or(MAX_OPEN_SERVICE, u64::from),
+        };
+        arrivals(experiment, load).take(count as usize)
+    });
+    Generated::new(loads.collect())
+}
+
+/// Adds the requests of a plug-in's load, up to [`MAX_REQUESTS`] in all.
+fn add_requests(experiment: &Experiment, index: u32, load: &Load, format: &Format, schedule: &mut Schedule) {
+    let phases = experiment.phases;
     let room = (MAX_REQUESTS as usize).saturating_sub(schedule.len());
-    let fixed = experiment
-        .service()
-        .and_then(|service| service.loads[index as usize].iterations.total);
-    let room = fixed.map_or(room, |count| room.min(count as usize));
-    let expected = load.pattern.expected_requests(span.warmup, span.measure) as usize;
+    let expected = load.pattern.expected_requests(phases.warmup, phases.measure) as usize;
     schedule.reserve(expected.min(room));
-    let plugin = format.plugin.filter(|_| experiment.service().is_none());
-    let mut payloads = plugin.map(|plugin| plugin.payloads(experiment, load));
-    let stream = Stream::new(experiment.seed, &load.name, "arrivals");
-    for due in Arrivals::new(&load.pattern, span, stream).take(room) {
-        schedule.push(
-            index,
-            due,
-            payloads.as_mut().map(|next| next(due)).unwrap_or_default(),
-        );
+
+    let mut payloads = format.plugin.map(|plugin| plugin.payloads(experiment, load));
+    for due in arrivals(experiment, load).take(room) {
+        let payload = payloads.as_mut().map(|next| next(due));
+        schedule.push(index, due, payload.unwrap_or_default());
     }
 }

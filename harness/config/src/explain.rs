@@ -1,5 +1,6 @@
 //! Explains an experiment in words: what would happen and when, and what could make it inconclusive.
 
+mod resources;
 mod service;
 
 use std::fmt::Write as _;
@@ -41,6 +42,44 @@ fn write_arms(experiment: &Experiment, out: &mut String) -> std::fmt::Result {
         writeln!(out, "  arm {arm}: {changes}")?;
     }
     Ok(())
+}
+
+fn write_requests(
+    experiment: &Experiment,
+    plan: &Plan,
+    target: &Explanation,
+    out: &mut String,
+) -> std::fmt::Result {
+    writeln!(out, "\nRequests of one trial")?;
+    for (index, (planned, sends)) in plan.loads.iter().zip(&target.loads).enumerate() {
+        let is_scenario = experiment
+            .service()
+            .is_some_and(|service| service.loads[index].scenario.is_some());
+        let fixed = experiment
+            .service()
+            .and_then(|service| service.loads[index].iterations.count(&planned.pattern));
+        let count = match planned.pattern {
+            _ if let Some(count) = fixed => format!("{count} iterations"),
+            Pattern::Closed { .. } | Pattern::Users { .. } => "closed loop".to_owned(),
+            _ if is_scenario => format!("{} iterations", planned.requests),
+            _ => format!("{} requests", planned.requests),
+        };
+        writeln!(
+            out,
+            "  {}: {count}, {}; {sends}",
+            planned.name,
+            planned.pattern.describe(format_duration)
+        )?;
+    }
+
+    let needs = match experiment.service() {
+        Some(service) => resources::estimate(&experiment.loads, service, plan),
+        None => {
+            let bytes = plan.open_requests() * BYTES_PER_REQUEST * u64::from(experiment.trials);
+            format!("about {} KiB of history on disk", bytes.div_ceil(1_024))
+        }
+    };
+    writeln!(out, "  {} in all, {needs}", plan.open_requests())
 }
 
 fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String) -> std::fmt::Result {
@@ -85,34 +124,8 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
     write_arms(experiment, out)?;
     write!(out, "\n{}", target.target)?;
     timeline(experiment, plan, format, out)?;
-    writeln!(out, "\nRequests of one trial")?;
-    for (index, (planned, sends)) in plan.loads.iter().zip(&target.loads).enumerate() {
-        let is_scenario = experiment
-            .service()
-            .is_some_and(|service| service.loads[index].scenario.is_some());
-        let fixed = experiment
-            .service()
-            .and_then(|service| service.loads[index].iterations.count(&planned.pattern));
-        let count = match planned.pattern {
-            _ if let Some(count) = fixed => format!("{count} iterations"),
-            Pattern::Closed { .. } | Pattern::Users { .. } => "closed loop".to_owned(),
-            _ if is_scenario => format!("{} iterations", planned.requests),
-            _ => format!("{} requests", planned.requests),
-        };
-        writeln!(
-            out,
-            "  {}: {count}, {}; {sends}",
-            planned.name,
-            planned.pattern.describe(format_duration)
-        )?;
-    }
-    let bytes = plan.schedule.len() as u64 * BYTES_PER_REQUEST * u64::from(experiment.trials);
-    writeln!(
-        out,
-        "  {} in all, about {} KiB of history on disk",
-        plan.schedule.len(),
-        bytes.div_ceil(1_024)
-    )?;
+    write_requests(experiment, plan, &target, out)?;
+
     writeln!(out, "\nExpected")?;
     for expectation in &experiment.expectations {
         let abort = match (expectation.abort, expectation.grace) {

@@ -62,9 +62,9 @@ pub use keys::{
     defaults, join, optional, required,
 };
 pub use load::{Load, MAX_USERS, amount_keys};
-pub use plan::{ClosedLoad, MAX_CLOSED_SERVICE, MAX_REQUESTS, Plan, PlannedLoad};
+pub use plan::{ClosedLoad, MAX_CLOSED_SERVICE, MAX_OPEN_SERVICE, MAX_REQUESTS, Plan, PlannedLoad};
 pub use read::{MAX_FILE_BYTES, parse, parse_variant, parse_with};
-pub use schedule::{Payload, PlannedRequest, Schedule};
+pub use schedule::{Arrival, Generated, Payload, PlannedRequest, Schedule};
 pub use schema::schema;
 pub use scheme::Scheme;
 pub use service::client::TlsMode;

@@ -9,7 +9,10 @@ use tally_workloads::{Fingerprint, Pattern};
 
 use crate::{Extension, Phases, Schedule};
 
-/// The most requests of one trial.
+/// The most open-loop requests or iterations of one trial of a service: a day at 5,000 a second.
+pub const MAX_OPEN_SERVICE: u64 = 500_000_000;
+
+/// The most requests of one trial of a plug-in, whose payloads are made in advance.
 pub const MAX_REQUESTS: u64 = 5_000_000;
 /// The most requests of the closed loads and scenarios of a service, which share them equally: 55 hours at 20,000 a second.
 pub const MAX_CLOSED_SERVICE: u32 = 4_000_000_000;
@@ -73,6 +76,11 @@ impl Plan {
         self.faults.iter().any(|fault| fault.kind.is_one_way())
     }
 
+    /// The number of open-loop requests, even if a stored plan does not list them.
+    pub fn open_requests(&self) -> u64 {
+        self.loads.iter().map(|load| load.requests).sum()
+    }
+
     /// Start of the measure phase.
     pub fn measure_start(&self) -> u64 {
         nanos(self.phases.warmup)
@@ -85,7 +93,7 @@ impl Plan {
 
     /// The responses that the file states, by the number of their request.
     pub fn expected(&self) -> BTreeMap<u64, String> {
-        let requests = self.schedule.iter();
+        let requests = self.schedule.stored();
         requests
             .filter_map(|request| Some((request.n, request.expected?.to_owned())))
             .collect()
@@ -103,7 +111,7 @@ impl Plan {
         hash.add_fact("workload", &self.fingerprint);
         let work = self
             .schedule
-            .iter()
+            .stored()
             .fold(0_u64, |sum, request| sum.rotate_left(5) ^ request.seed);
         hash.add_fact("work", &work.to_string());
         hash.add_fact("phases", &format!("{:?}", self.phases));

@@ -1,11 +1,20 @@
-//! The open-loop requests of a plan in a compact form: a million take 60 MiB with their payloads.
+//! The open-loop requests of a plan. Those of a plug-in are stored with their payloads, a million in 60 MiB. Those of a service
+//! have none, and are [`Generated`].
 //!
-//! All payloads share one string. In `plan.json` the schedule is a list of [`PlannedRequest`]s.
+//! In `plan.json` the schedule is a list of [`PlannedRequest`]s.
+
+mod generated;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use serde::de::{Deserialize, Deserializer, Error, SeqAccess, Visitor};
 use serde::{Serialize, Serializer};
+
+pub use generated::{Arrival, Generated};
+
+/// The most generated requests that `plan.json` lists. Of more it lists none, since they follow from its loads and its seed.
+const MAX_LISTED: u64 = 100_000;
 
 /// One request and its due time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -25,6 +34,19 @@ pub struct PlannedRequest<'a> {
     /// See [`Payload::seed`].
     #[serde(rename = "work_key")]
     pub seed: u64,
+}
+
+impl From<Arrival> for PlannedRequest<'_> {
+    fn from(arrival: Arrival) -> Self {
+        Self {
+            n: arrival.n.into(),
+            load: arrival.load.into(),
+            due: arrival.due,
+            payload: "",
+            expected: None,
+            seed: 0,
+        }
+    }
 }
 
 /// What a plug-in prepares for one request. It is empty for a service, whose requests are rendered from templates.
@@ -63,27 +85,45 @@ struct Row {
 /// Requests in the order they are due, numbered from 0.
 #[derive(Clone, Debug, Default)]
 pub struct Schedule {
+    /// Empty if there are `rows`.
+    generated: Arc<Generated>,
     rows: Vec<Row>,
     text: String,
     /// Expected responses, by the start of their request's payload, which sorting does not move.
     expected: BTreeMap<u64, String>,
 }
 
+impl From<Generated> for Schedule {
+    fn from(generated: Generated) -> Self {
+        Self {
+            generated: Arc::new(generated),
+            ..Self::default()
+        }
+    }
+}
+
 impl Schedule {
     /// The number of requests.
-    pub const fn len(&self) -> usize {
-        self.rows.len()
+    pub fn len(&self) -> usize {
+        self.rows.len() + self.generated.count() as usize
     }
 
     /// Whether there are none.
-    pub const fn is_empty(&self) -> bool {
-        self.rows.is_empty()
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
+    /// The requests of a service, in a plan that was expanded by this process.
+    pub fn generated(&self) -> &Generated {
+        &self.generated
     }
 
     /// The request with number `n`.
     #[inline]
     pub fn get(&self, n: u64) -> Option<PlannedRequest<'_>> {
-        let row = self.rows.get(usize::try_from(n).ok()?)?;
+        let Some(row) = self.rows.get(usize::try_from(n).ok()?) else {
+            return self.generated.get(n).map(Into::into);
+        };
         let start = row.start as usize;
         Some(PlannedRequest {
             n,
@@ -97,6 +137,11 @@ impl Schedule {
 
     /// All, in order.
     pub fn iter(&self) -> impl Iterator<Item = PlannedRequest<'_>> {
+        self.stored().chain(self.generated.all().map(Into::into))
+    }
+
+    /// Those that may have a payload.
+    pub(crate) fn stored(&self) -> impl Iterator<Item = PlannedRequest<'_>> {
         (0..self.rows.len() as u64).filter_map(|n| self.get(n))
     }
 
@@ -140,6 +185,9 @@ impl PartialEq for Schedule {
 
 impl Serialize for Schedule {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if self.generated.count() > MAX_LISTED {
+            return serializer.collect_seq(self.stored());
+        }
         serializer.collect_seq(self.iter())
     }
 }

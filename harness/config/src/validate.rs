@@ -12,7 +12,7 @@ use tally_workloads::Pattern;
 
 use crate::diagnose::{Diagnostics, Place};
 use crate::keys::Reader;
-use crate::plan::MAX_REQUESTS;
+use crate::plan::{MAX_OPEN_SERVICE, MAX_REQUESTS};
 use crate::units::format_duration;
 use crate::{Experiment, Format, Function};
 
@@ -135,7 +135,13 @@ fn amount(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostic
         .loads
         .iter()
         .fold(0_u64, |sum, load| sum.saturating_add(of(&load.pattern)));
-    if total > MAX_REQUESTS {
+    let most = if experiment.service().is_some() {
+        MAX_OPEN_SERVICE
+    } else {
+        MAX_REQUESTS
+    };
+
+    if total > most {
         let largest = experiment
             .loads
             .iter()
@@ -145,9 +151,7 @@ fn amount(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostic
         diagnostics
             .at(&place, "F0605", format!("a trial would have {total} requests"))
             .label("most of them come from this load")
-            .help(format!(
-                "at most {MAX_REQUESTS}: lower the rate or shorten `measure`"
-            ));
+            .help(format!("at most {most}: lower the rate or shorten `measure`"));
     }
 }
 

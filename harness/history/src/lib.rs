@@ -56,6 +56,7 @@ mod run;
 mod scaling;
 mod seal;
 mod selection;
+mod spill;
 mod status;
 mod summary;
 mod trial;
@@ -105,6 +106,7 @@ pub use run::{Document, RunRecord, RunStart, RunStatus, RunWriter};
 pub use scaling::{Reaction, Scaling, reversals};
 pub use seal::{describe_changes, seal, verify_seal};
 pub use selection::Selection;
+pub use spill::Spill;
 pub use status::{Code, Meaning, Status, StatusName};
 pub use summary::{
     Breakdown, CheckCounts, Counts, CustomSummary, FaultTimes, Group, Quantiles, Second, Summary,

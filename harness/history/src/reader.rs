@@ -156,6 +156,7 @@ pub(crate) fn resolve(root: &Path, wanted: &str) -> Result<Option<PathBuf>> {
             let path = Path::new(wanted.trim_end_matches('/'));
             match (path.file_name(), path.parent()) {
                 (Some(last), Some(parent)) if last == "latest" => follow_latest(parent),
+                _ if path.join("latest").is_symlink() => follow_latest(path),
                 _ => Ok(path.is_dir().then(|| path.to_owned())),
             }
         }

@@ -24,6 +24,8 @@ use crate::workload::{FILE as WORKLOAD, WorkloadLine};
 const HISTORY: &str = "history.jsonl.zst";
 const SERIES: &str = "series.jsonl";
 const FAULTS: &str = "faults.jsonl";
+/// The fault log is written after the load, which shows the recoveries. Until the trial is finished, this file stands in.
+const ENDED_FAULTS: &str = "ended-faults.jsonl";
 const ROLES: &str = "roles.jsonl";
 const CONTRACT: &str = "contract.json";
 const PROMISES: &str = "promises.json";
@@ -116,6 +118,11 @@ impl TrialWriter {
         self.lines(FAULTS)?.line(fault)
     }
 
+    /// Keeps a fault that has just ended, in case this process is killed before it writes the fault log.
+    pub fn ended_fault(&mut self, fault: &FaultRecord) -> Result<()> {
+        self.lines(ENDED_FAULTS)?.line(fault)
+    }
+
     /// The JSON Lines file `name`, which the first call creates.
     pub fn lines(&mut self, name: &'static str) -> Result<&mut LineWriter> {
         Ok(match self.lines.entry(name) {
@@ -164,6 +171,8 @@ impl TrialWriter {
         self.history.finish()?;
         self.frames.into_values().try_for_each(FrameWriter::finish)?;
         self.lines.into_values().try_for_each(LineWriter::finish)?;
+        // It exists only if there were faults, and does no harm if it stays.
+        let _ = std::fs::remove_file(self.directory.join(ENDED_FAULTS));
         sync_directory(&self.directory)
     }
 }
@@ -229,6 +238,11 @@ impl TrialReader {
     /// The fault log, which every trial has.
     pub fn faults(&self) -> Result<(Vec<FaultRecord>, Tail)> {
         read_lines(&self.directory.join(FAULTS))
+    }
+
+    /// For a trial that was not finished: the faults that had ended, without the service's recovery.
+    pub fn ended_faults(&self) -> Result<Vec<FaultRecord>> {
+        Ok(self.lines(ENDED_FAULTS)?.0)
     }
 
     /// The observations of roles; empty without a cluster.

@@ -2,7 +2,7 @@
 //! run; every other load has its own.
 
 use tally_clients::{Loop, ScheduledRequest, Source};
-use tally_config::{MAX_CLOSED_SERVICE, Plan, Share};
+use tally_config::{Generated, MAX_CLOSED_SERVICE, Plan, Share};
 
 use crate::requests::{BoundLoads, RequestPosition};
 
@@ -10,53 +10,29 @@ use crate::requests::{BoundLoads, RequestPosition};
 #[derive(Debug)]
 pub(crate) struct Numbers<'a> {
     pub(crate) plan: &'a Plan,
-    /// For each request of the schedule, its index within its load; empty if there is one load.
-    ordinals: Vec<u32>,
     /// The loads with a run of their own.
     own: Vec<u16>,
-    /// The numbers of the shared run's requests, unless that is the whole schedule.
-    shared: Option<Vec<u32>>,
+    /// The requests of the shared run.
+    shared: Generated,
 }
 
 impl<'a> Numbers<'a> {
     pub(crate) fn of(plan: &'a Plan, loads: &BoundLoads) -> Self {
-        let mut next = vec![0; plan.loads.len()];
-        let ordinal = |request: tally_config::PlannedRequest<'_>| {
-            let next: &mut u32 = &mut next[request.load as usize];
-            *next += 1;
-            *next - 1
-        };
-        let ordinals = if plan.loads.len() > 1 {
-            plan.schedule.iter().map(ordinal).collect()
-        } else {
-            Vec::new()
-        };
         let has_own = |load: &u16| {
             loads.load(*load).has_users || plan.loads[usize::from(*load)].pattern.users().is_some()
         };
-        let own: Vec<u16> = (0..plan.loads.len() as u16).filter(has_own).collect();
-        let shared = (own.len() > plan.closed.len()).then(|| {
-            let shared = plan
-                .schedule
-                .iter()
-                .filter(|request| !has_own(&(request.load as u16)));
-            shared.map(|request| request.n as u32).collect()
-        });
+        let (own, shared): (Vec<u16>, Vec<u16>) = (0..plan.loads.len() as u16).partition(has_own);
         Self {
             plan,
-            ordinals,
             own,
-            shared,
+            shared: plan.schedule.generated().of_loads(&shared),
         }
     }
 
     /// What number `n` is.
     pub(crate) fn which(&self, n: u64) -> RequestPosition {
-        let (load, ordinal) = match self.plan.schedule.get(n) {
-            Some(request) => (
-                request.load as u16,
-                self.ordinals.get(n as usize).copied().unwrap_or(n as u32),
-            ),
+        let (load, ordinal) = match self.plan.schedule.generated().get(n) {
+            Some(arrival) => (arrival.load, arrival.ordinal),
             None => {
                 let (place, runs) = (n as u32 - self.plan.schedule.len() as u32, self.own.len() as u32);
                 (self.own[(place % runs) as usize], place / runs)
@@ -67,10 +43,6 @@ impl<'a> Numbers<'a> {
             ordinal,
             n: n as u32,
         }
-    }
-
-    fn shared_len(&self) -> usize {
-        self.shared.as_ref().map_or(self.plan.schedule.len(), Vec::len)
     }
 }
 
@@ -131,12 +103,17 @@ impl<'a> Requests<'a> {
 impl Source for Requests<'_> {
     fn len(&self) -> usize {
         let Some(load) = self.load().map(|load| self.loads.load(load)) else {
-            return self.share.len(self.numbers.shared_len() as u64) as usize;
+            return self.share.len(self.numbers.shared.count()) as usize;
         };
-        let numbers = u64::from(MAX_CLOSED_SERVICE) / self.numbers.own.len() as u64;
+        let unused = u32::MAX - self.numbers.plan.schedule.len() as u32;
+        let numbers = u64::from(MAX_CLOSED_SERVICE.min(unused)) / self.numbers.own.len() as u64;
         // Users count their rows themselves, because an iteration may have several requests.
         let rows = load.max_iterations().filter(|_| !load.has_users);
         self.share.len(rows.map_or(numbers, |rows| rows.min(numbers))) as usize
+    }
+
+    fn is_sorted(&self) -> bool {
+        true
     }
 
     fn scheduled(&self, index: usize) -> ScheduledRequest {
@@ -144,13 +121,12 @@ impl Source for Requests<'_> {
         let schedule = &numbers.plan.schedule;
         match self.own {
             None => {
-                let n = numbers
-                    .shared
-                    .as_ref()
-                    .map_or(index, |shared| shared[index as usize].into());
+                let Some(arrival) = numbers.shared.get(index) else {
+                    unreachable!("the index is below `len`")
+                };
                 ScheduledRequest {
-                    n,
-                    due_ns: schedule.get(n).map_or(0, |request| request.due),
+                    n: arrival.n.into(),
+                    due_ns: arrival.due,
                 }
             }
             Some(own) => ScheduledRequest {

@@ -192,6 +192,9 @@ impl Load for ServiceLoad<'_> {
         };
         self.trial.write(|writer| writer.contract(&contract));
         for scenario in self.scenarios() {
+            scenario
+                .items
+                .archive_in(&self.trial.directory(), self.key.clone());
             scenario.items.lock().skew =
                 clock_uncertainty.map_or(0, |each| 2 * each + self.trial.plan.end() / DRIFT);
         }

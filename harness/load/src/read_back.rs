@@ -9,6 +9,7 @@ mod network;
 mod overwrites;
 mod reuse;
 mod rounds;
+mod writes;
 
 use std::cell::{Cell, RefCell};
 use std::time::Duration;
@@ -28,9 +29,12 @@ use control::EmptyReply;
 pub(crate) use network::Network;
 use overwrites::Overwrites;
 pub(crate) use rounds::Round;
+use writes::Writes;
 
 /// The most writes of a load that are read back after one fault.
 const RECENT: usize = 10_000;
+/// The most writes whose read-back is open at once. A debug build is too slow to reach many, so its batches are small.
+const BATCH: usize = if cfg!(debug_assertions) { 1 << 12 } else { 1 << 18 };
 /// How often in a row a write that was missed must be found, if Tally cannot choose the node: behind a load balancer, one hit may
 /// come from another node than the miss.
 const HITS: u8 = 4;
@@ -121,7 +125,7 @@ struct Pass<'a> {
     progress: &'a dyn Fn(usize, usize),
     empty_reply: EmptyReply,
     /// The writes that wait for `empty_reply` to be decided.
-    undecided: RefCell<Vec<u32>>,
+    undecided: RefCell<Writes>,
     overwrites: RefCell<Overwrites>,
     unproven: RefCell<fields::Unproven>,
 }
@@ -133,7 +137,7 @@ struct Progress {
     settled: Cell<usize>,
     /// The time of the last conclusive response.
     conclusive: Cell<u64>,
-    kept: RefCell<Vec<u32>>,
+    kept: RefCell<Writes>,
 }
 
 /// A write whose read-back is still open, and what the history has of it from this pass.
@@ -168,7 +172,16 @@ impl Reader<'_> {
     /// # Errors
     /// If requests cannot be sent at all.
     pub fn read_all(&self, timeout: Duration, progress: &dyn Fn(usize, usize)) -> Result<(), TrialError> {
-        self.read(None, timeout, progress)
+        let scenarios = self.loads.loads.iter().filter_map(|load| load.scenario.as_ref());
+        for scenario in scenarios.clone() {
+            scenario.items.find_reused_keys();
+        }
+
+        self.read(None, timeout, progress)?;
+        for scenario in scenarios {
+            scenario.items.verify()?;
+        }
+        Ok(self.recorder.verify()?)
     }
 
     /// Runs each check on the writes of its load that passed the check before. The newest writes go first: they are the likeliest
@@ -180,13 +193,21 @@ impl Reader<'_> {
         progress: &dyn Fn(usize, usize),
     ) -> Result<(), TrialError> {
         for (number, load) in self.loads.loads.iter().enumerate() {
+            if load.read_backs.is_empty() {
+                continue;
+            }
+
             let is_own = |write: &AckedWrite| usize::from(write.which.load) == number;
-            let mut writes = match early {
+            let mut writes: Writes = match early {
                 Some(_) => self
                     .recorder
-                    .newest(RECENT, |write| is_own(write) && write.missed.is_none()),
-                None => self.recorder.newest(usize::MAX, is_own),
+                    .newest(|write| is_own(write) && write.missed.is_none())
+                    .take(RECENT)
+                    .collect(),
+                None => self.recorder.newest(is_own).collect(),
             };
+            tracing::info!("reading back {} write(s) of `{}`", writes.count(), load.name);
+
             let began = self.transport.now();
             for (index, check) in (0..).zip(&load.read_backs) {
                 let mut pass = Pass {
@@ -204,7 +225,8 @@ impl Reader<'_> {
                 };
                 writes = self.run_with_control(&mut pass, &writes)?;
             }
-            for write in writes {
+
+            for write in writes.newest_first().take_while(|_| early.is_some()) {
                 self.recorder.update(write, |write| {
                     (write.seen, write.missed, write.lacking) = (began, None, None);
                 });
@@ -214,21 +236,21 @@ impl Reader<'_> {
     }
 
     /// Returns the writes that were found. The control follows the reads, when the service is known to respond and users are logged in.
-    fn run_with_control(&self, pass: &mut Pass<'_>, writes: &[u32]) -> Result<Vec<u32>, TrialError> {
+    fn run_with_control(&self, pass: &mut Pass<'_>, writes: &Writes) -> Result<Writes, TrialError> {
         let mut found = self.run_on_nodes(pass, writes)?;
         if !pass.early && !self.cx.is_cancelled() {
-            found.extend(self.settle_unproven(pass)?);
+            found.add_all(&self.settle_unproven(pass)?);
         }
-        let mut undecided = pass.undecided.take();
-        if let Some(write) = found.first().or_else(|| undecided.first()).copied()
+
+        let undecided = pass.undecided.take();
+        let sample = found.newest_first().chain(undecided.newest_first()).next();
+        if let Some(write) = sample
             && !pass.early
             && !self.cx.is_cancelled()
         {
             pass.empty_reply = self.control(pass, write)?;
-            undecided.sort_unstable_by(|a, b| b.cmp(a));
-            undecided.dedup();
-            found.extend(self.run_on_nodes(pass, &undecided)?);
-            self.check_reuse(pass, &found);
+            found.add_all(&self.run_on_nodes(pass, &undecided)?);
+            self.check_reuse(pass, &found)?;
             if pass.check.is_atomic {
                 self.read_interrupted(pass, write)?;
             }
@@ -242,44 +264,52 @@ impl Reader<'_> {
     }
 
     /// Returns the writes that were found, on every node if the check demands that.
-    fn run_on_nodes(&self, pass: &mut Pass<'_>, writes: &[u32]) -> Result<Vec<u32>, TrialError> {
+    fn run_on_nodes(&self, pass: &mut Pass<'_>, writes: &Writes) -> Result<Writes, TrialError> {
         if !pass.check.on_all_nodes {
             return self.run(pass, writes);
         }
-        let mut everywhere = writes.to_vec();
+        let mut everywhere = writes.clone();
         for node in self.remaining_nodes() {
             pass.pace.node = Some(node);
-            let mut found = self.run(pass, writes)?;
-            found.sort_unstable();
-            everywhere.retain(|write| found.binary_search(write).is_ok());
+            everywhere.keep_common(&self.run(pass, writes)?);
         }
         Ok(everywhere)
     }
 
     /// Returns the writes that were found.
-    fn run(&self, pass: &Pass<'_>, writes: &[u32]) -> Result<Vec<u32>, TrialError> {
-        let readable = writes.iter().filter(|write| self.can_be_read(pass, **write));
-        let mut open: Vec<Pending> = readable
-            .map(|write| Pending {
-                write: *write,
-                node: self
-                    .recorder
-                    .acked(*write)
-                    .0
-                    .lacking
-                    .filter(|_| pass.pace.node.is_none()),
-                ..Pending::default()
-            })
-            .collect();
+    fn run(&self, pass: &Pass<'_>, writes: &Writes) -> Result<Writes, TrialError> {
         let progress = Progress {
-            total: writes.len(),
+            total: writes.count(),
             conclusive: Cell::new(self.transport.now()),
             ..Progress::default()
         };
-        if open.is_empty() {
-            return Ok(Vec::new());
+        let readable = writes
+            .newest_first()
+            .filter(|write| self.can_be_read(pass, *write));
+        let mut waiting = readable.map(|write| Pending {
+            write,
+            node: self
+                .recorder
+                .acked(write)
+                .0
+                .lacking
+                .filter(|_| pass.pace.node.is_none()),
+            ..Pending::default()
+        });
+
+        while !self.cx.is_cancelled() {
+            let batch: Vec<Pending> = waiting.by_ref().take(BATCH).collect();
+            if batch.is_empty() {
+                break;
+            }
+            self.settle(pass, batch, &progress)?;
         }
-        let stop = || self.must_stop(pass, &progress);
+        Ok(progress.kept.take())
+    }
+
+    /// Reads the `open` writes in rounds, until each is settled or the time is up.
+    fn settle(&self, pass: &Pass<'_>, mut open: Vec<Pending>, progress: &Progress) -> Result<(), TrialError> {
+        let stop = || self.must_stop(pass, progress);
         self.in_rounds(
             &|| (pass.progress)(progress.settled.get(), progress.total),
             || {
@@ -288,7 +318,7 @@ impl Reader<'_> {
                 let mut is_silent = !confirms;
                 for group in open.chunk_by_mut(|a, b| (a.node, a.was_hit) == (b.node, b.was_hit)) {
                     if group[0].was_hit == confirms && !stop() {
-                        is_silent &= self.round(pass, group, &progress)?;
+                        is_silent &= self.round(pass, group, progress)?;
                     }
                 }
                 let is_stuck = open.iter().all(|pending| !pending.was_read);
@@ -315,8 +345,7 @@ impl Reader<'_> {
                     },
                 )
             },
-        )?;
-        Ok(progress.kept.take())
+        )
     }
 
     fn must_stop(&self, pass: &Pass<'_>, progress: &Progress) -> bool {
@@ -371,7 +400,7 @@ impl Reader<'_> {
                 } else {
                     &progress.kept
                 };
-                list.borrow_mut().push(pending.write);
+                list.borrow_mut().insert(pending.write);
             }
         };
         let stop = || self.must_stop(pass, progress) || is_silent.get();

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-use tally_history::{Cause, Outcome, RequestRecord};
+use tally_history::{Cause, Outcome, RequestRecord, Spill};
 use tally_trial::SharedWriter;
 
 use crate::recent::Recent;
@@ -35,6 +35,35 @@ pub(crate) struct AckedWrite {
     pub(crate) lacking: Option<u16>,
 }
 
+impl AckedWrite {
+    /// With the handle of its captured value as the last word.
+    fn encode(self, captured: u64) -> [u64; 6] {
+        let lacking = self.lacking.map_or(0, |node| u64::from(node) + 1);
+        [
+            u64::from(self.which.n) | u64::from(self.which.ordinal) << 32,
+            u64::from(self.which.load) | lacking << 16,
+            self.at,
+            self.seen,
+            self.missed.map_or(0, |at| at + 1),
+            captured,
+        ]
+    }
+
+    fn decode([numbers, place, at, seen, missed, _]: [u64; 6]) -> Self {
+        Self {
+            which: RequestPosition {
+                load: place as u16,
+                ordinal: (numbers >> 32) as u32,
+                n: numbers as u32,
+            },
+            at,
+            seen,
+            missed: missed.checked_sub(1),
+            lacking: (place >> 16).checked_sub(1).map(|node| node as u16),
+        }
+    }
+}
+
 /// The recorder of one trial, shared by the threads that receive responses.
 #[derive(Debug)]
 pub struct Recorder {
@@ -45,9 +74,9 @@ pub struct Recorder {
 #[derive(Debug, Default)]
 struct Table {
     /// In the order of acknowledgement.
-    writes: Vec<AckedWrite>,
-    /// The captured values, by the index of the write; empty if nothing is captured.
-    captured: Vec<Box<str>>,
+    writes: Spill<6>,
+    /// The values that were captured from their responses.
+    captured: Spill<1>,
     /// By load: the first requests with an unknown outcome.
     interrupted: BTreeMap<u16, Vec<RequestPosition>>,
     recent: Recent,
@@ -57,7 +86,12 @@ struct Table {
 impl Recorder {
     /// Records to `writer`.
     pub fn new(writer: SharedWriter) -> Self {
-        let table = Mutex::default();
+        let directory = writer.directory();
+        let table = Mutex::new(Table {
+            writes: Spill::new(&directory),
+            captured: Spill::new(&directory),
+            ..Table::default()
+        });
         Self { writer, table }
     }
 
@@ -77,17 +111,15 @@ impl Recorder {
                 *counts.failures.entry(cause).or_default() += 1;
             }
             if done.needs_read_back {
-                if !captured.is_empty() {
-                    table.captured.resize(table.writes.len(), Box::default());
-                    table.captured.push(captured.into_boxed_str());
-                }
-                table.writes.push(AckedWrite {
+                let write = AckedWrite {
                     which,
                     at: done.timing.done.unwrap_or_default(),
                     seen: 0,
                     missed: None,
                     lacking: None,
-                });
+                };
+                let captured = table.captured.push_bytes(captured.as_bytes());
+                table.writes.push(write.encode(captured));
             } else if done.outcome == Outcome::Unknown {
                 let known = table.interrupted.entry(which.load).or_default();
                 known.extend((known.len() < MAX_INTERRUPTED).then_some(which));
@@ -96,12 +128,12 @@ impl Recorder {
         });
     }
 
-    /// The indices of the acknowledged writes that `wanted` accepts, the newest first, at most `limit`.
-    pub(crate) fn newest(&self, limit: usize, wanted: impl Fn(&AckedWrite) -> bool) -> Vec<u32> {
-        self.with(|table| {
-            let writes = table.writes.iter().enumerate().rev();
-            let writes = writes.filter(|(_, write)| wanted(write)).take(limit);
-            writes.map(|(index, _)| index as u32).collect()
+    /// The indices of the acknowledged writes that `wanted` accepts, the newest first.
+    pub(crate) fn newest(&self, wanted: impl Fn(&AckedWrite) -> bool) -> impl Iterator<Item = u32> {
+        (0..self.acked_count()).rev().filter(move |index| {
+            wanted(&AckedWrite::decode(
+                self.with(|table| table.writes.get((*index).into())),
+            ))
         })
     }
 
@@ -112,19 +144,33 @@ impl Recorder {
 
     /// How many writes have been acknowledged.
     pub(crate) fn acked_count(&self) -> u32 {
-        self.with(|table| table.writes.len() as u32)
+        self.with(|table| table.writes.end() as u32)
     }
 
     /// An acknowledged write, and the value captured from its response.
     pub(crate) fn acked(&self, index: u32) -> (AckedWrite, Box<str>) {
         self.with(|table| {
-            let captured = table.captured.get(index as usize).cloned();
-            (table.writes[index as usize], captured.unwrap_or_default())
+            let words @ [.., captured] = table.writes.get(index.into());
+            let captured = table.captured.bytes(captured);
+            (
+                AckedWrite::decode(words),
+                String::from_utf8_lossy(&captured).into(),
+            )
         })
     }
 
     pub(crate) fn update(&self, index: u32, change: impl FnOnce(&mut AckedWrite)) {
-        self.with(|table| change(&mut table.writes[index as usize]));
+        self.with(|table| {
+            let words @ [.., captured] = table.writes.get(index.into());
+            let mut write = AckedWrite::decode(words);
+            change(&mut write);
+            table.writes.set(index.into(), write.encode(captured));
+        });
+    }
+
+    /// Fails if a write could not be read from the temporary file.
+    pub(crate) fn verify(&self) -> tally_history::Result<()> {
+        self.with(|table| table.writes.verify().and_then(|()| table.captured.verify()))
     }
 
     /// The rate, latency and errors of the last second.

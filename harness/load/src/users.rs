@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use tally_base::nanos;
 use tally_clients::{Control, Exchange, LoadError, Loop, Options, Report, Response, Script, Source as _};
-use tally_config::{MAX_USERS, PlannedRequest, Share, Think};
+use tally_config::{Arrival, Generated, MAX_USERS, Think};
 use tally_history::Iteration;
 use tally_request::Random;
 use tally_workloads::{Pattern, Stream, next_active};
@@ -97,7 +97,8 @@ struct Users<'a> {
     due: BinaryHeap<Reverse<(u64, u32)>>,
     /// In an open loop: the users without an iteration, and the next arrival.
     idle: VecDeque<u32>,
-    arrival: Option<PlannedRequest<'a>>,
+    arrival: Option<Arrival>,
+    arrivals: Generated,
     iterations: u64,
     /// How many iterations this process may begin, whether its rows are that limit, and whether a user would have needed another row.
     max_iterations: u64,
@@ -147,6 +148,7 @@ impl<'a> Users<'a> {
             due: BinaryHeap::new(),
             idle: VecDeque::new(),
             arrival: None,
+            arrivals: plan.schedule.generated().of_loads(&[load]),
             iterations: 0,
             max_iterations: rows.min(own),
             is_short_of_rows: rows < own,
@@ -181,15 +183,9 @@ impl<'a> Users<'a> {
         });
     }
 
-    /// Finds this process's next arrival, from number `from` of the schedule on.
-    fn find_arrival(&mut self, from: u64) {
-        let Requests { numbers, share, .. } = *self.requests;
-        let schedule = &numbers.plan.schedule;
-        let own = (from..schedule.len() as u64).find(|n| {
-            let which = numbers.which(*n);
-            which.load == self.load && Share::holder(which.ordinal.into(), share.of()) == share.index()
-        });
-        self.arrival = own.and_then(|n| schedule.get(n));
+    /// Finds the arrival with this index among those of this process.
+    fn find_arrival(&mut self, index: u64) {
+        self.arrival = self.arrivals.get(self.requests.share.nth(index));
     }
 
     /// Schedules the next iteration of a closed loop's user, at `earliest` or when the stages next include it.
@@ -314,7 +310,7 @@ impl<'a> Users<'a> {
     }
 
     /// The next arrival with its user, if it comes before every other request. It waits while the most users are busy.
-    fn next_arrival(&self) -> Option<(PlannedRequest<'a>, u32)> {
+    fn next_arrival(&self) -> Option<(Arrival, u32)> {
         let arrival = self
             .arrival
             .filter(|arrival| self.due.peek().is_none_or(|Reverse((due, _))| arrival.due < *due))?;
@@ -338,9 +334,9 @@ impl Script for Users<'_> {
             if self.idle.pop_front().is_none() {
                 self.add_user();
             }
-            self.find_arrival(arrival.n + 1);
+            self.find_arrival(self.iterations + 1);
             self.due.push(Reverse((arrival.due, user << self.lane_bits)));
-            (user, arrival.n, arrival.due)
+            (user, arrival.n.into(), arrival.due)
         } else {
             match self
                 .due

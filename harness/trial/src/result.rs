@@ -39,6 +39,8 @@ pub struct TrialResult {
     pub host: Option<HostLoad>,
     /// Whether a closed load used up its planned requests before its time was over, in cases that `lanes` do not show.
     pub ran_dry: bool,
+    /// Whether Tally was killed, so that only the record is left.
+    pub was_killed: bool,
     /// Packets between the nodes that Tally dropped although no fault asked for it.
     pub dropped_packets: u64,
     /// Whether the client, not the service, had stopped working by the end.

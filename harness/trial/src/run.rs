@@ -186,6 +186,7 @@ impl Running<'_> {
                 memory,
                 host: join(observing, "the thread that observes the machine")?,
                 ran_dry: false,
+                was_killed: false,
                 tunnel: self.deployment.tunnel_delay(),
                 dropped_packets: self.deployment.dropped_packets(),
                 is_client_stuck: self.load.is_client_stuck(),
@@ -298,6 +299,7 @@ impl Running<'_> {
         let (faults, capabilities) = (&trial.plan.faults, self.deployment.capabilities());
         tally_core::run_faults(faults, &capabilities, trial.start().start, trial, &|fault| {
             trial.runner.fault_ended(fault);
+            trial.write(|writer| writer.ended_fault(fault));
             self.ended
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)

@@ -38,6 +38,15 @@ impl SharedWriter {
         }
     }
 
+    /// The trial's directory; empty once the record is finished.
+    pub fn directory(&self) -> std::path::PathBuf {
+        self.state()
+            .writer
+            .as_ref()
+            .map(|writer| writer.directory().to_owned())
+            .unwrap_or_default()
+    }
+
     /// Makes the record durable.
     ///
     /// # Errors

@@ -10,6 +10,8 @@ use crate::supply::Supply;
 
 /// The most free retries of one request: a server that closes this many connections in a row is not just closing idle ones.
 const MAX_RESENDS: u16 = 16;
+/// The most unsent requests that each get a record when a run is stopped. Recording the rest of a soak test would take minutes.
+const MAX_ABANDONED: u32 = 1_000_000;
 
 impl Sender<'_> {
     /// A complete response came; it resolves the request unless it is a redirect to follow, or asks for a retry that the policy allows.
@@ -144,10 +146,10 @@ impl Sender<'_> {
             self.disconnect(slot, false, Failure::Stopped);
         }
         let options = self.options;
-        if options.mode != Loop::Open
-            && !options.keep
+        if !options.keep
             && options.live.is_none()
             && let Supply::Planned(planned) = &mut self.supply
+            && (options.mode != Loop::Open || planned.unresolved > MAX_ABANDONED)
         {
             let skipped = planned.schedule.skip_rest();
             planned.unresolved -= skipped;

@@ -15,7 +15,7 @@ use tally_request::{JsonField, Presence, ResponseView, Values};
 use tally_trial::TrialError;
 
 use super::control::UNWRITTEN;
-use super::{Pass, Reader};
+use super::{Pass, Reader, Writes};
 use crate::empty_reply::Empty;
 use crate::outcome;
 use crate::requests::ReadBackCheck;
@@ -103,11 +103,10 @@ impl Reader<'_> {
     }
 
     /// Reads the writes with such misses once more, now that all responses are known. Returns those that were found.
-    pub(super) fn settle_unproven(&self, pass: &mut Pass<'_>) -> Result<Vec<u32>, TrialError> {
+    pub(super) fn settle_unproven(&self, pass: &mut Pass<'_>) -> Result<Writes, TrialError> {
         let (check, shapes) = (pass.check, pass.unproven.take().shapes);
-        let mut writes: Vec<u32> = shapes.keys().rev().map(|(write, _)| *write).collect();
-        writes.dedup();
-        let Some(&newest) = writes.first() else {
+        let writes: Writes = shapes.keys().map(|(write, _)| *write).collect();
+        let Some(&(newest, _)) = shapes.keys().next_back() else {
             return Ok(writes);
         };
         if !unseen(check).is_empty()

@@ -1,51 +1,76 @@
 //! A store that loses items may give their serial numbers to new ones. A check that looks only at the number then finds them all.
 
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+
+use tally_history::{Result, Spill};
 use tally_request::Name;
 
-use super::{Pass, Reader, blame};
+use super::{Pass, Reader, Writes, blame};
 use crate::scenario::read_back as scenario;
 
 impl Reader<'_> {
     /// Records a failed control if two of the writes that were `found` got the same id, with a fault between them. If ids also repeat
     /// without a fault, the writes are upserts.
-    pub(super) fn check_reuse(&self, pass: &Pass<'_>, found: &[u32]) {
+    pub(super) fn check_reuse(&self, pass: &Pass<'_>, found: &Writes) -> Result<()> {
         let item = &pass.check.item;
         if self.faults.is_empty()
             || item
                 .iter()
                 .any(|name| matches!(name, Name::Id | Name::Number | Name::Row(_)))
         {
-            return;
+            return Ok(());
         }
-        let assigned = found.iter().filter_map(|index| {
-            let (write, captured) = self.recorder.acked(*index);
+
+        let mut assigned = Spill::new(&self.recorder.writer.directory());
+        for index in found.newest_first().rev() {
+            let (write, captured) = self.recorder.acked(index);
             let id = if item.contains(&Name::Captured) {
-                captured
+                Some(captured.into())
             } else {
-                scenario::assigned_key(self.loads, write.which)?.into()
+                scenario::assigned_key(self.loads, write.which)
             };
-            Some((id, write.at, write.which.n))
-        });
-        let mut assigned: Vec<_> = assigned.collect();
-        assigned.sort_unstable();
-        let pairs = assigned.windows(2).filter(|pair| pair[0].0 == pair[1].0);
-        let across = pairs.map(|pair| {
-            let fault = self.faults.iter().find(|fault| {
-                let begin = fault.effective.as_ref().map_or(u64::MAX, |effect| effect.at);
-                pair[0].1 <= blame::end(fault) && begin <= pair[1].1
-            })?;
-            Some((pair[0].2, pair[1].2, &fault.name))
-        });
-        let Some((first, second, fault)) = across
-            .collect::<Option<Vec<_>>>()
-            .and_then(|all| all.into_iter().min())
-        else {
-            return;
+            if let Some(id) = id {
+                let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(id);
+                assigned.push([hash, write.at, write.which.n.into()]);
+            }
+        }
+        let reuse = self.first_reuse(&mut assigned);
+        assigned.verify()?;
+        let Some((first, second, fault)) = reuse else {
+            return Ok(());
         };
+
         let detail = format!(
             "request {first} may be lost: after `{fault}` the service gave its id to request {second}, and the check `{}` cannot tell them apart",
             pass.check.name
         );
         self.fail_control(pass, first, detail);
+        Ok(())
+    }
+
+    /// The first two requests with the same id, and the fault between them. `assigned` has the id, time and number of each write.
+    fn first_reuse(&self, assigned: &mut Spill<3>) -> Option<(u32, u32, &str)> {
+        let repeated = assigned.repeated();
+        let mut latest = vec![None; repeated.len()];
+        let mut first = None;
+        for index in 0..assigned.end() {
+            let [id, at, n] = assigned.get(index);
+            let Some(earlier) = repeated
+                .binary_search(&id)
+                .ok()
+                .and_then(|place| latest[place].replace(index as u32))
+            else {
+                continue;
+            };
+
+            let [_, earlier_at, earlier_n] = assigned.get(earlier.into());
+            let fault = self.faults.iter().find(|fault| {
+                let begin = fault.effective.as_ref().map_or(u64::MAX, |effect| effect.at);
+                earlier_at.min(at) <= blame::end(fault) && begin <= at.max(earlier_at)
+            })?;
+            let reuse = (earlier_n as u32, n as u32, fault.name.as_str());
+            first = Some(first.map_or(reuse, |first| reuse.min(first)));
+        }
+        first
     }
 }

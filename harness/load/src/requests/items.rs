@@ -1,13 +1,20 @@
 //! What the iterations of a scenario wrote, and with which credentials, for the read-back.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
+use tally_agents::SealingKey;
 use tally_config::Effect;
+use tally_history::Spill;
 use tally_request::{Cell, CookieJar, Values};
 
 use crate::rows::Rows;
+
+/// How many items stay in memory once there is an [`Archive`].
+const IN_MEMORY: usize = 4_096;
 
 /// What a user knows. A clone is a snapshot.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -71,7 +78,7 @@ pub(crate) struct Version {
 }
 
 /// The item of one iteration.
-#[derive(Debug)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Item {
     pub(crate) user: u32,
     /// In order.
@@ -89,14 +96,50 @@ pub(crate) struct Items(Mutex<Table>);
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     by_iteration: BTreeMap<u32, Arc<Item>>,
-    /// The last two times at which each key was given to a new item, the later first.
-    created: BTreeMap<String, [u64; 2]>,
+    archive: Option<Archive>,
+    /// For each item with a key: the hash of that, and when the item was created, or 0.
+    keys: Spill<2>,
+    /// For the keys of several items: the last two times at which each was given to a new one, the later first.
+    created: BTreeMap<u64, [u64; 2]>,
     /// By how many nanoseconds the clocks of two agents may differ.
     pub(crate) skew: u64,
     /// Whether an agent may have created items that it did not report.
     pub(crate) is_incomplete: bool,
     /// By user.
     pub(crate) readers: BTreeMap<u32, Reader>,
+}
+
+/// The older items, in temporary files. They are encrypted, because they hold the sessions of their users.
+#[derive(Debug)]
+struct Archive {
+    key: SealingKey,
+    /// By iteration.
+    handles: Spill<1>,
+    sealed: Spill<1>,
+    /// The latest that was read: judging one response asks for it several times.
+    cached: Option<(u32, Arc<Item>)>,
+}
+
+impl Archive {
+    fn add(&mut self, iteration: u32, item: &Item) -> Option<()> {
+        let sealed = self.key.seal(serde_json::to_vec(item).ok()?)?;
+        self.handles
+            .set(iteration.into(), [self.sealed.push_bytes(&sealed)]);
+        Some(())
+    }
+
+    fn get(&mut self, iteration: u32) -> Option<Arc<Item>> {
+        if self.cached.as_ref().is_none_or(|(known, _)| *known != iteration) {
+            let [handle] = self.handles.get(iteration.into());
+            let json = self.key.open(&self.sealed.bytes(handle))?;
+            self.cached = Some((iteration, Arc::new(serde_json::from_slice(&json).ok()?)));
+        }
+        self.cached.as_ref().map(|(_, item)| Arc::clone(item))
+    }
+}
+
+fn hash(key: &str) -> u64 {
+    BuildHasherDefault::<DefaultHasher>::default().hash_one(key)
 }
 
 /// What the read-back knows about the credentials of a user.
@@ -130,21 +173,69 @@ impl Items {
                 .flat_map(|index| [variables[*index].text(), "\n"])
                 .collect::<String>()
         });
-        let mut table = self.lock();
-        if let (Some(key), Effect::Write) = (&key, versions[0].effect) {
-            let created = table.created.entry(key.clone()).or_default();
-            let at = versions[0].span.1;
-            *created = [created[0].max(at), created[0].min(at).max(created[1])];
+
+        let table = &mut *self.lock();
+        if let Some(key) = &key {
+            let created = if versions[0].effect == Effect::Write {
+                versions[0].span.1
+            } else {
+                0
+            };
+            table.keys.push([hash(key), created]);
         }
-        table.by_iteration.insert(
-            iteration,
-            Arc::new(Item {
-                user,
-                versions: versions.into(),
-                latest,
-                key,
-            }),
-        );
+        let item = Item {
+            user,
+            versions: versions.into(),
+            latest,
+            key,
+        };
+        table.by_iteration.insert(iteration, Arc::new(item));
+
+        if table.by_iteration.len() > IN_MEMORY
+            && let (Some(archive), Some(oldest)) = (&mut table.archive, table.by_iteration.first_entry())
+            && archive.add(*oldest.key(), oldest.get()).is_some()
+        {
+            oldest.remove();
+        }
+    }
+
+    /// Keeps all but the latest items in `directory`. Call it before the first is stored.
+    pub(crate) fn archive_in(&self, directory: &Path, key: SealingKey) {
+        let mut table = self.lock();
+        table.keys = Spill::new(directory);
+        table.archive = Some(Archive {
+            key,
+            handles: Spill::new(directory),
+            sealed: Spill::new(directory),
+            cached: None,
+        });
+    }
+
+    /// Prepares [`Items::is_reused`], once all items are stored.
+    pub(crate) fn find_reused_keys(&self) {
+        let table = &mut *self.lock();
+        table.created = table
+            .keys
+            .repeated()
+            .into_iter()
+            .map(|key| (key, [0; 2]))
+            .collect();
+        for index in 0..table.keys.end() {
+            let [key, at] = table.keys.get(index);
+            if let Some(created) = table.created.get_mut(&key) {
+                *created = [created[0].max(at), created[0].min(at).max(created[1])];
+            }
+        }
+    }
+
+    /// Fails if a temporary file could not be read.
+    pub(crate) fn verify(&self) -> tally_history::Result<()> {
+        let table = self.lock();
+        if let Some(archive) = &table.archive {
+            archive.handles.verify()?;
+            archive.sealed.verify()?;
+        }
+        table.keys.verify()
     }
 
     /// Removes all items, for an agent to hand them over.
@@ -155,7 +246,9 @@ impl Items {
 
     /// None while the iteration is running.
     pub(crate) fn get(&self, iteration: u32) -> Option<Arc<Item>> {
-        self.lock().by_iteration.get(&iteration).cloned()
+        let mut table = self.lock();
+        let recent = table.by_iteration.get(&iteration).cloned();
+        recent.or_else(|| table.archive.as_mut()?.get(iteration))
     }
 
     /// Whether the service may have given the item's key to another one after `since`, as SQLite does with the id of a deleted row.
@@ -163,7 +256,7 @@ impl Items {
         item.key.as_ref().is_some_and(|key| {
             let table = self.lock();
             let is_later = |at: &u64| ![0, item.versions[0].span.1].contains(at) && at + table.skew > since;
-            table.is_incomplete || table.created.get(key).into_iter().flatten().any(is_later)
+            table.is_incomplete || table.created.get(&hash(key)).into_iter().flatten().any(is_later)
         })
     }
 }

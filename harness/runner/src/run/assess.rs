@@ -50,12 +50,16 @@ pub(super) fn assess(
 ) -> Result<Judgement> {
     let reader = TrialReader::at(directory);
     reader.keep_promises(&experiment.promises(plan))?;
-    let (analysis, check) = read(checkers, &reader, plan, stop.as_ref(), interrupted)?;
+    let (analysis, check) = read(checkers, &reader, plan, &result, stop.as_ref(), interrupted)?;
     let summary = analysis.summary(measure(plan));
 
     let ended_early = interrupted || stop.is_some();
     let latency_p99 = summary.window("always").map_or(0, |window| window.latency.p99);
-    let generator = Generator::of(&result.lanes, latency_p99, ended_early);
+    let generator = if result.was_killed {
+        Generator::with_lag(&analysis.lags(), &[], latency_p99, true)
+    } else {
+        Generator::of(&result.lanes, latency_p99, ended_early)
+    };
     let validity = validity(&generator, &result, &analysis);
     let trial = Measured {
         evaluator: Evaluator {
@@ -118,6 +122,7 @@ fn read(
     checkers: &Registry,
     reader: &TrialReader,
     plan: &Plan,
+    result: &TrialResult,
     stop: Option<&Stop>,
     interrupted: bool,
 ) -> Result<(Analysis, CheckReport)> {
@@ -125,7 +130,12 @@ fn read(
     let mut options = check_options(plan);
     // A load that was stopped did not send every planned request.
     options.planned = options.planned.filter(|_| !ended_early);
-    let (mut analysis, check) = checkers.analyze(reader, reader.faults()?.0, &options)?;
+    let faults = if result.was_killed {
+        result.faults.clone()
+    } else {
+        reader.faults()?.0
+    };
+    let (mut analysis, check) = checkers.analyze(reader, faults, &options)?;
 
     if ended_early {
         analysis.cut_at_stop();
@@ -140,7 +150,7 @@ fn read(
 /// Whether the trial's timings are those of the planned load.
 fn validity(generator: &Generator, result: &TrialResult, analysis: &Analysis) -> TrialValidity {
     let is_dry = result.ran_dry || ran_dry(&result.lanes);
-    let is_incomplete = !result.lost.is_empty() || analysis.is_torn();
+    let is_incomplete = result.was_killed || !result.lost.is_empty() || analysis.is_torn();
     let is_changed = analysis.workload().is_some_and(|workload| workload.changed);
     let reasons = [
         (!generator.facts.valid).then_some(InvalidReason::GeneratorLate),

@@ -8,7 +8,7 @@ use tally_history::{Result, RunReader, TrialReader};
 /// sample to audit. How many requests a closed load sends depends on the responses, so they are not counted.
 pub fn check_options(plan: &Plan) -> Options {
     Options {
-        planned: plan.closed.is_empty().then_some(plan.schedule.len() as u64),
+        planned: plan.closed.is_empty().then_some(plan.open_requests()),
         expected: plan.expected(),
         seed: plan.seed,
         ..Options::default()

@@ -1,6 +1,6 @@
 //! Ends an experiment: computes the verdict of all trials, writes the report and seals the run directory.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use tally_checkers::CheckReport;
 use tally_config::{Experiment, Plan};
@@ -44,7 +44,8 @@ pub(super) fn conclude(
         .map(|judgement| &judgement.check)
         .collect();
     let written = run.write_json(Document::Check, &checks);
-    let report = masked(assemble(experiment, plan, &run, results, settings));
+    let target = settings.launcher(experiment).location(experiment);
+    let report = masked(assemble(experiment, plan, &run.id(), &directory, results, target));
     let text = tally_reports::text(&report, crate::registry().report_options());
     let page = tally_reports::html(&report, crate::registry().report_options());
     let written = written
@@ -97,12 +98,14 @@ fn masked(report: RunReport) -> RunReport {
     masked
 }
 
-fn assemble(
+/// The report of the run `id`, which is stored at `place`.
+pub(super) fn assemble(
     experiment: &Experiment,
     plan: &Plan,
-    run: &RunWriter,
+    id: &str,
+    place: &Path,
     results: Trials,
-    settings: &Settings,
+    target: &str,
 ) -> RunReport {
     let exit = results.exit;
     let problem = |(number, problem): &(u32, String)| Warning {
@@ -143,21 +146,21 @@ fn assemble(
     let problem = results.problems.first().map(|(_, problem)| problem.as_str());
     let sentence = sentence(exit, &results.judgements, problem);
     let trials: Vec<TrialReport> = results.judgements.into_iter().map(|one| one.report).collect();
-    let directory = run.directory().display().to_string();
-    let environment = RunReader::open(run.directory(), &directory)
+    let directory = place.display().to_string();
+    let environment = RunReader::open(place, &directory)
         .ok()
         .and_then(|reader| reader.environment().ok())
         .map_or_else(Vec::new, |environment| environment_lines(&environment));
     let mut next = vec![format!("open {directory}/report.html")];
     // A run without trials has nothing to check.
-    next.extend((!trials.is_empty()).then(|| format!("tally check {}", run.id())));
+    next.extend((!trials.is_empty()).then(|| format!("tally check {id}")));
     RunReport {
         schema_version: SCHEMA_VERSION,
         name: experiment.name.clone(),
         title: experiment.title.clone(),
-        run_id: run.id(),
+        run_id: id.to_owned(),
         seed: experiment.seed,
-        target: settings.launcher(experiment).location(experiment).into(),
+        target: target.into(),
         plan: plan.fingerprint.clone(),
         verdict: exit.word().to_owned(),
         exit_code: exit.code(),
@@ -169,7 +172,7 @@ fn assemble(
         environment,
         data: results.data,
         next,
-        repro: repro::command(run.directory()),
+        repro: repro::command(place),
     }
 }
 

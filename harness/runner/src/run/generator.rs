@@ -28,7 +28,16 @@ impl Generator {
     /// From the reports of all lanes; lags are compared with `latency_p99`. If the trial `ended` early, unsent requests do
     /// not count against the generator.
     pub(super) fn of(reports: &[LaneReport], latency_p99: u64, ended: bool) -> Self {
-        let lag = added(reports);
+        Self::with_lag(&added(reports), reports, latency_p99, ended)
+    }
+
+    /// The same, with the lags from another source than the reports.
+    pub(super) fn with_lag(
+        lag: &Histogram<u64>,
+        reports: &[LaneReport],
+        latency_p99: u64,
+        ended: bool,
+    ) -> Self {
         let at = |quantile: f64| lag.value_at_quantile(quantile);
         // Latency that may be Tally's own doing must not excuse its lag.
         let crowded = reports.iter().any(|lane| lane.open && lane.report.is_crowded());
@@ -46,7 +55,7 @@ impl Generator {
             lag_p999: at(0.999),
             lag_max: at(1.0),
             bound: bound.as_nanos() as u64,
-            valid: dropped == 0 && is_valid(&lag, latency_p99),
+            valid: dropped == 0 && is_valid(lag, latency_p99),
             realtime: !reports.is_empty() && reports.iter().all(|sent| sent.report.realtime),
             crowded,
             relieved: reports.iter().map(|sent| sent.report.relieved).sum(),
@@ -55,7 +64,7 @@ impl Generator {
         };
         Self {
             facts,
-            beyond: sent_beyond(&lag, bound) + dropped,
+            beyond: sent_beyond(lag, bound) + dropped,
             dropped,
         }
     }

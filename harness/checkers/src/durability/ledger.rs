@@ -1,0 +1,121 @@
+//! Joins each acknowledged write with its read-backs, in bounded memory.
+
+use std::path::Path;
+
+use tally_history::{Found, Result, Spill};
+
+/// An acknowledged write.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Write {
+    pub(super) id: u32,
+    pub(super) load: u16,
+    /// `u16::MAX` without a cluster.
+    pub(super) node: u16,
+    pub(super) acknowledged: u64,
+}
+
+/// A read-back without its text.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Read {
+    pub(super) check: u16,
+    /// 0 unless the check reads from every node.
+    pub(super) node: u16,
+    pub(super) at: u64,
+    pub(super) found: Found,
+    pub(super) provisional: bool,
+    pub(super) early: bool,
+    pub(super) overwritten: bool,
+    pub(super) suspects: Option<u32>,
+}
+
+impl Read {
+    fn encode(self, previous: u64) -> [u64; 3] {
+        let flags =
+            u64::from(self.provisional) | u64::from(self.early) << 1 | u64::from(self.overwritten) << 2;
+        let suspects = self.suspects.map_or(0, |index| u64::from(index) + 1);
+        let place = u64::from(self.check) | u64::from(self.node) << 16;
+        [
+            self.at,
+            place | (self.found as u64) << 32 | flags << 35 | suspects << 38,
+            previous,
+        ]
+    }
+
+    fn decode(at: u64, bits: u64) -> Self {
+        use Found::{Changed, Doubled, Gone, Kept, Unknown};
+        Self {
+            at,
+            check: bits as u16,
+            node: (bits >> 16) as u16,
+            found: [Kept, Gone, Changed, Doubled, Unknown][(bits >> 32 & 7) as usize],
+            provisional: bits >> 35 & 1 == 1,
+            early: bits >> 36 & 1 == 1,
+            overwritten: bits >> 37 & 1 == 1,
+            suspects: ((bits >> 38) as u32).checked_sub(1),
+        }
+    }
+}
+
+/// The reads of a request form a linked list. A link is an index plus one, and 0 ends the list.
+#[derive(Debug, Default)]
+pub(super) struct Ledger {
+    /// By id: when it was acknowledged, its load and node, and the link to its latest read.
+    requests: Spill<3>,
+    reads: Spill<3>,
+}
+
+/// Set beside the load and node, which may both be 0.
+const IS_WRITE: u64 = 1 << 32;
+
+impl Ledger {
+    pub(super) fn new(directory: &Path) -> Self {
+        Self {
+            requests: Spill::new(directory),
+            reads: Spill::new(directory),
+        }
+    }
+
+    pub(super) fn add_write(&mut self, write: Write) {
+        let [.., latest] = self.requests.get(write.id.into());
+        let place = IS_WRITE | u64::from(write.load) | u64::from(write.node) << 16;
+        self.requests
+            .set(write.id.into(), [write.acknowledged, place, latest]);
+    }
+
+    pub(super) fn add_read(&mut self, id: u32, read: Read) {
+        let [acknowledged, place, latest] = self.requests.get(id.into());
+        self.reads.push(read.encode(latest));
+        self.requests
+            .set(id.into(), [acknowledged, place, self.reads.end()]);
+    }
+
+    /// The writes by id, each with its reads by check, node and time.
+    pub(super) fn joined(&mut self) -> impl Iterator<Item = (Write, Vec<Read>)> {
+        self.requests.indices().filter_map(|id| {
+            let [acknowledged, place, mut link] = self.requests.get(id);
+            if place & IS_WRITE == 0 {
+                return None;
+            }
+
+            let mut reads = Vec::new();
+            while link > 0 {
+                let [at, bits, previous] = self.reads.get(link - 1);
+                reads.push(Read::decode(at, bits));
+                link = previous;
+            }
+            reads.sort_unstable_by_key(|read| (read.check, read.node, read.at, read.found));
+
+            let write = Write {
+                id: id as u32,
+                load: place as u16,
+                node: (place >> 16) as u16,
+                acknowledged,
+            };
+            Some((write, reads))
+        })
+    }
+
+    pub(super) fn verify(&self) -> Result<()> {
+        self.requests.verify().and_then(|()| self.reads.verify())
+    }
+}

@@ -1,0 +1,85 @@
+//! Estimates the memory and disk space of a trial of a service. `tests/benchmarks/soak.py` compares them with real runs.
+
+use crate::{Load, Plan, RequestSpec, Service};
+
+/// Bytes of memory: for any run, for each of its seconds, and for each operation that a model checks.
+const BASE_MEMORY: f64 = 70e6;
+const SECOND_MEMORY: f64 = 3e3;
+const MODEL_MEMORY: f64 = 600.0;
+
+/// Bytes in the run directory: for each second, request, read-back, and operation of a model.
+const SECOND_RECORD: f64 = 3e3;
+const REQUEST_RECORD: f64 = 20.0;
+const READ_RECORD: f64 = 8.0;
+const MODEL_RECORD: f64 = 30.0;
+
+/// Bytes of temporary files: for each request or iteration, each write or read of it, and each change of a scenario's item.
+const ROW_SCRATCH: f64 = 48.0;
+const LEDGER_SCRATCH: f64 = 24.0;
+const ITEM_SCRATCH: f64 = 400.0;
+
+/// Bytes.
+#[derive(Clone, Copy, Default)]
+struct Needs {
+    memory: f64,
+    record: f64,
+    scratch: f64,
+}
+
+impl Needs {
+    fn add(&mut self, iterations: f64, load: &Load, spec: &RequestSpec, service: &Service) {
+        let scenario = spec.scenario.as_ref();
+        let requests = iterations * scenario.map_or(1.0, crate::Scenario::requests_per_iteration);
+        self.record += requests * REQUEST_RECORD;
+        self.scratch += (requests + scenario.map_or(0.0, |_| iterations)) * ROW_SCRATCH;
+
+        if spec.model.is_some() || spec.register.is_some() {
+            self.memory += requests * MODEL_MEMORY;
+            self.record += requests * MODEL_RECORD;
+        }
+
+        let checks = service.checks_of(&load.name, true).count() as f64;
+        if checks > 0.0 {
+            let effects = scenario.map_or(1, |own| {
+                own.steps.iter().filter(|step| step.effect.is_some()).count()
+            });
+            let writes = iterations * effects as f64;
+            self.record += writes * checks * READ_RECORD;
+            self.scratch +=
+                writes * ((1.0 + checks) * LEDGER_SCRATCH + scenario.map_or(0.0, |_| ITEM_SCRATCH));
+        }
+    }
+
+    fn describe(self) -> String {
+        let [memory, record, scratch] =
+            [self.memory, self.record, self.scratch].map(|bytes| (bytes / 1e6).ceil());
+        format!("about {memory} MB of memory, {record} MB for the record and {scratch} MB of temporary files")
+    }
+}
+
+/// One line for the trial, and one for each load whose size depends on the responses.
+pub(super) fn estimate(loads: &[Load], service: &Service, plan: &Plan) -> String {
+    let seconds = plan.measure_end() as f64 / 1e9;
+    let mut known = Needs {
+        memory: BASE_MEMORY + seconds * SECOND_MEMORY,
+        record: seconds * SECOND_RECORD,
+        scratch: 0.0,
+    };
+
+    let mut others = String::new();
+    for ((load, spec), planned) in loads.iter().zip(&service.loads).zip(&plan.loads) {
+        let count = spec.iterations.count(&load.pattern);
+        if count.is_some() || load.pattern.users().is_none() {
+            known.add(count.unwrap_or(planned.requests) as f64, load, spec, service);
+        } else {
+            let mut million = Needs::default();
+            million.add(1e6, load, spec, service);
+            others += &format!(
+                "\n  plus, per million iterations of {}: {}",
+                load.name,
+                million.describe()
+            );
+        }
+    }
+    known.describe() + &others
+}

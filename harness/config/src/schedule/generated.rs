@@ -1,0 +1,206 @@
+//! The open-loop requests of a service, generated when they are needed.
+//!
+//! Only the state of the generators is kept, once per block of requests. Any block can be made again from that.
+
+use std::collections::VecDeque;
+use std::iter::{Peekable, Take};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use tally_workloads::Arrivals;
+
+/// Requests per block.
+const BLOCK: usize = 4_096;
+/// Blocks that stay in memory: enough for the requests that are prepared ahead, and those in flight.
+const CACHED: usize = 64;
+
+/// An open-loop request or iteration.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Arrival {
+    /// Its number in the trial.
+    pub n: u32,
+    /// The index of its load.
+    pub load: u16,
+    /// Its number in that load.
+    pub ordinal: u32,
+    /// When it is due, in nanoseconds since the start of the trial.
+    pub due: u64,
+}
+
+/// Merges the loads by due time. Requests that are due at once keep the order of the file.
+#[derive(Clone, Debug)]
+pub(super) struct Merge {
+    n: u32,
+    loads: Vec<Generator>,
+}
+
+#[derive(Clone, Debug)]
+struct Generator {
+    times: Peekable<Take<Arrivals>>,
+    made: u32,
+}
+
+impl Iterator for Merge {
+    type Item = Arrival;
+
+    fn next(&mut self) -> Option<Arrival> {
+        let loads = self.loads.iter_mut().enumerate();
+        let (due, load) = loads
+            .filter_map(|(load, generator)| Some((*generator.times.peek()?, load)))
+            .min()?;
+
+        let generator = &mut self.loads[load];
+        let arrival = Arrival {
+            n: self.n,
+            load: load as u16,
+            ordinal: generator.made,
+            due,
+        };
+        generator.times.next();
+        generator.made += 1;
+        self.n += 1;
+        Some(arrival)
+    }
+}
+
+/// The arrivals of some loads, in order. Access is fastest near an earlier one.
+#[derive(Debug, Default)]
+pub struct Generated {
+    /// The state before each block, and after the last.
+    states: Arc<[Merge]>,
+    loads: Vec<u16>,
+    /// For each state, how many arrivals these loads have before it.
+    starts: Vec<u32>,
+    /// Blocks with their start, the newest first.
+    cache: Mutex<VecDeque<(u32, Vec<Arrival>)>>,
+}
+
+impl Generated {
+    /// `loads` has the due times of each load, in the order of the file.
+    pub(crate) fn new(loads: Vec<Take<Arrivals>>) -> Self {
+        let all: Vec<u16> = (0..loads.len() as u16).collect();
+        let loads = loads.into_iter().map(|times| Generator {
+            times: times.peekable(),
+            made: 0,
+        });
+        let mut merge = Merge {
+            n: 0,
+            loads: loads.collect(),
+        };
+
+        let mut states = vec![merge.clone()];
+        while merge.by_ref().take(BLOCK).count() > 0 {
+            states.push(merge.clone());
+        }
+        Self {
+            states: states.into(),
+            ..Self::default()
+        }
+        .of_loads(&all)
+    }
+
+    /// The arrivals of these loads of the plan.
+    pub fn of_loads(&self, loads: &[u16]) -> Self {
+        let made = |state: &Merge| {
+            loads
+                .iter()
+                .map(|load| state.loads[usize::from(*load)].made)
+                .sum()
+        };
+        Self {
+            states: Arc::clone(&self.states),
+            loads: loads.to_vec(),
+            starts: self.states.iter().map(made).collect(),
+            cache: Mutex::default(),
+        }
+    }
+
+    /// How many there are.
+    pub fn count(&self) -> u64 {
+        self.starts.last().copied().unwrap_or(0).into()
+    }
+
+    /// The one with this index.
+    pub fn get(&self, index: u64) -> Option<Arrival> {
+        if index >= self.count() {
+            return None;
+        }
+        let index = index as u32;
+
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let cached = cache
+            .iter()
+            .find_map(|(start, block)| block.get(index.checked_sub(*start)? as usize));
+        if let Some(arrival) = cached {
+            return Some(*arrival);
+        }
+
+        let number = self.starts.partition_point(|start| *start <= index) - 1;
+        let start = self.starts[number];
+        let block = self.states[number].clone().take(BLOCK);
+        let block: Vec<Arrival> = block
+            .filter(|arrival| self.loads.contains(&arrival.load))
+            .collect();
+        let arrival = block[(index - start) as usize];
+        cache.truncate(CACHED - 1);
+        cache.push_front((start, block));
+        Some(arrival)
+    }
+
+    /// The arrivals of all loads of the plan.
+    pub(super) fn all(&self) -> impl Iterator<Item = Arrival> {
+        self.states.first().cloned().into_iter().flatten()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_workloads::{Span, Stream};
+
+    use super::*;
+    use crate::{Format, Plan};
+
+    #[test]
+    fn any_request_is_the_one_that_sorting_all_of_them_gives() {
+        let text = "version = 1\nname = 'x'\nphases.measure = '20s'\ntarget.url = 'http://127.0.0.1:1'\nload = [\
+            { name = 'a', rate = '1000/s', request = '/' }, { name = 'b', users = 1, request = '/' },\
+            { name = 'c', rate = '0.1/s', request = '/' }, { name = 'd', pattern = 'poisson', rate = '300/s', request = '/' }]";
+        let experiment = crate::parse(text, &Format::default()).unwrap();
+        let span = Span {
+            warmup: experiment.phases.warmup,
+            measure: experiment.phases.measure,
+        };
+
+        let mut sorted = Vec::new();
+        for (load, own) in (0..).zip(&experiment.loads) {
+            let times = Arrivals::new(
+                &own.pattern,
+                span,
+                Stream::new(experiment.seed, &own.name, "arrivals"),
+            );
+            sorted.extend((0..).zip(times).map(|(ordinal, due)| Arrival {
+                n: 0,
+                load,
+                ordinal,
+                due,
+            }));
+        }
+        sorted.sort_by_key(|arrival| arrival.due);
+        for (n, arrival) in (0..).zip(&mut sorted) {
+            arrival.n = n;
+        }
+        assert!(sorted.len() > 5 * BLOCK);
+
+        let plan = Plan::expand(&experiment, &Format::default());
+        for loads in [&[0, 1, 2, 3][..], &[1], &[2], &[2, 3]] {
+            let own = plan.schedule.generated().of_loads(loads);
+            let backwards = (0..=own.count()).rev().filter_map(|index| own.get(index));
+            assert!(
+                backwards.eq(sorted
+                    .iter()
+                    .rev()
+                    .filter(|one| loads.contains(&one.load))
+                    .copied())
+            );
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! The report of a run whose process was killed, from what it had recorded.
+
+use tally_config::{Experiment, Plan};
+use tally_history::{FaultRecord, Result, RunReader, Timeline, TrialReader, read_history};
+use tally_output::Exit;
+use tally_reports::RunReport;
+use tally_trial::TrialResult;
+
+use super::assess::assess;
+use super::checking::plan_of;
+use super::conclusion::{Trials, assemble};
+
+/// The verdict is never a pass, and a failure only if the record proves it.
+///
+/// # Errors
+/// If a file of the run is missing or damaged.
+pub fn report_killed(run: &RunReader) -> Result<RunReport> {
+    let experiment: Experiment = run.resolved()?;
+    let mut trials = Trials {
+        judgements: Vec::new(),
+        problems: Vec::new(),
+        data: Vec::new(),
+        exit: Exit::Inconclusive,
+    };
+
+    for trial in run.trials()? {
+        let plan = plan_of(run, &trial)?;
+        let result = TrialResult {
+            faults: faults(&trial, &experiment, &plan)?,
+            was_killed: true,
+            ..TrialResult::default()
+        };
+        let judgement = assess(
+            &crate::registry().history,
+            &experiment,
+            &plan,
+            trial.number(),
+            trial.directory(),
+            result,
+            None,
+            true,
+        )?;
+        trials.exit = trials.exit.worse(judgement.exit());
+        trials.judgements.push(judgement);
+    }
+
+    let mut report = assemble(
+        &experiment,
+        &run.plan()?,
+        &run.id(),
+        run.directory(),
+        trials,
+        &run.record().target,
+    );
+    report.sentence.insert_str(
+        0,
+        "Tally was killed during this run; this is what it had recorded. ",
+    );
+    Ok(report)
+}
+
+/// The fault log, or else the faults that had ended, with the recoveries that the history shows.
+fn faults(trial: &TrialReader, experiment: &Experiment, plan: &Plan) -> Result<Vec<FaultRecord>> {
+    let logged = trial.faults()?.0;
+    let mut ended = trial.ended_faults()?;
+    if logged.len() >= ended.len() {
+        return Ok(logged);
+    }
+
+    let mut timeline = Timeline::new(trial.contract()?.unwrap_or_default(), experiment.promises(plan));
+    read_history(
+        &trial.history_path(),
+        crate::registry().history.plugins(),
+        |line| timeline.add(line),
+    )?;
+    ended.sort_by_key(|fault| fault.planned);
+    timeline.explain(&mut ended);
+    Ok(ended)
+}
