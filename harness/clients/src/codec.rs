@@ -1,7 +1,9 @@
 //! The seam between the engine and a wire protocol. A codec does no IO: it turns requests into bytes, and bytes into responses.
 
+mod body;
 pub(crate) mod commands;
 mod driver;
+pub(crate) mod events;
 pub(crate) mod http1;
 mod http2;
 mod postgres;
@@ -12,6 +14,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use commands::{CommandError, Login};
+use events::{Events, StreamEnd};
 
 /// Why a response cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,6 +58,14 @@ pub trait Codec: Debug + Send {
     /// # Errors
     /// If the protocol cannot express it; nothing was appended, and the connection stays usable.
     fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str>;
+
+    /// Says where to end the response to the request that was just encoded, if that is a stream of events.
+    fn end_stream_at(&mut self, _end: StreamEnd) {}
+
+    /// Takes what has arrived of the response to `id`, which is then cancelled. None before its head is complete.
+    fn take_partial(&mut self, _id: u32, _now: u64) -> Option<(Message, Vec<u8>)> {
+        None
+    }
 
     /// Consumes all of `input`, reports what it means to `decoded`, and appends any reply that the protocol needs to `out`.
     ///
@@ -212,7 +223,7 @@ impl Debug for CodecFactory {
 /// What happened to a request in flight. Every event but `Partial` ends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// Its response has begun.
+    /// A part of its response has arrived. It is reported for the first, and for each of a stream.
     Partial,
     /// Its response is complete; see [`Decoded::response`].
     Response(Message),
@@ -227,6 +238,8 @@ pub enum Event {
 /// The events of one call to a codec, with the bytes of their responses.
 #[derive(Debug, Default)]
 pub struct Decoded {
+    /// When the input arrived.
+    pub(crate) now: u64,
     pub(crate) bytes: Vec<u8>,
     pub(crate) events: Vec<(u32, Event)>,
 }
@@ -292,6 +305,11 @@ pub struct Message {
     pub(crate) keep_alive: bool,
     /// `Retry-After` in seconds; its date form reads as none.
     pub(crate) retry_after: Option<u32>,
+    /// The size of a body that was too large to keep; otherwise 0.
+    pub(crate) discarded: usize,
+    /// Whether the head announces server-sent events, without compression.
+    pub(crate) is_event_stream: bool,
+    pub(crate) events: Option<Events>,
 }
 
 impl Message {

@@ -10,6 +10,7 @@ use rustix::net::{SendFlags, send};
 use rustls::ClientConnection;
 
 use crate::codec::Codec;
+use crate::codec::events::StreamEnd;
 
 /// The id of a request that is not part of the schedule: the warm-up request.
 pub(crate) const UNSCHEDULED: u32 = u32::MAX;
@@ -37,6 +38,10 @@ pub(crate) struct InFlight {
     pub(crate) started: u64,
     /// When its response began.
     pub(crate) first_byte: Option<u64>,
+    /// When the latest part of it arrived, or the attempt began.
+    pub(crate) heard: u64,
+    /// When the client ends its stream of events.
+    pub(crate) ends: Option<u64>,
     /// How long the connection was idle before; none if it was opened for this request.
     pub(crate) idled: Option<u64>,
     /// Its place in the connection's output, once it is encoded.
@@ -49,6 +54,8 @@ impl InFlight {
             id,
             started,
             first_byte: None,
+            heard: started,
+            ends: None,
             idled,
             output: None,
         }
@@ -121,6 +128,14 @@ impl Connection {
         codec.encode(request.id, bytes, &mut self.out)?;
         request.output = Some(start..self.flushed + self.out.len() as u64);
         Ok(())
+    }
+
+    /// Says where the stream of the newest request ends.
+    pub(crate) fn end_stream_at(&mut self, end: StreamEnd) {
+        if let (Some(codec), Some(request)) = (&mut self.codec, self.in_flight.back_mut()) {
+            request.ends = end.after.map(|after| request.started + after.as_nanos() as u64);
+            codec.end_stream_at(end);
+        }
     }
 
     /// Gives up request `id`; returns false if that takes closing the connection.

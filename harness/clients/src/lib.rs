@@ -44,6 +44,7 @@ mod tls;
 mod validity;
 
 pub use codec::commands::{CommandError, Login, end_command, push_argument};
+pub use codec::events::{Events, StreamEnd};
 pub use codec::{Codec, CodecFactory, DecodeError, Decoded, Event, Link, Message};
 pub use control::Control;
 pub use descriptors::reserve_files;

@@ -142,7 +142,7 @@ pub struct Options {
     /// The most redirects to follow per request. Only those to the same server are followed; the response is the last response,
     /// timed from when the first request was due.
     pub redirects: u8,
-    /// A response may be this long, head and body as they are sent; a longer one is malformed.
+    /// A response may be this long, head and body as they are sent; of a longer one in HTTP only the head is kept.
     pub response_limit: usize,
     /// Whether the report lists every request. In a long run that costs more memory than everything else. Without it and `live`, the
     /// requests that a closed loop has not begun when it is finished or stopped are only counted.

@@ -27,6 +27,7 @@ pub struct Response {
     body: usize,
     chunked: bool,
     encoded: bool,
+    discarded: usize,
     /// The trailers, as lines.
     trailers: String,
     /// The combined values of the headers that have several lines, by lower-case name; built when one of them is asked for.
@@ -54,6 +55,9 @@ pub enum BodyError {
     /// It is longer than [`BODY_LIMIT`].
     #[error("the body is longer than 64 MiB when decompressed")]
     TooLong,
+    /// It had this many bytes, and was not kept.
+    #[error("the response is larger than `max_response`, so its body of {0} bytes was not kept")]
+    Discarded(usize),
 }
 
 impl Response {
@@ -91,6 +95,7 @@ impl Response {
             body: start,
             chunked: message.chunked,
             encoded: message.encoded,
+            discarded: message.discarded,
             trailers: String::from_utf8_lossy(&bytes[end..message.end]).into_owned(),
             combined: OnceLock::new(),
             redirected_to: None,
@@ -186,6 +191,10 @@ impl Response {
     /// # Errors
     /// See [`BodyError`].
     pub fn body(&self) -> Result<Cow<'_, [u8]>, BodyError> {
+        if self.discarded > 0 {
+            return Err(BodyError::Discarded(self.discarded));
+        }
+
         let mut body = self.whole()?;
         if !self.encoded {
             return Ok(body);
@@ -271,8 +280,8 @@ fn unfold(head: &[u8]) -> Vec<u8> {
 /// See [`BodyError`].
 pub fn decompress<'a>(coding: &str, body: Cow<'a, [u8]>) -> Result<Cow<'a, [u8]>, BodyError> {
     match coding.to_ascii_lowercase().as_str() {
-        // Chunked encoding was already removed.
-        "identity" | "chunked" => Ok(body),
+        // Chunked encoding was already removed. Streams often say `none`, to keep proxies from compressing them.
+        "identity" | "none" | "chunked" => Ok(body),
         "gzip" | "x-gzip" => expand(flate2::read::MultiGzDecoder::new(&*body), "gzip"),
         // `deflate` means the zlib format, but some servers send a raw stream (RFC 9110, section 8.4.1.2).
         "deflate" => match expand(flate2::read::ZlibDecoder::new(&*body), "deflate") {

@@ -1,5 +1,6 @@
 //! Requests that depend on earlier responses.
 
+use crate::codec::events::StreamEnd;
 use crate::response::Response;
 use crate::sent::Exchange;
 
@@ -29,6 +30,14 @@ pub trait Script: Send {
 
     /// Appends the request that `peek` showed, and returns its number. If nothing is appended, the request fails as malformed.
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64;
+
+    /// Where the response to the current request of `user` ends, if it is a stream of events.
+    fn stream_end(&self, _user: u32) -> Option<StreamEnd> {
+        None
+    }
+
+    /// An attempt of `user` has failed after this much of its response.
+    fn on_partial(&mut self, _user: u32, _response: Response) {}
 
     /// The `response` to `request` is a redirect, which is followed with `next`.
     fn on_redirect(&mut self, user: u32, request: &[u8], response: &Response, next: &mut Vec<u8>);

@@ -3,6 +3,7 @@
 //! Its [`Supply`] says what is due. Reading stops while a send is near, so a response cannot delay a request.
 
 mod admission;
+mod expiry;
 mod outcome;
 mod slots;
 mod sockets;

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::codec::events::Events;
 use crate::response::Response;
 
 /// Why a request has no response: it never reached the server, or its outcome is unknown.
@@ -31,7 +32,7 @@ pub enum Failure {
     Tls,
     /// The response cannot be decoded.
     Malformed,
-    /// The response is larger than [`crate::Options::response_limit`].
+    /// Its head, one of its events, or a reply to commands is larger than [`crate::Options::response_limit`].
     TooLarge,
     /// It was not sent, because no connection became free before its deadline or this machine could not open one.
     NoConnection,
@@ -57,7 +58,7 @@ pub struct Sent {
     pub intended_ns: u64,
     /// The moment before the first attempt's first system call; `None` if it was never attempted.
     pub sent_ns: Option<u64>,
-    /// First byte of the response that resolved it.
+    /// First byte of the response to its last attempt; 0 if none began.
     pub first_byte_ns: u64,
     /// Last byte of the response that resolved it, or when it was given up.
     pub last_byte_ns: u64,
@@ -93,6 +94,9 @@ pub struct Sent {
     /// The same for its complete responses.
     #[serde(default)]
     pub bytes_received: u32,
+    /// The server-sent events of its last attempt, even if that failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub events: Option<Events>,
 }
 
 impl Sent {
@@ -132,6 +136,7 @@ impl Sent {
             redirects: 0,
             bytes_sent: 0,
             bytes_received: 0,
+            events: None,
         }
     }
 }

@@ -334,7 +334,9 @@ impl Analysis {
                 function,
                 window,
             ),
-            Source::Iterations(_) | Source::Custom(_) => self.of_users(selection, function, metric, spans),
+            Source::Iterations(_) | Source::Custom(_) | Source::Events => {
+                self.of_users(selection, function, metric, spans)
+            }
             Source::PluginTimes => function.of_histogram(&histogram_of(self.request_times(metric, spans)?)),
             Source::Faults(of) => of_faults(&self.fault_times(selection), of, function, fault?),
             Source::Failovers(of) => of_failovers(&self.failovers(selection), of, function, fault?),

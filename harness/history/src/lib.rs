@@ -95,7 +95,9 @@ pub use metric::{
 };
 pub use model::{FINAL_READS, ModelContract, ModelInput, ModelOutput, ModelStep};
 pub use name::COMPARISONS;
-pub use op::{Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, Timing, Transcript};
+pub use op::{
+    Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, STREAM_SAMPLES, Timing, Transcript,
+};
 pub use plugin::{Measurements, Plugin, PluginLine};
 pub use promises::{LoadPromises, Promises};
 pub use read_back::{Found, ReadBack};

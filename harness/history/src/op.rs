@@ -10,6 +10,14 @@ use serde_json::Value;
 
 use crate::status::Status;
 
+/// The [samples](Completion::samples) of a stream of server-sent events, each with whether it is a duration. The name of a custom
+/// metric cannot have a dot.
+pub const STREAM_SAMPLES: [(&str, bool); 3] = [
+    ("stream.events", false),
+    ("stream.first_event", true),
+    ("stream.event_gap", true),
+];
+
 /// What the client knows about the effect of an operation (Jepsen's ok, fail and info).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

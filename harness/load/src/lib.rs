@@ -29,6 +29,7 @@ mod secrets;
 mod sender;
 mod shutdowns;
 mod sign_in;
+mod stream;
 pub mod trace;
 mod transcript;
 mod users;

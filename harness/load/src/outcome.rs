@@ -14,7 +14,7 @@ use tally_request::{BoundCheck, CheckOutcome, Meaning, ResponseView, Status, Val
 use crate::empty_reply::Empty;
 use crate::protocol::{BODY_ERROR, PreparedRequest};
 use crate::requests::{BoundLoad, BoundLoads, ReadBackCheck, RequestPosition};
-use crate::{sign_in, transcript};
+use crate::{sign_in, stream, transcript};
 
 /// Maximum length of a value that is captured from a response.
 const MAX_CAPTURE: usize = 1_024;
@@ -74,9 +74,31 @@ pub(crate) fn completion(
     let sent = &exchange.sent;
     let response = exchange.response.as_ref();
     let (mut done, captured) = match response {
+        _ if let Some(why) = load
+            .stream
+            .as_ref()
+            .and_then(|end| stream::cut_short(end, exchange)) =>
+        {
+            (
+                Completion {
+                    reason: Some(why),
+                    ..without_response(sent)
+                },
+                String::new(),
+            )
+        }
         Some(response) => responded(loads, load, request, sent, response, values),
         None => (without_response(sent), String::new()),
     };
+
+    if done.cause == Some(Cause::Timeout)
+        && load.stream.is_none()
+        && sent.events.is_some_and(|events| events.count > 0)
+        && let Some(reason) = &mut done.reason
+    {
+        reason.push_str("; `stream` says where an endless stream ends");
+    }
+    done.samples = stream::samples(sent);
     done.attempts = u32::from(sent.attempts);
     done.resent = u32::from(sent.resent);
     done.redirects = sent.redirects;
@@ -125,12 +147,16 @@ fn without_response(sent: &Sent) -> Completion {
     let timing = Timing {
         sent: sent.sent_ns,
         gave_up: sent.sent_ns.map(|_| sent.last_byte_ns),
+        first_byte: Some(sent.first_byte_ns).filter(|at| (1..=sent.last_byte_ns).contains(at)),
         ..Timing::default()
     };
     let (cause, reason) = failure(sent);
     Completion {
         cause: Some(cause),
-        reason: Some(reason.to_owned()),
+        reason: Some(match sent.events {
+            Some(events) => format!("{reason}, after {} event(s)", events.count),
+            None => reason.to_owned(),
+        }),
         ..Completion::new(outcome, None, timing)
     }
 }
@@ -177,6 +203,8 @@ fn responded(
     let examined = if is_error && !is_expected {
         Err(Objection::Status)
     } else if let Err(why) = classified {
+        Err(Objection::Undecided(why))
+    } else if let Some(why) = stream::doubt(loads, load, sent, response) {
         Err(Objection::Undecided(why))
     } else if let Some(objection) = unfollowed(loads, sent, response).filter(|_| !is_expected) {
         Err(objection)

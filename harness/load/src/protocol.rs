@@ -11,7 +11,7 @@ mod resp;
 use std::fmt::Debug;
 use std::time::Duration;
 
-use tally_clients::{CodecFactory, Endpoint, FetchError, Response, fetch};
+use tally_clients::{BodyError, CodecFactory, Endpoint, FetchError, Response, fetch};
 use tally_config::{Scheme, Service};
 use tally_request::{
     BoundCheck, BoundRequest, Headers, Meaning, ParseError, Request, ResponseView, Scope, Status, Values,
@@ -87,6 +87,11 @@ pub(crate) trait Protocol: Debug + Sync {
             Ok(body) => ResponseView::new(response.status(), headers, body, took),
             Err(error) => ResponseView::undecodable(response.status(), headers, error.to_string(), took),
         };
+        if let Err(BodyError::Discarded(size)) = body
+            && response.header("content-encoding").is_none()
+        {
+            view.discarded = Some(size);
+        }
         view.set_source(request, response.redirect_target());
         with(&view);
         Ok(())

@@ -138,6 +138,8 @@ pub(crate) struct BoundLoad {
     register: Option<Bound>,
     /// Whether [`crate::users`] sends it, because its requests or their times cannot be prepared ahead.
     pub(crate) has_users: bool,
+    /// Where the response to a step ends, if it is a stream of events.
+    pub(crate) stream: Option<tally_clients::StreamEnd>,
     /// Whether it is a step with an `effect`.
     pub(crate) has_effect: bool,
     pub(crate) name: String,
@@ -295,6 +297,7 @@ pub struct BoundLoads {
     /// Host and port of the service.
     authority: String,
     pub(crate) is_secure: bool,
+    pub(crate) has_faults: bool,
     pub(crate) tag: String,
     /// The other servers that steps send to.
     pub(crate) origins: Vec<Url>,
@@ -521,6 +524,7 @@ impl BoundLoads {
             follows_role: service.client.follow.is_some(),
             max_redirects: service.connection.redirects,
             tag: tag.to_owned(),
+            has_faults: !plan.faults.is_empty(),
         };
         preconditions::check(&bound, experiment, service, plan)?;
         Ok(bound)

@@ -55,6 +55,13 @@ impl Behavior for ScenarioUsers<'_> {
         self.steps.scenario.steps[self.users[user as usize].iteration.step(lane)].origin
     }
 
+    fn stream_end(&self, user: u32, lane: usize) -> Option<tally_clients::StreamEnd> {
+        self.steps.scenario.steps[self.users[user as usize].iteration.step(lane)]
+            .load
+            .stream
+            .clone()
+    }
+
     fn write(&mut self, turn: Turn, out: &mut Vec<u8>) {
         let User {
             session, iteration, ..

@@ -8,7 +8,7 @@ mod outbox;
 mod status;
 
 use std::cmp::Reverse;
-use std::collections::{BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BinaryHeap, VecDeque};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -93,6 +93,8 @@ struct Users<'a> {
     seed: u64,
     is_open: bool,
     users: Vec<User>,
+    /// By id: what had arrived for a failed attempt.
+    partial: BTreeMap<u32, Response>,
     /// The ids of the users that are thinking, by the due time of their next request.
     due: BinaryHeap<Reverse<(u64, u32)>>,
     /// In an open loop: the users without an iteration, and the next arrival.
@@ -145,6 +147,7 @@ impl<'a> Users<'a> {
             seed: Stream::new(plan.seed, &plan.loads[usize::from(load)].name, "users").word(),
             is_open: requests.mode() == Loop::Open,
             users: Vec::new(),
+            partial: BTreeMap::new(),
             due: BinaryHeap::new(),
             idle: VecDeque::new(),
             arrival: None,
@@ -407,6 +410,15 @@ impl Script for Users<'_> {
         turn.which.n.into()
     }
 
+    fn stream_end(&self, id: u32) -> Option<tally_clients::StreamEnd> {
+        let (user, lane) = self.split(id);
+        self.behavior.stream_end(user, lane)
+    }
+
+    fn on_partial(&mut self, id: u32, response: Response) {
+        self.partial.insert(id, response);
+    }
+
     fn on_redirect(&mut self, id: u32, request: &[u8], response: &Response, next: &mut Vec<u8>) {
         self.behavior
             .observe(self.split(id), request, Some(response), Some(next));
@@ -425,8 +437,14 @@ impl Script for Users<'_> {
         if self.lane_bits > 0 {
             (turn.lane, turn.which.n) = (lane, exchange.sent.n as u32);
         }
-        self.behavior
-            .observe((user, lane), request, exchange.response.as_ref(), None);
+
+        let partial = self.partial.remove(&id);
+        self.behavior.observe(
+            (user, lane),
+            request,
+            exchange.response.as_ref().or(partial.as_ref()),
+            None,
+        );
         let (mut completed, next) = self.behavior.complete(turn, &exchange);
         self.reschedule();
         match next {

@@ -252,6 +252,16 @@ impl BoundCheck {
         })
     }
 
+    /// Whether it reads the body.
+    pub fn asks_body(&self) -> bool {
+        self.root.any(&mut |node| {
+            matches!(
+                node,
+                Node::Body | Node::Size | Node::Regex(_) | Node::Json(_) | Node::Count(_)
+            )
+        })
+    }
+
     /// If no response to `call` can have what the condition refers to, the reason.
     pub fn never(&self, call: &Call) -> Option<String> {
         let mut why = None;

@@ -11,6 +11,7 @@ mod command;
 mod cookies;
 mod decode;
 mod error;
+mod events;
 mod generated;
 pub mod import;
 mod json;

@@ -31,6 +31,8 @@ pub struct ResponseView<'a> {
     call: Option<&'a Call>,
     took: Duration,
     json: OnceCell<Result<Cow<'a, str>, Unreadable>>,
+    /// The size of a body that was counted but not kept.
+    pub discarded: Option<usize>,
     tree: OnceCell<Result<Value, Unreadable>>,
     unquoted: OnceCell<Option<Box<Self>>>,
     /// Its request, and the target that redirects led to.
@@ -106,6 +108,7 @@ impl<'a> ResponseView<'a> {
             tree: OnceCell::new(),
             unquoted: OnceCell::new(),
             source: None,
+            discarded: None,
         }
     }
 
@@ -197,6 +200,11 @@ impl<'a> ResponseView<'a> {
         self.unquoted.get_or_init(build).as_deref()
     }
 
+    fn is_event_stream(&self) -> bool {
+        self.header("content-type")
+            .is_some_and(|kind| kind.to_ascii_lowercase().starts_with("text/event-stream"))
+    }
+
     fn validate(&self) -> Result<Cow<'a, str>, Unreadable> {
         let bytes = self.bytes()?;
         if let Some(call) = self.call {
@@ -206,6 +214,7 @@ impl<'a> ResponseView<'a> {
         // RFC 8259, section 8.1, lets a parser ignore a byte order mark.
         let text = String::from_utf8_lossy(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes));
         match (Json::parse(&text).is_some(), text) {
+            (false, text) if self.is_event_stream() => Ok(crate::events::to_json(&text).into()),
             (false, _) => Err(Unreadable::NotJson),
             (true, Cow::Borrowed(text)) => Ok(text.into()),
             (true, Cow::Owned(_)) => Err(Unreadable::Undecided(

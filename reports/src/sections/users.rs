@@ -34,7 +34,23 @@ pub(super) fn lines(doc: &mut Document, breakdown: &Breakdown) {
         doc.paragraph(line(load));
     }
     doc.more(breakdown.users.len().saturating_sub(MOST), "load");
-    for metric in breakdown.metrics.iter().take(MOST) {
+
+    let named = |(name, _)| breakdown.metrics.iter().find(|metric| metric.name == name);
+    if let [Some(events), Some(first), Some(gap)] = tally_history::STREAM_SAMPLES.map(named) {
+        doc.paragraph(format!(
+            "{} with {} events; first event p95 {}, longest gap {}",
+            unit::plural(events.count as usize, "stream"),
+            value(events, "sum"),
+            value(first, "p95"),
+            value(gap, "max")
+        ));
+    }
+
+    let custom = breakdown
+        .metrics
+        .iter()
+        .filter(|metric| !metric.name.contains('.'));
+    for metric in custom.clone().take(MOST) {
         let values = ["avg", "p95", "sum"].map(|function| format!("{function} {}", value(metric, function)));
         doc.paragraph(format!(
             "metric.{}: count {}, {}",
@@ -43,7 +59,7 @@ pub(super) fn lines(doc: &mut Document, breakdown: &Breakdown) {
             values.join(", ")
         ));
     }
-    doc.more(breakdown.metrics.len().saturating_sub(MOST), "metric");
+    doc.more(custom.count().saturating_sub(MOST), "metric");
 }
 
 fn value(metric: &CustomSummary, function: &str) -> String {

@@ -1,10 +1,15 @@
 //! HTTP/1.1: requests are sent as they are, and the end of a response is found while its bytes arrive (RFC 9112, section 6.3).
 
+mod framing;
+
 use std::mem::MaybeUninit;
 use std::ops::Range;
 
 use httparse::Status;
 
+use self::framing::Framing;
+use super::body::Incoming;
+use super::events::{StreamEnd, is_event_stream};
 use super::{Codec, DecodeError, Decoded, Event, Link, Message};
 
 const HEADERS: usize = 128;
@@ -18,6 +23,9 @@ pub(super) struct Http1 {
     parser: Parser,
     /// The start of a response that did not arrive in one piece.
     pending: Vec<u8>,
+    /// In place of `pending`, for a response that is not buffered as it came.
+    framing: Option<Box<Framing>>,
+    stream_end: StreamEnd,
     /// Whether the server sent bytes without a request. They must not be taken for the next response.
     is_dirty: bool,
 }
@@ -29,8 +37,35 @@ impl Http1 {
             request: None,
             parser: Parser::default(),
             pending: Vec::new(),
+            framing: None,
+            stream_end: StreamEnd::default(),
             is_dirty: false,
         }
+    }
+
+    /// Moves the head of `pending` to a [`Framing`], and returns that with the start of the body.
+    fn begin_framing(&mut self) -> Option<(Box<Framing>, Vec<u8>)> {
+        let (message, ending) = self.parser.head?;
+        let mut head = std::mem::take(&mut self.pending);
+        let body = head.split_off(message.body);
+
+        let message = Message {
+            chunked: false,
+            ..message
+        };
+        let incoming = Incoming::new(head, message, self.limit, self.stream_end.clone());
+        Some((Box::new(Framing::new(ending, incoming)), body))
+    }
+
+    fn read_framed(&mut self, id: u32, input: &[u8], decoded: &mut Decoded) -> Result<(), DecodeError> {
+        if let Some(framing) = &mut self.framing
+            && framing.read(input, decoded.now)?
+        {
+            decoded.message(id, &framing.incoming.bytes, framing.incoming.finish());
+            self.request = None;
+            self.framing = None;
+        }
+        Ok(())
     }
 }
 
@@ -42,7 +77,20 @@ impl Codec for Http1 {
     fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
         (self.request, self.parser) = (Some((id, request.starts_with(b"HEAD "))), Parser::default());
         out.extend_from_slice(request);
+        self.stream_end = StreamEnd::default();
         Ok(())
+    }
+
+    fn end_stream_at(&mut self, end: StreamEnd) {
+        self.stream_end = end;
+    }
+
+    fn take_partial(&mut self, _: u32, now: u64) -> Option<(Message, Vec<u8>)> {
+        self.request.take()?;
+        let framed = self.framing.take().map(|framing| (framing, Vec::new()));
+        let (mut framing, unread) = framed.or_else(|| self.begin_framing())?;
+        framing.read(&unread, now).ok()?;
+        Some(framing.incoming.abandon(now))
     }
 
     fn decode(&mut self, input: &[u8], decoded: &mut Decoded, _: &mut Vec<u8>) -> Result<(), DecodeError> {
@@ -50,18 +98,43 @@ impl Codec for Http1 {
             self.is_dirty = true;
             return Ok(());
         };
+        if self.framing.is_some() {
+            decoded.event(id, Event::Partial);
+            return self.read_framed(id, input, decoded);
+        }
+
         let is_first = self.pending.is_empty();
         if !is_first {
             self.pending.extend_from_slice(input);
         }
         let received = if is_first { input } else { &self.pending };
-        match self.parser.read(received, headless, self.limit) {
+        let parsed = self.parser.read(received, headless, self.limit);
+        let is_large = matches!(parsed, Parsed::Refused(DecodeError::TooLarge));
+        let needs_framing = self
+            .parser
+            .head
+            .is_some_and(|(head, _)| head.body <= self.limit && (is_large || head.is_event_stream));
+
+        match parsed {
+            _ if needs_framing => {
+                if is_first {
+                    self.pending.extend_from_slice(input);
+                    decoded.event(id, Event::Partial);
+                }
+                if let Some((framing, body)) = self.begin_framing() {
+                    self.framing = Some(framing);
+                    self.read_framed(id, &body, decoded)?;
+                }
+            }
             Parsed::Partial if is_first => {
                 self.pending.extend_from_slice(input);
                 decoded.event(id, Event::Partial);
             }
             Parsed::Partial => {}
-            Parsed::Refused(reason) => return Err(reason),
+            Parsed::Refused(reason) => {
+                self.request = None;
+                return Err(reason);
+            }
             Parsed::Complete(message) => {
                 self.request = None;
                 if is_first {
@@ -75,9 +148,17 @@ impl Codec for Http1 {
     }
 
     fn eof(&mut self, decoded: &mut Decoded) -> Option<&'static str> {
-        if let (Some((id, _)), Some(message)) = (self.request.take(), self.parser.ended(&self.pending)) {
-            decoded.take_message(id, &mut self.pending, message);
-        }
+        let (id, _) = self.request?;
+        let (message, bytes) = match &mut self.framing {
+            Some(framing) if framing.ending == Ending::Close => {
+                (framing.incoming.finish(), &mut framing.incoming.bytes)
+            }
+            Some(_) => return None,
+            None => (self.parser.ended(&self.pending)?, &mut self.pending),
+        };
+
+        decoded.take_message(id, bytes, message);
+        self.request = None;
         None
     }
 
@@ -245,6 +326,7 @@ fn describe(
     let (mut length, mut coding) = (None, None);
     let mut keep_alive = head.version == Some(1);
     let (mut retry_after, mut encoded) = (None, false);
+    let mut has_events = false;
     for header in head.headers.iter() {
         let (name, value) = (header.name, header.value);
         if name.eq_ignore_ascii_case("content-length") {
@@ -266,7 +348,9 @@ fn describe(
                 }
             }
         } else if name.eq_ignore_ascii_case("content-encoding") {
-            encoded = true;
+            encoded |= !matches!(value, b"identity" | b"none");
+        } else if name.eq_ignore_ascii_case("content-type") {
+            has_events = is_event_stream(value);
         } else if name.eq_ignore_ascii_case("retry-after") {
             retry_after = decimal(value).and_then(|seconds| u32::try_from(seconds).ok());
         }
@@ -288,6 +372,9 @@ fn describe(
         encoded: encoded || coding.is_some(),
         keep_alive: keep_alive && ending != Ending::Close && status != 101,
         retry_after,
+        discarded: 0,
+        is_event_stream: has_events && !encoded && !headless,
+        events: None,
     };
     Ok((message, ending))
 }

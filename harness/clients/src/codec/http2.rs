@@ -11,11 +11,13 @@ use std::task::{Context, Poll, Wake, Waker, ready};
 use bytes::Bytes;
 use h2::client::{Builder, Connection, ResponseFuture, SendRequest};
 use h2::{Reason, RecvStream, SendStream};
-use http::header::{CONTENT_ENCODING, RETRY_AFTER};
+use http::header::{CONTENT_ENCODING, CONTENT_TYPE, RETRY_AFTER};
 use http::uri::{Authority, PathAndQuery, Scheme};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
+use super::body::Incoming;
+use super::events::{StreamEnd, is_event_stream};
 use super::{Codec, DecodeError, Decoded, Event, Link, Message};
 
 /// The most streams on one connection, if the server allows more.
@@ -126,12 +128,27 @@ impl Codec for Http2 {
             has_upload,
             state: State::Head(response),
             woken: Arc::new(Woken(AtomicBool::new(true))),
-            bytes: Vec::new(),
-            message: Message::default(),
+            incoming: Incoming::default(),
+            end: StreamEnd::default(),
+            is_closed: false,
         });
         // Protocol errors come from input only.
         let _ = self.drive(out);
         Ok(())
+    }
+
+    fn end_stream_at(&mut self, end: StreamEnd) {
+        if let Some(stream) = self.streams.back_mut() {
+            stream.end = end;
+        }
+    }
+
+    fn take_partial(&mut self, id: u32, now: u64) -> Option<(Message, Vec<u8>)> {
+        let stream = self
+            .streams
+            .iter_mut()
+            .find(|stream| stream.id == id && !stream.incoming.bytes.is_empty())?;
+        Some(std::mem::take(&mut stream.incoming).abandon(now))
     }
 
     fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), DecodeError> {
@@ -143,18 +160,20 @@ impl Codec for Http2 {
                 return true;
             }
             stream.woken.0.store(false, Ordering::Relaxed);
-            let (waker, had_begun) = (Waker::from(Arc::clone(&stream.woken)), stream.has_begun());
-            match stream.poll(&mut Context::from_waker(&waker), limit) {
+            let waker = Waker::from(Arc::clone(&stream.woken));
+            match stream.poll(&mut Context::from_waker(&waker), limit, decoded.now) {
                 Poll::Pending => {
-                    if !had_begun && stream.has_begun() {
+                    if stream.has_begun() {
                         decoded.event(stream.id, Event::Partial);
                     }
                     return true;
                 }
-                Poll::Ready(Ok(())) => decoded.message(stream.id, &stream.bytes, stream.message),
+                Poll::Ready(Ok(())) => {
+                    decoded.message(stream.id, &stream.incoming.bytes, stream.incoming.finish())
+                }
                 Poll::Ready(Err(event)) => decoded.event(stream.id, event),
             }
-            // Ends a stream that is still open: an upload that the server did not wait for, or a response that is too large.
+            // Ends a stream that is still open: an upload that the server did not wait for, or events that are not wanted.
             has_cancelled |= stream.cancel();
             false
         });
@@ -195,8 +214,10 @@ struct Stream {
     state: State,
     woken: Arc<Woken>,
     /// The response so far, in HTTP/1.1 format.
-    bytes: Vec<u8>,
-    message: Message,
+    incoming: Incoming,
+    end: StreamEnd,
+    /// Whether the server has sent all of it.
+    is_closed: bool,
 }
 
 #[derive(Debug)]
@@ -222,7 +243,7 @@ impl Stream {
 
     /// Resets the stream unless it is closed; returns whether there may be a frame to send.
     fn cancel(&mut self) -> bool {
-        let is_open = self.has_upload || self.message.end == 0;
+        let is_open = self.has_upload || !self.is_closed;
         if is_open {
             self.upload.send_reset(Reason::CANCEL);
         }
@@ -230,47 +251,72 @@ impl Stream {
     }
 
     /// Collects what has arrived of the response.
-    fn poll(&mut self, cx: &mut Context<'_>, limit: usize) -> Poll<Result<(), Event>> {
+    fn poll(&mut self, cx: &mut Context<'_>, limit: usize, now: u64) -> Poll<Result<(), Event>> {
         let body = match &mut self.state {
             State::Body(body) => body,
             State::Head(response) => {
                 let (head, body) = ready!(Pin::new(response).poll(cx))
                     .map_err(before_response)?
                     .into_parts();
-                self.bytes.reserve(512);
-                for part in ["HTTP/2 ", head.status.as_str(), "\r\n"] {
-                    self.bytes.extend_from_slice(part.as_bytes());
+                let (bytes, message) = translate_head(&head);
+                if bytes.len() > limit {
+                    return Poll::Ready(Err(Event::Invalid(DecodeError::TooLarge)));
                 }
-                write_fields(&head.headers, &mut self.bytes);
-                self.bytes.extend_from_slice(b"\r\n");
-                let retry_after = head.headers.get(RETRY_AFTER);
-                self.message = Message {
-                    status: head.status.as_u16(),
-                    body: self.bytes.len(),
-                    encoded: head.headers.contains_key(CONTENT_ENCODING),
-                    keep_alive: true,
-                    retry_after: retry_after.and_then(|value| value.to_str().ok()?.parse().ok()),
-                    ..Message::default()
-                };
+                self.incoming = Incoming::new(bytes, message, limit, std::mem::take(&mut self.end));
                 self.state = State::Body(body);
-                return self.poll(cx, limit);
+                return self.poll(cx, limit, now);
             }
         };
-        while self.bytes.len() <= limit {
-            let Some(data) = ready!(body.poll_data(cx)).transpose().map_err(aborted)? else {
-                let end = self.bytes.len();
-                if let Some(trailers) = ready!(body.poll_trailers(cx)).map_err(aborted)? {
-                    write_fields(&trailers, &mut self.bytes);
-                }
-                (self.message.end, self.message.trailers) = (self.bytes.len(), self.bytes.len() - end);
-                return Poll::Ready(Ok(()));
-            };
-            self.bytes.extend_from_slice(&data);
+
+        while let Some(data) = ready!(body.poll_data(cx)).transpose().map_err(aborted)? {
+            self.incoming.push(&data, now).map_err(Event::Invalid)?;
             // This fails only for more than was received.
             let _ = body.flow_control().release_capacity(data.len());
+            if self.incoming.has_reached_end() {
+                return Poll::Ready(Ok(()));
+            }
         }
-        Poll::Ready(Err(Event::Invalid(DecodeError::TooLarge)))
+
+        if let Some(trailers) = ready!(body.poll_trailers(cx)).map_err(aborted)? {
+            let end = self.incoming.bytes.len();
+            write_fields(&trailers, &mut self.incoming.bytes);
+            self.incoming.message.trailers = self.incoming.bytes.len() - end;
+        }
+        self.is_closed = true;
+        Poll::Ready(Ok(()))
     }
+}
+
+/// The head of a response in HTTP/1.1 format.
+fn translate_head(head: &http::response::Parts) -> (Vec<u8>, Message) {
+    let mut bytes = Vec::with_capacity(512);
+    for part in ["HTTP/2 ", head.status.as_str(), "\r\n"] {
+        bytes.extend_from_slice(part.as_bytes());
+    }
+    write_fields(&head.headers, &mut bytes);
+    bytes.extend_from_slice(b"\r\n");
+
+    let encoded = head
+        .headers
+        .get(CONTENT_ENCODING)
+        .is_some_and(|coding| coding != "identity" && coding != "none");
+    let has_events = head
+        .headers
+        .get(CONTENT_TYPE)
+        .is_some_and(|kind| is_event_stream(kind.as_bytes()));
+    let message = Message {
+        status: head.status.as_u16(),
+        body: bytes.len(),
+        encoded,
+        keep_alive: true,
+        retry_after: head
+            .headers
+            .get(RETRY_AFTER)
+            .and_then(|value| value.to_str().ok()?.parse().ok()),
+        is_event_stream: has_events && !encoded,
+        ..Message::default()
+    };
+    (bytes, message)
 }
 
 /// The server has not processed a stream that it refuses, or one above the last that its GOAWAY names (section 8.7). `h2` fails

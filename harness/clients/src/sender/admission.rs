@@ -194,6 +194,8 @@ impl Sender<'_> {
     fn begin_attempt(&mut self, id: u32, at: u64) {
         let slot = self.supply.slot_mut(id);
         slot.sent.indeterminate = slot.exposed;
+        slot.sent.first_byte_ns = 0;
+        slot.sent.events = None;
         if std::mem::take(&mut slot.continues) {
             return;
         }

@@ -17,7 +17,8 @@ impl Sender<'_> {
     /// A complete response came; it resolves the request unless it is a redirect to follow, or asks for a retry that the policy allows.
     pub(super) fn on_response(&mut self, id: u32, message: Message, bytes: &[u8], first_byte: u64, now: u64) {
         let received = &mut self.supply.slot_mut(id).sent.bytes_received;
-        *received = received.saturating_add((message.end - message.start) as u32);
+        let size = message.end - message.start + message.discarded;
+        *received = received.saturating_add(size.try_into().unwrap_or(u32::MAX));
         if self.follow_redirect(id, &message, bytes).is_some() {
             return self.retries.push(now, id);
         }
@@ -27,6 +28,7 @@ impl Sender<'_> {
         let record = &mut self.supply.slot_mut(id).sent;
         (record.first_byte_ns, record.last_byte_ns) = (first_byte, now);
         (record.status, record.retry_after) = (message.status, message.retry_after);
+        record.events = message.events;
         record.id = self
             .options
             .ticket

@@ -9,7 +9,7 @@ use rustix::net::{RecvFlags, recv};
 
 use super::Sender;
 use crate::codec::{DecodeError, Event};
-use crate::connection::{Connection, InFlight, Phase, UNSCHEDULED};
+use crate::connection::{InFlight, Phase, UNSCHEDULED};
 use crate::endpoint::is_self_connected;
 use crate::options::Options;
 use crate::sent::Failure;
@@ -21,8 +21,6 @@ use crate::tls::handshake::Handshakes;
 const RACE: u64 = 100_000_000;
 /// Keep-alive timeouts are a second or more; the client sees a little less.
 const KEEP_ALIVE: u64 = 900_000_000;
-/// How long a reset may take to follow a close.
-const RESET_DELAY: u64 = 250_000_000;
 
 impl Sender<'_> {
     /// Opens a connection for `id`, as `Pool::choose` allowed.
@@ -144,6 +142,11 @@ impl Sender<'_> {
                 Ok(length) => {
                     let sent = &mut self.supply.slot_mut(id).sent.bytes_sent;
                     *sent = sent.saturating_add(length);
+                    if let Supply::Scripted(scripted) = &self.supply
+                        && let Some(end) = scripted.script.stream_end(id)
+                    {
+                        connection.end_stream_at(end);
+                    }
                 }
                 Err(reason) => {
                     connection.in_flight.pop_back();
@@ -238,6 +241,7 @@ impl Sender<'_> {
         let mut result = Ok(());
         if let (Some(codec), false) = (&mut connection.codec, input.is_empty()) {
             connection.last_read = now;
+            self.decoded.now = now;
             result = codec.decode(input, &mut self.decoded, &mut connection.out);
             if connection.in_flight.is_empty() && codec.capacity() == 0 {
                 // A server that rejects logins must not be flooded with spare connections.
@@ -265,6 +269,7 @@ impl Sender<'_> {
             };
             let first_byte = *connection.in_flight[index].first_byte.get_or_insert(now);
             if event == Event::Partial {
+                connection.in_flight[index].heard = now;
                 continue;
             }
             connection.in_flight.remove(index);
@@ -346,7 +351,7 @@ impl Sender<'_> {
     }
 
     /// Handles a lost connection; its requests are retried if the policy allows.
-    fn lose(&mut self, slot: u32, failure: Failure) {
+    pub(super) fn lose(&mut self, slot: u32, failure: Failure) {
         let is_unread = self.pool.slots[slot as usize].was_closed_before();
         self.disconnect(slot, is_unread, failure);
     }
@@ -356,7 +361,8 @@ impl Sender<'_> {
         if let (Failure::Timeout | Failure::Stopped, Some(cancellations)) = (failure, &self.cancellations) {
             self.pool.cancel(slot, cancellations);
         }
-        let connection = self.pool.close(slot);
+        let mut connection = self.pool.close(slot);
+        let mut codec = connection.codec.take();
         for request in connection
             .in_flight
             .iter()
@@ -364,69 +370,17 @@ impl Sender<'_> {
         {
             let is_exposed = connection.has_sent(request) && !(is_unread && connection.is_last_word(request));
             self.supply.slot_mut(request.id).exposed |= is_exposed;
+            let partial = codec
+                .as_mut()
+                .and_then(|codec| codec.take_partial(request.id, self.clock.now()));
+            self.note_partial(request, partial);
+
             match failure {
                 Failure::Stopped => self.give_up(request.id, failure, self.clock.now()),
                 Failure::Refused => self.connect_failed(connection.address, request.id),
                 // A server that closes a new connection is not closing an idle one.
                 Failure::Reset if !is_exposed && request.idled.is_some() => self.resend(request.id),
                 _ => self.attempt_failed(request.id, failure),
-            }
-        }
-    }
-
-    /// Ends attempts that take too long and requests past their deadline.
-    pub(super) fn sweep(&mut self, now: u64) {
-        for slot in 0..self.pool.slots.len() as u32 {
-            let connection = &self.pool.slots[slot as usize];
-            match connection.phase {
-                Phase::Open => self.cancel_expired(slot, now),
-                Phase::HalfClosed(since) if now >= since + RESET_DELAY => self.lose(slot, Failure::Reset),
-                Phase::Connecting
-                    if self.is_timed_out(connection.opened, now)
-                        || self.expired(connection, now).is_some() =>
-                {
-                    // Without a stream, the handshake thread has the socket.
-                    let failure = if connection.stream.is_none() {
-                        Failure::Tls
-                    } else {
-                        Failure::Refused
-                    };
-                    self.lose(slot, failure);
-                }
-                _ => {}
-            }
-        }
-    }
-
-    fn is_timed_out(&self, started: u64, now: u64) -> bool {
-        now >= started.saturating_add(self.options.retry.attempt_timeout.as_nanos() as u64)
-    }
-
-    /// The index of a request in flight whose time is up.
-    fn expired(&self, connection: &Connection, now: u64) -> Option<usize> {
-        connection.in_flight.iter().position(|request| {
-            self.is_timed_out(request.started, now)
-                || (request.id != UNSCHEDULED && now >= self.deadline(request.id))
-        })
-    }
-
-    fn cancel_expired(&mut self, slot: u32, now: u64) {
-        while let Some(index) = self.expired(&self.pool.slots[slot as usize], now) {
-            let connection = &mut self.pool.slots[slot as usize];
-            let request = connection.in_flight[index].clone();
-            if !connection.cancel(request.id) {
-                return self.lose(slot, Failure::Timeout);
-            }
-            connection.in_flight.remove(index);
-            // A connection that was silent all that time may lead nowhere. Its other requests keep their time.
-            connection.is_draining |= connection.last_read < request.started;
-            // A lost connection is reported by an epoll event.
-            let _ = connection.flush();
-            self.pool.update(slot, now);
-            if request.id != UNSCHEDULED {
-                // Even output that is still queued may be sent later.
-                self.supply.slot_mut(request.id).exposed = true;
-                self.attempt_failed(request.id, Failure::Timeout);
             }
         }
     }

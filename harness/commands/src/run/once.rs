@@ -190,7 +190,8 @@ fn describe(entry: &Entry, experiment: &Experiment) -> String {
             .flat_map(|service| &service.loads)
             .flat_map(|spec| spec.samples());
         let value = value.as_f64().unwrap_or_default();
-        let is_duration = samples.any(|sample| sample.name == *name && sample.from.is_duration());
+        let is_duration = tally_history::STREAM_SAMPLES.contains(&(name, true))
+            || samples.any(|sample| sample.name == *name && sample.from.is_duration());
         lines.push(format!(
             "  metric {name} = {}",
             if is_duration {

@@ -3,6 +3,7 @@
 mod flow;
 mod keys;
 mod read;
+mod stream;
 #[cfg(test)]
 mod tests;
 mod values;
@@ -19,6 +20,7 @@ pub use flow::{Block, Branch, Flow, MAX_PASSES, Repeat};
 pub(crate) use keys::ResponseKeys;
 pub(crate) use keys::ScenarioKeys;
 pub(super) use read::{KEYS, OwnKeys, read};
+pub use stream::Stream;
 pub(crate) use values::Addressed;
 
 /// The steps of a load. They have the same indices as its [requests](crate::RequestSpec::requests): setup, login, iteration, teardown.
@@ -55,6 +57,9 @@ pub struct Scenario {
 /// What a step does besides its request.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
+    /// Where its response ends, if that is a stream of events.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stream: Option<Stream>,
     /// Steps of one name are reported together.
     pub name: String,
     /// The variables that are set before the request, in order.

@@ -154,6 +154,8 @@ fn is_measured_by(key: &str, metric: Metric) -> bool {
         M::Responses
         | M::Latency
         | M::FirstByte
+        | M::FirstEvent
+        | M::EventGap
         | M::Goodput
         | M::SuccessRate
         | M::ErrorRate

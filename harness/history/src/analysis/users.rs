@@ -8,7 +8,7 @@ use super::{Analysis, LAST_SECOND, SECOND};
 use crate::contract::Contract;
 use crate::iteration::{Ending, Iteration};
 use crate::metric::{Function, Metric};
-use crate::op::RequestRecord;
+use crate::op::{RequestRecord, STREAM_SAMPLES};
 use crate::row::{End, Row};
 use crate::selection::Selection;
 use crate::summary::{CustomSummary, Group, Quantiles, UserSummary, growing_histogram};
@@ -22,7 +22,7 @@ const MAX_USER: usize = 1 << 22;
 #[derive(Debug, Default)]
 pub(super) struct Users {
     pub(super) rows: Rows,
-    /// The custom metrics of all loads, sorted.
+    /// The custom metrics of all loads, sorted, and then the samples of streams.
     metrics: Vec<(String, bool)>,
     loads: Vec<Activity>,
     /// When the last iteration ended.
@@ -63,6 +63,7 @@ impl Users {
             .collect();
         metrics.sort();
         metrics.dedup();
+        metrics.extend(STREAM_SAMPLES.map(|(name, is_duration)| (name.to_owned(), is_duration)));
         metrics.truncate(ITERATION.into());
         Self {
             rows: Rows::new(directory),
@@ -118,9 +119,11 @@ impl Analysis {
         metric: Metric,
         spans: &[Window],
     ) -> Option<f64> {
-        let tag = metric
-            .as_custom()
-            .map_or(Some(ITERATION), |(name, _)| self.users.tag(name))?;
+        let tag = match metric {
+            Metric::FirstEvent | Metric::EventGap => self.users.tag(&format!("stream.{}", metric.name()))?,
+            _ if let Some((name, _)) = metric.as_custom() => self.users.tag(name)?,
+            _ => ITERATION,
+        };
         let (selected, mut values) = (self.classes.select(selection), Values::default());
         let is_count = metric == Metric::Iterations;
         self.users.rows.scan(spans, |row| {
@@ -199,6 +202,9 @@ impl Analysis {
         let metrics = metrics
             .iter()
             .zip(&self.users.metrics)
+            .filter(|(values, (name, _))| {
+                values.count > 0 || STREAM_SAMPLES.iter().all(|(own, _)| own != name)
+            })
             .map(|(values, (name, is_duration))| CustomSummary {
                 name: name.clone(),
                 is_duration: *is_duration,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
-use tally_clients::Options;
+use tally_clients::{Options, StreamEnd};
 use tally_config::{COUNTERS, Plan, Scenario, Service, Step, Url};
 use tally_request::{
     BoundCheck, Cell, CellType, CookieJar, ParseError, Request, Scope, Template, Values, url_decode,
@@ -49,10 +49,23 @@ impl BoundStep {
     ) -> Result<Self, ParseError> {
         let step = &spec.steps[index];
         let full_name = format!("{name}.{}", step.name);
+
+        let mut request = request.clone();
+        let common = service.headers.iter().filter(|_| origin.is_none());
+        if step.stream.is_some()
+            && !common
+                .chain(&request.headers)
+                .any(|(name, _)| name.eq_ignore_ascii_case("accept"))
+        {
+            request
+                .headers
+                .push(("Accept".to_owned(), Template::literal("text/event-stream")));
+        }
         let prepared = match origin {
-            Some((_, url)) => PreparedRequest::to_origin(request, scope, url)?,
-            None => PreparedRequest::new(request, service, scope, authority)?,
+            Some((_, url)) => PreparedRequest::to_origin(&request, scope, url)?,
+            None => PreparedRequest::new(&request, service, scope, authority)?,
         };
+
         let checks = checks_of(name, spec, index, service).map(|check| (&check.name, &check.that));
         let checks = checks.chain(step.check.iter().map(|check| (&full_name, check)));
         let checks = checks.map(|(name, check)| Ok((name.clone(), check.bind(scope)?)));
@@ -73,6 +86,11 @@ impl BoundStep {
                 requests: vec![prepared],
                 lines: vec![line],
                 has_effect: step.effect.is_some(),
+                stream: step.stream.as_ref().map(|end| StreamEnd {
+                    events: end.events,
+                    last: end.last.as_deref().map(Into::into),
+                    after: end.duration,
+                }),
                 checks: checks.collect::<Result<_, ParseError>>()?,
                 ..BoundLoad::default()
             },

@@ -314,7 +314,7 @@ impl<'a> Steps<'a> {
             .flatten()
         };
         match take() {
-            Ok(samples) => done.samples = samples,
+            Ok(samples) => done.samples.extend(samples),
             Err(_) if has_failed => {}
             Err(_) => {
                 (done.outcome, done.cause, done.unconfirmed) =

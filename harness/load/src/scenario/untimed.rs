@@ -180,6 +180,13 @@ impl Script for Sequence<'_> {
         self.steps.scenario.steps[self.users[user as usize].steps.start].origin
     }
 
+    fn stream_end(&self, user: u32) -> Option<tally_clients::StreamEnd> {
+        self.steps.scenario.steps[self.users[user as usize].steps.start]
+            .load
+            .stream
+            .clone()
+    }
+
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64 {
         if let Some(Walker { session, steps, .. }) =
             self.ready.pop().map(|(_, user)| &mut self.users[user as usize])

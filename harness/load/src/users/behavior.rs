@@ -69,6 +69,11 @@ pub(crate) trait Behavior: Send {
         None
     }
 
+    /// Where the response to the current request of a lane ends, if it is a stream of events.
+    fn stream_end(&self, _user: u32, _lane: usize) -> Option<tally_clients::StreamEnd> {
+        None
+    }
+
     /// Appends the request, which is due now.
     fn write(&mut self, turn: Turn, out: &mut Vec<u8>);
 

@@ -325,6 +325,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
             // The reply to a command is compared as a value, without the quotes of JSON.
             Node::Body if self.is_scalar_reply() => Value::of(self.answer.raw_json()?),
             Node::Body => Value::Text(crate::decode::lossy(self.answer.content()?)),
+            Node::Size if let Some(size) = self.answer.discarded => Value::integer(size),
             Node::Size => Value::integer(self.answer.bytes()?.len()),
             Node::Took => Value::Time(self.answer.took().as_secs_f64()),
             Node::Header(name) => match self.answer.header(name) {

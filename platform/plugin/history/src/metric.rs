@@ -73,6 +73,8 @@ mod tests {
                 Metric::Responses,
                 Metric::Iterations,
                 Metric::IterationDuration,
+                Metric::FirstEvent,
+                Metric::EventGap,
             ]
             .contains(metric);
             assert_eq!(

@@ -3,7 +3,7 @@
 use tally_request::Check;
 
 use super::values::{Addressed, Conditions, Millionths};
-use super::{Effect, Repeat};
+use super::{Effect, Repeat, Stream};
 use crate::diagnose::Diagnostics;
 use crate::document::Node;
 use crate::keys::{CustomKind, Field, Flat, FromValue, Kind, Table};
@@ -116,6 +116,8 @@ keys! {
         tolerate: Option<Millionths>;
         /// Custom metrics, each a number, `duration` or a condition: `metric.hits = "count('$.results')"`. A list takes several samples.
         metric: Vec<Sampled> = Kind::Headers;
+        /// Where a response of server-sent events ends: `{ last = "[DONE]" }`. One that ends earlier is an error.
+        stream: Option<Table<Stream>>;
     }
 }
 

@@ -8,7 +8,7 @@ use std::ops::Range;
 use tally_request::{Check, Request, Template};
 
 use super::keys::{EntryKeys, OnFailure, ResponseKeys, Sampled, ScenarioKeys, Steps, Variable};
-use super::{Addressed, Branch, Capture, Effect, Flow, Scenario, Step, flow};
+use super::{Addressed, Branch, Capture, Effect, Flow, Scenario, Step, flow, stream};
 use crate::diagnose::Diagnostics;
 use crate::document::Node;
 use crate::keys::{Reader, Table};
@@ -21,7 +21,8 @@ use crate::service::variables::{
 };
 
 /// The keys that make a load a scenario.
-pub(crate) const KEYS: [&str; 7] = [
+pub(crate) const KEYS: [&str; 8] = [
+    "stream",
     "steps",
     "login",
     "setup",
@@ -178,7 +179,7 @@ impl Builder<'_> {
                 .push(vec![Branch::plain(start..self.requests.len())]);
         }
         load.no_effect(
-            &[&["request"][..], &BODIES].concat(),
+            &[&["request", "stream"][..], &BODIES].concat(),
             "beside `steps`",
             "move it into a step",
             self.diagnostics,
@@ -259,12 +260,20 @@ impl Builder<'_> {
     fn judged(&mut self, keys: &ResponseKeys, request: Option<&Addressed>, table: &Reader) -> Step {
         let is_grpc = request.is_some_and(|own| own.request.is_call());
         require_in_conditions(&["check", "capture"], table, &self.known, self.diagnostics);
+        if is_grpc || table.scheme.is_some() {
+            table.refuse(&["stream"], "it only applies to HTTP", self.diagnostics);
+        }
+
         Step {
             check: keys
                 .check
                 .as_ref()
                 .and_then(|all| all.to_check(table, is_grpc, self.diagnostics)),
             metrics: self.metrics(keys, is_grpc, table),
+            stream: keys
+                .stream
+                .as_ref()
+                .map(|table| stream::read(table, self.diagnostics)),
             tolerate: keys.tolerate.map(|share| share.0),
             ..Step::default()
         }

@@ -1,0 +1,115 @@
+//! Ends the requests whose time is up: with a timeout, or as a stream of events that has lasted as long as it should.
+
+use super::Sender;
+use crate::codec::Message;
+use crate::connection::{Connection, InFlight, Phase, UNSCHEDULED};
+use crate::response::Response;
+use crate::sent::Failure;
+use crate::supply::Supply;
+
+/// How long a reset may take to follow a close.
+const RESET_DELAY: u64 = 250_000_000;
+
+impl Sender<'_> {
+    /// Ends attempts that take too long and requests past their deadline.
+    pub(super) fn sweep(&mut self, now: u64) {
+        for slot in 0..self.pool.slots.len() as u32 {
+            let connection = &self.pool.slots[slot as usize];
+            match connection.phase {
+                Phase::Open => self.cancel_expired(slot, now),
+                Phase::HalfClosed(since) if now >= since + RESET_DELAY => self.lose(slot, Failure::Reset),
+                Phase::Connecting
+                    if self.is_timed_out(connection.opened, now)
+                        || self.expired(connection, now).is_some() =>
+                {
+                    // Without a stream, the handshake thread has the socket.
+                    let failure = if connection.stream.is_none() {
+                        Failure::Tls
+                    } else {
+                        Failure::Refused
+                    };
+                    self.lose(slot, failure);
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn is_timed_out(&self, started: u64, now: u64) -> bool {
+        now >= started.saturating_add(self.options.retry.attempt_timeout.as_nanos() as u64)
+    }
+
+    /// The index of a request in flight whose time is up.
+    fn expired(&self, connection: &Connection, now: u64) -> Option<usize> {
+        connection.in_flight.iter().position(|request| {
+            // A stream with a duration of its own times out only by falling silent.
+            if let Some(ends) = request.ends {
+                return now >= ends || self.is_timed_out(request.heard, now);
+            }
+
+            self.is_timed_out(request.started, now)
+                || (request.id != UNSCHEDULED && now >= self.deadline(request.id))
+        })
+    }
+
+    fn cancel_expired(&mut self, slot: u32, now: u64) {
+        while let Some(index) = self.expired(&self.pool.slots[slot as usize], now) {
+            let connection = &mut self.pool.slots[slot as usize];
+            let request = connection.in_flight[index].clone();
+            let partial = connection
+                .codec
+                .as_mut()
+                .and_then(|codec| codec.take_partial(request.id, now));
+            let is_cancelled = connection.cancel(request.id);
+            if !is_cancelled && partial.is_none() {
+                return self.lose(slot, Failure::Timeout);
+            }
+
+            connection.in_flight.remove(index);
+            // A connection that was silent all that time may lead nowhere. Its other requests keep their time.
+            connection.is_draining |= !is_cancelled || connection.last_read < request.started;
+            // A lost connection is reported by an epoll event.
+            let _ = connection.flush();
+            self.pool.update(slot, now);
+
+            if request.id != UNSCHEDULED {
+                self.on_expired(&request, partial, now);
+            }
+        }
+    }
+
+    fn on_expired(&mut self, request: &InFlight, mut partial: Option<(Message, Vec<u8>)>, now: u64) {
+        if request.ends.is_some_and(|ends| now >= ends)
+            && let Some((message, bytes)) = &mut partial
+            && let Some(events) = message.events.as_mut().filter(|events| events.count > 0)
+        {
+            events.has_reached_end = true;
+            return self.on_response(
+                request.id,
+                *message,
+                bytes,
+                request.first_byte.unwrap_or(now),
+                now,
+            );
+        }
+
+        // Even output that is still queued may be sent later.
+        self.supply.slot_mut(request.id).exposed = true;
+        self.note_partial(request, partial);
+        self.attempt_failed(request.id, Failure::Timeout);
+    }
+
+    /// Keeps what had arrived for an attempt that failed.
+    pub(super) fn note_partial(&mut self, request: &InFlight, partial: Option<(Message, Vec<u8>)>) {
+        let Some((message, bytes)) = partial else { return };
+        let sent = &mut self.supply.slot_mut(request.id).sent;
+        sent.first_byte_ns = request.first_byte.unwrap_or(0);
+        sent.events = message.events;
+
+        if let Supply::Scripted(scripted) = &mut self.supply {
+            scripted
+                .script
+                .on_partial(request.id, Response::new(&bytes, &message));
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! What a response of server-sent events adds to the outcome of its request.
+//!
+//! A server that shuts down, or a proxy whose upstream died, may end a stream as if it were complete. Only the file can say where
+//! it should have ended.
+
+use tally_clients::{Exchange, Response, Sent, StreamEnd};
+use tally_history::STREAM_SAMPLES;
+
+use crate::requests::{BoundLoad, BoundLoads};
+
+/// Why a stream with a successful status is no success, if the server ended it early.
+pub(crate) fn cut_short(end: &StreamEnd, Exchange { sent, response }: &Exchange) -> Option<String> {
+    response
+        .as_ref()
+        .filter(|response| (200..300).contains(&response.status()))?;
+    let events = sent.events.filter(|events| !events.has_reached_end)?;
+
+    let expected = match (&end.last, end.events) {
+        (Some(text), _) => format!("one with `{text}`"),
+        (None, Some(count)) => format!("all {count}"),
+        (None, None) => "its time was up".to_owned(),
+    };
+    Some(format!(
+        "the stream ended after {} event(s), before {expected}",
+        events.count
+    ))
+}
+
+/// Why Tally cannot tell whether a response is a complete stream.
+pub(crate) fn doubt(
+    loads: &BoundLoads,
+    load: &BoundLoad,
+    sent: &Sent,
+    response: &Response,
+) -> Option<String> {
+    match (&load.stream, sent.events) {
+        (Some(_), None) if (200..300).contains(&response.status()) => {
+            Some(match response.header("content-encoding") {
+                Some(_) => {
+                    "the events of a compressed response cannot be timed; do not send `accept-encoding`"
+                        .to_owned()
+                }
+                None => "`stream` needs a response of the type `text/event-stream`".to_owned(),
+            })
+        }
+        (None, Some(_))
+            if loads.has_faults
+                && response.header("content-length").is_none()
+                && !load.checks.iter().any(|(_, check)| check.asks_body()) =>
+        {
+            Some(
+                "a fault may have cut this stream short; say where it ends, as in `stream.last = \"[DONE]\"`"
+                    .to_owned(),
+            )
+        }
+        _ => None,
+    }
+}
+
+/// The number of events, and their times if there were any.
+pub(crate) fn samples(sent: &Sent) -> Vec<(String, serde_json::Number)> {
+    let Some(events) = sent.events else {
+        return Vec::new();
+    };
+    let values = [
+        events.count.into(),
+        events.first_ns.saturating_sub(sent.intended_ns),
+        events.longest_gap_ns,
+    ];
+
+    let all = STREAM_SAMPLES.into_iter().zip(values);
+    all.filter(|((_, is_duration), _)| events.count > 0 || !is_duration)
+        .map(|((name, _), value)| (name.to_owned(), value.into()))
+        .collect()
+}
