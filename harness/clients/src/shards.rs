@@ -131,11 +131,16 @@ impl Shards {
     }
 
     /// Reads `MOVED` and `ASK`; none for any other response, and for a node that is not among Tally's.
-    pub(crate) fn redirect(&self, response: &Response) -> Option<Redirect> {
+    pub(crate) fn redirect(&self, response: &Response, from: Option<u16>) -> Option<Redirect> {
         let is_once = error_code(response).filter(|code| ["MOVED", "ASK"].contains(code))? == "ASK";
         let message = text(response)?;
         let (slot, address) = message.split_once(' ')?;
-        let node = self.node_at(address)?;
+        // An address without a host is on the host of the node that replied.
+        let node = match address.rsplit_once(':') {
+            Some(("", port)) => self.node_at(&format!("{}:{port}", self.host_of(from?.into())?))?,
+            _ => self.node_at(address)?,
+        };
+
         if !is_once {
             let slot = self.slots.get(slot.parse::<usize>().ok()?)?;
             slot.store(
@@ -144,6 +149,12 @@ impl Shards {
             );
         }
         Some(Redirect { node, is_once })
+    }
+
+    fn host_of(&self, node: usize) -> Option<String> {
+        let known = self.known();
+        let [direct, _] = known.advertised.get(&known.nodes.get(&node)?.0)?;
+        Some(direct.rsplit_once(':')?.0.to_owned())
     }
 
     fn node_at(&self, address: &str) -> Option<usize> {

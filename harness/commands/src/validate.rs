@@ -160,15 +160,17 @@ fn load_variant(
             if let Some(service) = experiment.service_mut() {
                 service.folder = folder_of(file);
                 with_contents(service, output)?;
-                if let Some(url) = service
+                if let Some(line) = &service.outside_base_path {
+                    output.note_once(&format!(
+                        "a request repeats the path of `url`, so all paths are sent as written, also `{line}`"
+                    ));
+                }
+                if service
                     .url
                     .as_ref()
-                    .filter(|url| url.path != "/" && url.scheme.is_none())
+                    .is_some_and(|url| url.scheme.is_none() && url.path.contains('?'))
                 {
-                    output.note_once(&format!(
-                        "`url` names only the server: `{}` is not put before the paths of requests",
-                        url.path
-                    ));
+                    output.note_once("the query of `url` is not sent: put it into the requests");
                 }
             }
             Ok((text, experiment))

@@ -1,5 +1,6 @@
 //! A user's service: where it is or how it is started, its requests, and the checks of its responses.
 
+mod base_path;
 mod check;
 pub(crate) mod client;
 pub(crate) mod containers;
@@ -58,6 +59,9 @@ pub const COPIES: &str = "files";
 pub struct Service {
     /// The base URL, or that of the first node; none if it is the port of the last program.
     pub url: Option<Url>,
+    /// Its path as written, if that names variables. They may hold a token, and are masked like all that an experiment names.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub url_path: Option<String>,
     /// The workload on Kubernetes, if the service is one; then `url` is given only if requests do not go through its
     /// Service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -106,6 +110,9 @@ pub struct Service {
     /// The directory of the experiment file; paths in the file are relative to it.
     #[serde(skip)]
     pub folder: PathBuf,
+    /// A request that does not get the path of `url`, because another one repeats that.
+    #[serde(skip)]
+    pub outside_base_path: Option<String>,
     /// Hosts other than this machine that may receive load.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,

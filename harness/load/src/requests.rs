@@ -10,7 +10,6 @@ mod steps;
 mod tolerances;
 mod variables;
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -449,8 +448,7 @@ impl BoundLoads {
     pub(crate) fn write_id(&self, n: u64, id: &mut String) {
         let (run, trial) = self.tag.split_at(self.tag.rfind('-').unwrap_or(self.tag.len()));
         id.extend([run, "-"]);
-        // Writing to a string cannot fail.
-        let _ = write!(id, "{n}");
+        id.push_str(itoa::Buffer::new().format(n));
         id.push_str(trial);
     }
 
@@ -501,11 +499,13 @@ impl BoundLoads {
                         .expectations
                         .iter()
                         .any(tally_config::Expectation::counts_iterations));
-            Ok(BoundLoad {
-                name: load.name.clone(),
+            // Users keep cookies, and those that think start one after another.
+let needs_users = matches!(load.pattern, Pattern::Closed { think, .. } if !think.is_zero() || service.syntax().is_none() && !service.is_grpc());
+
+Ok(BoundLoad { name: load.name.clone(),
                 iterations: spec.iterations,
                 records_iterations,
-                has_users: bound.has_users || records_iterations,
+                has_users: bound.has_users || records_iterations || needs_users,
                 ..bound
             })
         });

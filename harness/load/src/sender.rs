@@ -154,7 +154,8 @@ impl Sender<'_> {
         if let Some(model) = self.models.iter().find(|model| model.load == load) {
             return Box::new(ModelUsers::new(model));
         }
-        Box::new(Single(self.loads, load))
+        let users = self.plan.loads[usize::from(load)].pattern.users();
+        Box::new(Single::new(self.loads, load, users.unwrap_or(0)))
     }
 
     fn on_response(&self, requests: &Requests<'_>, exchange: &Exchange) {

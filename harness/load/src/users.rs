@@ -5,6 +5,7 @@
 
 mod behavior;
 mod outbox;
+mod single;
 mod status;
 
 use std::cmp::Reverse;
@@ -22,8 +23,9 @@ use tally_workloads::{Pattern, Stream, next_active};
 use crate::lane::Requests;
 use crate::outcome::Completed;
 use crate::requests::{BoundLoad, RequestPosition};
-pub(crate) use behavior::{Behavior, LANES, Next, Single, Start, Turn};
+pub(crate) use behavior::{Behavior, LANES, Next, Start, Turn};
 use outbox::Outbox;
+pub(crate) use single::Single;
 pub(crate) use status::status;
 
 /// The nanoseconds that an iteration without a request takes at least, so that such iterations cannot occupy the sending thread.

@@ -4,6 +4,7 @@ mod absence;
 mod evaluate;
 mod expected;
 mod parse;
+mod patterns;
 mod placeholders;
 mod vacuity;
 mod value;

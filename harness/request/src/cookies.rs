@@ -73,6 +73,23 @@ impl CookieJar {
         }
     }
 
+    /// Stores all cookies of the response to `request`, and updates those of the `next` request if it is a redirect.
+    pub fn update<'a>(
+        &mut self,
+        headers: impl Iterator<Item = &'a str>,
+        request: &[u8],
+        is_secure: bool,
+        next: Option<&mut Vec<u8>>,
+    ) {
+        let next = next.map(|next| (next, self.clone()));
+        for header in headers {
+            self.store(header, request, is_secure);
+        }
+        if let Some((next, before)) = next {
+            self.refresh(&before, next);
+        }
+    }
+
     /// The values of all cookies.
     pub fn values(&self) -> impl Iterator<Item = &str> {
         self.cookies.iter().map(|cookie| &*cookie.value)

@@ -80,6 +80,9 @@ pub struct Request {
     /// A body that is not text, in place of `body`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub binary: Option<Binary>,
+    /// Whether it was written as a whole URL, so that its path is not relative to the target's. Set only while a file is read.
+    #[serde(skip)]
+    pub is_absolute: bool,
 }
 
 impl Request {
@@ -97,6 +100,7 @@ impl Request {
             parts: Vec::new(),
             body_file: None,
             binary: None,
+            is_absolute: false,
         }
     }
 
@@ -294,6 +298,11 @@ impl Request {
         let within = self.body_is(header("Content-Type").as_deref().filter(|kind| !kind.is_empty()));
         let authorities = [authority.to_owned()].into_iter().chain(header("Host")).collect();
         let has_length = has("Content-Length");
+        let may_be_json = !has("Content-Type")
+            && self
+                .body
+                .as_ref()
+                .is_some_and(|body| body.text().trim_start().starts_with("{{"));
         let call = self.call(scope)?;
         let is_call = call.is_some();
         if is_call && (self.binary.is_some() || !self.parts.is_empty()) {
@@ -304,28 +313,7 @@ impl Request {
                 "write the message as JSON",
             ));
         }
-        let defaults = [
-            ("Host", authority.to_owned(), true),
-            // gRPC's own headers come first (`doc/PROTOCOL-HTTP2.md` of grpc/grpc).
-            (
-                "grpc-timeout",
-                format!("{}m", scope.timeout.as_millis().max(1)),
-                is_call && !scope.timeout.is_zero(),
-            ),
-            ("te", "trailers".to_owned(), is_call),
-            ("Content-Type", "application/grpc".to_owned(), is_call),
-            (
-                "User-Agent",
-                concat!("tally/", env!("CARGO_PKG_VERSION")).to_owned(),
-                true,
-            ),
-            ("Accept", "*/*".to_owned(), !is_call),
-            (
-                "Content-Type",
-                "application/json".to_owned(),
-                self.body.is_some() && within == Within::Json && !is_call,
-            ),
-        ];
+        let defaults = self.default_headers(scope, authority, within);
         let mut head = String::new();
         for (name, value, wanted) in defaults {
             if wanted && !has(name) {
@@ -377,8 +365,41 @@ impl Request {
             message: message.transpose()?,
             call,
             has_length,
+            may_be_json,
             is_secure: false,
         })
+    }
+
+    /// The headers that Tally adds, each with whether this request needs it.
+    fn default_headers(
+        &self,
+        scope: &Scope,
+        authority: &str,
+        within: Within,
+    ) -> [(&'static str, String, bool); 7] {
+        let is_call = self.is_call();
+        [
+            ("Host", authority.to_owned(), true),
+            // gRPC's own headers come first (`doc/PROTOCOL-HTTP2.md` of grpc/grpc).
+            (
+                "grpc-timeout",
+                format!("{}m", scope.timeout.as_millis().max(1)),
+                is_call && !scope.timeout.is_zero(),
+            ),
+            ("te", "trailers".to_owned(), is_call),
+            ("Content-Type", "application/grpc".to_owned(), is_call),
+            (
+                "User-Agent",
+                concat!("tally/", env!("CARGO_PKG_VERSION")).to_owned(),
+                true,
+            ),
+            ("Accept", "*/*".to_owned(), !is_call),
+            (
+                "Content-Type",
+                "application/json".to_owned(),
+                self.body.is_some() && within == Within::Json && !is_call,
+            ),
+        ]
     }
 
     /// What is called, if it is a call.

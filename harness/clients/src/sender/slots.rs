@@ -37,7 +37,7 @@ impl<'a> Sender<'a> {
         let shards = self
             .shards()
             .filter(|_| message.error == Some(CommandError::Definite))?;
-        let redirect = shards.redirect(&Response::new(bytes, message))?;
+        let redirect = shards.redirect(&Response::new(bytes, message), self.supply.slot(id).sent.node)?;
         let hops = self.moved.get(&id).map_or(0, |moved| moved.hops) + 1;
         let at = now + u64::from(hops.saturating_sub(2)) * BACKOFF;
         if hops > MAX_HOPS || at >= self.deadline(id) {

@@ -8,7 +8,7 @@ use crate::service::database_url::{self, Problem, first_url};
 
 /// The scheme that `[target]` chooses. It is looked up first, because it decides how other keys are read.
 ///
-/// Fails if `url` is meant for a database, and does not say which.
+/// Fails if `url` has a placeholder without a value.
 pub(super) fn scheme_of(file: &Reader, schemes: &[Scheme]) -> Result<Option<Scheme>, (Place, Problem)> {
     let Some(Value::Table(target)) = file.node("target").map(|target| &target.value) else {
         return Ok(None);
@@ -35,14 +35,6 @@ pub(super) fn scheme_of(file: &Reader, schemes: &[Scheme]) -> Result<Option<Sche
         return Ok(written.split_once("://").map_or(named, |(name, _)| find(name)));
     }
     let text = database_url::expand(written, &|name| file.environment?(name));
-    let scheme = text.and_then(|text| {
-        let scheme = text.split_once("://").and_then(|(name, _)| find(name));
-        scheme.ok_or_else(|| {
-            (
-                "only a `postgres://` or `redis://` URL may have placeholders".to_owned(),
-                "write the URL out, or give it with `--set target.url=URL`".to_owned(),
-            )
-        })
-    });
-    scheme.map(Some).map_err(|problem| (url.place.clone(), problem))
+    let text = text.map_err(|problem| (url.place.clone(), problem))?;
+    Ok(text.split_once("://").map_or(named, |(name, _)| find(name)))
 }

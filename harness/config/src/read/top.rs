@@ -84,7 +84,19 @@ fn top_level(document: &Document, format: &Format, diagnostics: &mut Diagnostics
             return None;
         }
     };
+
     file.variables = service::variables::declared(&file).into();
+    if file.variables.len() > service::variables::MAX_VARIABLES {
+        let message = format!(
+            "a file has at most {} variables",
+            service::variables::MAX_VARIABLES
+        );
+        diagnostics
+            .at(&file.key_place("load"), "F0205", message)
+            .label("too many")
+            .help("put the values into a file, and name it in `data`");
+        return None;
+    }
     Some(file)
 }
 
@@ -128,6 +140,10 @@ pub(super) fn read(
         &mut places,
         diagnostics,
     );
+    if let Some(service) = &mut service {
+        service.apply_base_path();
+    }
+
     let fault_tables = if is_service && service.is_none() {
         &[]
     } else {

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use tally_request::{Check, Request, Template};
 
 use super::content::Content;
+use super::structured::Structured;
 use super::variables::condition;
 use crate::diagnose::Diagnostics;
 use crate::document::Node;
@@ -79,8 +80,8 @@ keys! {
         request: Option<Request>;
         /// after: the headers of the read-back request.
         headers: Vec<(String, Template)> = Kind::Headers;
-        /// after: the body of the read-back request.
-        body: Option<Template>;
+        /// after: the body of the read-back request. A table or a list is sent as JSON.
+        body: Option<Structured>;
         /// after: counts the stored copies, `count('$.items')`. Zero is a lost write, more than one a duplicate.
         count: Option<Check>;
         /// after: how long to retry reading a missing write before it counts as lost. Default: the drain phase.
@@ -115,7 +116,7 @@ pub(crate) fn read_checks(
             .and_then(|(text, node)| condition(text, node, table, is_grpc, diagnostics));
         let content = Content {
             headers: keys.headers.clone(),
-            body: keys.body.clone().map(super::structured::Structured),
+            body: keys.body.clone(),
             ..Content::default()
         };
         let request = content.complete(keys.request.as_ref(), table, diagnostics);

@@ -7,6 +7,7 @@ use crate::diagnose::Diagnostics;
 use crate::document::{Node, Value};
 use crate::keys::{CustomKind, Field, FromValue, Kind};
 
+#[derive(Clone)]
 pub(crate) struct Structured(pub(super) Template);
 
 impl FromValue for Structured {

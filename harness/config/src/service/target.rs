@@ -31,7 +31,7 @@ choices! {
 keys! {
     pub(crate) struct TargetKeys in "[target]" {
         /// The base URL of the service: `http://127.0.0.1:8080`, `redis://127.0.0.1:6379`, `postgres://127.0.0.1:5432/shop`.
-        /// That of a database may have a login, and may come from the environment: `{{ env.DATABASE_URL }}`.
+        /// It may come from the environment: `{{ env.BASE_URL }}`. Its path precedes those of loads and read-backs. That of a database may have a login.
         /// A list names the nodes of a [cluster that already runs](../guides/running-clusters.md).
         url: Option<Urls>;
         /// The roles and the setup of its nodes.
@@ -167,11 +167,14 @@ pub(crate) fn read_target(
         loads: Vec::new(),
         checks: Vec::new(),
         folder: PathBuf::new(),
+        outside_base_path: None,
+        url_path: None,
         hosts: Vec::new(),
         agent_contexts: Vec::new(),
         agent_image: None,
         agent_pod: keys.workload.0.agent_pod.clone(),
     };
+    service.url_path = written_path(target);
     service.read_containers(&keys.containers.0, file, target, diagnostics);
     if service.has_containers() && service.running.is_empty() {
         return (service, is_grpc);
@@ -184,6 +187,13 @@ pub(crate) fn read_target(
     service.check_topology(target, diagnostics);
     service.check_follow(target, diagnostics);
     (service, is_grpc)
+}
+
+/// See [`Service::url_path`].
+fn written_path(target: &Reader) -> Option<String> {
+    let written = super::database_url::first_url(target.node("url")?).text()?;
+    let (_, path) = written.rsplit("://").next()?.split_once('/')?;
+    (target.scheme.is_none() && path.contains("{{")).then(|| path.to_owned())
 }
 
 fn read_error(target: &Table<TargetKeys>, is_grpc: bool, diagnostics: &mut Diagnostics) -> Option<Check> {

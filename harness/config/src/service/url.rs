@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::database_url::DatabaseUrl;
+use super::database_url::{DatabaseUrl, expand};
 use crate::diagnose::Diagnostics;
 use crate::keys::{Field, FromValue};
 
@@ -116,6 +116,7 @@ impl FromValue for Url {
         let text = field.text(diagnostics)?;
         let text = match DatabaseUrl::of(field.parent).filter(|_| field.name == "url") {
             Some(url) => url.map(|url| url.address),
+            None if text.contains("{{") => expand(text, &|name| field.parent.environment?(name)),
             None => Ok(text.to_owned()),
         };
         let url = text.and_then(|text| {

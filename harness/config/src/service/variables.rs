@@ -19,10 +19,18 @@ pub(super) fn of_models() -> Vec<String> {
 /// that user.
 pub const COUNTERS: [&str; 3] = ["vu", "iteration", "vu_iteration"];
 
+/// The most variables of a file. Checking their uses takes quadratic time.
+pub(crate) const MAX_VARIABLES: usize = 5_000;
+
 /// The variables of all loads.
 pub(crate) fn declared(file: &Reader) -> Vec<String> {
     let (declared, used) = names_in(Vec::from_iter(file.node("load").map(|node| ("load", node))));
-    [declared, used].concat()
+    let mut seen = std::collections::BTreeSet::new();
+    declared
+        .into_iter()
+        .chain(used)
+        .filter(|name| seen.insert(name.clone()))
+        .collect()
 }
 
 /// The [`COUNTERS`] that a load uses, and does not set itself.
@@ -69,7 +77,7 @@ fn names_in<'a>(mut open: Vec<(&'a str, &'a Node)>) -> (Vec<String>, Vec<String>
                         _ if is_data => "",
                         _ => &entry.key,
                     };
-                    if key == "set" && !declared.contains(&entry.key) {
+                    if key == "set" {
                         declared.push(entry.key.clone());
                     }
                     open.push((inner, &entry.node));

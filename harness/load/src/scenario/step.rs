@@ -176,13 +176,7 @@ impl<'a> Steps<'a> {
                 &mut session.other_cookies[origin]
             }
         };
-        let next = next.map(|next| (next, jar.clone()));
-        for cookie in cookies {
-            jar.store(cookie, request, step.request().bound.is_secure);
-        }
-        if let Some((next, before)) = next {
-            jar.refresh(&before, next);
-        }
+        jar.update(cookies, request, step.request().bound.is_secure, next);
     }
 
     /// Calls `with` on the response to the `latest` step. Without one, it sees the status 0 and an empty body.

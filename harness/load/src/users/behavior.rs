@@ -4,9 +4,8 @@ use tally_clients::{Exchange, Response};
 use tally_config::Think;
 use tally_history::{Completion, Ending, Outcome};
 
-use crate::outcome::{Completed, complete};
-use crate::requests::{BoundLoads, RequestPosition};
-use crate::trace::Entry;
+use crate::outcome::Completed;
+use crate::requests::RequestPosition;
 
 /// How many requests a user may have in flight: as many as a browser has connections to one server.
 pub(crate) const LANES: usize = 6;
@@ -112,53 +111,4 @@ pub(crate) trait Behavior: Send {
 
     /// The user's iteration is over, or was cut off.
     fn end(&mut self, _user: u32) {}
-}
-
-/// Each iteration is one request of the ordinary load with this index.
-pub(crate) struct Single<'a>(pub(crate) &'a BoundLoads, pub(crate) u16);
-
-impl Behavior for Single<'_> {
-    fn write(&mut self, turn: Turn, out: &mut Vec<u8>) {
-        self.0.write(turn.which, out);
-    }
-
-    fn observe(
-        &mut self,
-        _: (u32, usize),
-        request: &[u8],
-        response: Option<&Response>,
-        _: Option<&mut Vec<u8>>,
-    ) {
-        if let Some(trace) = &self.0.trace {
-            trace.observe((&self.0.load(self.1).name, 0), request, response);
-        }
-    }
-
-    fn complete(&mut self, Turn { which, .. }: Turn, exchange: &Exchange) -> (Completed, Next) {
-        let (record, captured) = complete(self.0, which, exchange);
-        if let Some(trace) = &self.0.trace {
-            let (load, request) = (self.0.load(which.load), self.0.request(which));
-            self.0.values(which, |values| {
-                let mut entry = self
-                    .0
-                    .masking_row(which, || Entry::of(request, &load.checks, values, exchange));
-                entry
-                    .captures
-                    .extend((!captured.is_empty()).then(|| ("captured".to_owned(), captured.clone())));
-                trace.add(
-                    (&load.name, 0),
-                    entry.ended(&record.done),
-                    load.credentials(values.row),
-                );
-            });
-        }
-        (
-            Completed {
-                which,
-                record,
-                captured,
-            },
-            Next::End(None),
-        )
-    }
 }

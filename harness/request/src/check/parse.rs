@@ -1,6 +1,5 @@
 //! Gives the names and functions of a condition their meaning in a check.
 
-use regex::RegexBuilder;
 use tally_base::Span;
 use tally_condition::{Comparator, Expr, Kind, Quantity};
 
@@ -9,9 +8,6 @@ use crate::error::{ParseError, suggest};
 use crate::number::Number;
 use crate::path::Path;
 use crate::scope::Name;
-
-/// Size limit of a compiled regular expression, in bytes.
-const MAX_PATTERN: usize = 1 << 20;
 
 pub(super) const FUNCTIONS: [&str; 7] = ["header", "json", "jsonpath", "count", "base64", "cookie", "regex"];
 pub(super) const NAMES: [&str; 10] = [
@@ -241,16 +237,7 @@ fn path(expr: &Expr<'_>) -> Result<Path, ParseError> {
 }
 
 fn pattern(expr: &Expr<'_>, of: &str) -> Result<regex::Regex, ParseError> {
-    let built = RegexBuilder::new(string(expr, of, "'^[0-9]+$'")?)
-        .size_limit(MAX_PATTERN)
-        .build();
-    built.map_err(|error| {
-        let why = error.to_string();
-        let why = why
-            .lines()
-            .last()
-            .unwrap_or_default()
-            .trim_start_matches("error: ");
+    super::patterns::compile(string(expr, of, "'^[0-9]+$'")?).map_err(|why| {
         placeholder(
             expr,
             "a regular expression",

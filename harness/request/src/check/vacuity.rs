@@ -175,9 +175,11 @@ fn coded(wanted: &Node<Name>) -> Option<(String, String)> {
 fn compared(left: &Node<Name>, operator: Operator, right: &Node<Name>) -> Option<(String, String)> {
     let same = matches!(operator, Operator::Equal | Operator::Unequal);
     match (left, right) {
+        // 101 is final too: it ends the handshake of a WebSocket.
+        (Node::Status, Node::Number(number)) if same && number.to_f64() == 101.0 => None,
         (Node::Status, Node::Number(number)) if same && !(200.0..600.0).contains(&number.to_f64()) => Some((
             format!("no response has the status {number}"),
-            "a final status is from 200 to 599".into(),
+            "a final status is 101, or from 200 to 599".into(),
         )),
         (Node::Status, Node::Number(number)) if is_beyond(operator, number.to_f64(), 200.0, 599.0) => Some((
             "no response has such a status".into(),

@@ -33,6 +33,8 @@ pub struct BoundRequest {
     /// For a gRPC call: the protobuf message that the body describes.
     pub(super) message: Option<Message>,
     pub(super) has_length: bool,
+    /// It has no `Content-Type`, and only its values show what its body is.
+    pub(super) may_be_json: bool,
     /// Whether it is sent over TLS.
     pub is_secure: bool,
 }
@@ -64,6 +66,12 @@ impl Message {
             )),
         }
     }
+}
+
+fn is_json_document(body: &[u8]) -> bool {
+    str::from_utf8(body).is_ok_and(|text| {
+        text.trim_start().starts_with(['{', '[']) && crate::json::Json::parse(text).is_some()
+    })
 }
 
 /// Help text for a body that does not match the message type.
@@ -211,6 +219,10 @@ impl BoundRequest {
             }
             (None, None) => matches!(self.method.name(), "POST" | "PUT" | "PATCH").then_some(&[][..]),
         };
+
+        if self.may_be_json && content.is_some_and(is_json_document) {
+            text.push_str("Content-Type: application/json\r\n");
+        }
         if let (Some(content), false) = (content, self.has_length) {
             let _ =
                 std::fmt::Write::write_fmt(&mut text, format_args!("Content-Length: {}\r\n", content.len()));

@@ -146,7 +146,10 @@ impl FromValue for Addressed {
         }
         Some(Self {
             origin: Some(origin),
-            request,
+            request: Request {
+                is_absolute: true,
+                ..request
+            },
         })
     }
 }

@@ -1,0 +1,47 @@
+//! Puts the path of the target's URL before those of its requests.
+
+use tally_request::{Request, Template};
+
+use super::Service;
+
+/// Whether its path is relative to the target's URL. A whole URL and a captured one are not.
+fn is_relative(request: &Request) -> bool {
+    !request.is_absolute && !request.is_call() && request.path.text().starts_with('/')
+}
+
+fn begins_with(request: &Request, base: &str) -> bool {
+    let rest = request.path.text().strip_prefix(base);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['/', '?', '{']))
+}
+
+impl Service {
+    /// The path of an HTTP URL, without a final slash.
+    fn base_path(&self) -> &str {
+        let url = self.url.as_ref().filter(|url| url.scheme.is_none());
+        url.and_then(|url| url.path.split('?').next())
+            .unwrap_or_default()
+            .trim_end_matches('/')
+    }
+
+    /// If a load repeats the base path, the file spells its paths out, and they stay as they are.
+    pub(crate) fn apply_base_path(&mut self) {
+        let base = self.base_path().to_owned();
+        let mut requests = self.loads.iter().flat_map(|spec| &spec.requests);
+        let is_repeated = requests.any(|request| is_relative(request) && begins_with(request, &base));
+
+        let requests = self.loads.iter_mut().flat_map(|spec| &mut spec.requests);
+        let read_backs = self
+            .checks
+            .iter_mut()
+            .filter_map(|check| Some(&mut check.after.as_mut()?.request));
+        for request in requests.chain(read_backs) {
+            if is_relative(request) && !begins_with(request, &base) {
+                match Template::parse(&format!("{base}{}", request.path.text())) {
+                    Ok(path) if !is_repeated => request.path = path,
+                    _ => _ = self.outside_base_path.get_or_insert_with(|| request.line()),
+                }
+            }
+            request.is_absolute = false;
+        }
+    }
+}
