@@ -129,9 +129,16 @@ impl Action {
                 CommandOutput::Failure(format!("it has no label `{label}`")),
                 Duration::ZERO,
             )),
-            Call::Command(command) => nodes
-                .exec(node, command, timeout, is_cancelled)
-                .map(|exited| Reply::Exited(exited, begun.elapsed())),
+            Call::Command(command) => {
+                tracing::debug!(
+                    node,
+                    "running {}",
+                    tally_secrets::redact(&tally_secrets::mask(&command.join(" ")))
+                );
+                nodes
+                    .exec(node, command, timeout, is_cancelled)
+                    .map(|exited| Reply::Exited(exited, begun.elapsed()))
+            }
         };
         reply.map_err(Failure::Unknown)
     }

@@ -27,7 +27,7 @@ pub struct Global {
     /// Print results only, and of each experiment one line.
     #[arg(short, long, global = true, help_heading = HEADING)]
     pub quiet: bool,
-    /// Print the whole report instead of one screen, and log more; twice logs everything.
+    /// Print the whole report instead of one screen, and log programs and faults; twice also logs every probe and command.
     #[arg(short, long, global = true, action = ArgAction::Count, help_heading = HEADING)]
     pub verbose: u8,
     /// When to use colour.

@@ -19,6 +19,7 @@ mod init;
 mod latest;
 mod load;
 mod manual;
+mod metrics;
 mod overview;
 pub mod overwrite;
 mod report;

@@ -123,6 +123,9 @@ pub(crate) struct Load {
     /// Keep the data directories of the programs even if the run passes.
     #[arg(long, conflicts_with = "save", requires = "command")]
     pub(crate) keep_data: bool,
+    /// Serve live figures to Prometheus; a port alone is on loopback.
+    #[arg(long, value_name = "[IP:]PORT", value_parser = crate::metrics::address, conflicts_with = "save")]
+    pub(crate) metrics: Option<std::net::SocketAddr>,
     /// The server to start before the load and stop after it: `-- ./my-server --port 8080`.
     #[arg(last = true, value_name = "PROGRAM")]
     pub(crate) command: Vec<String>,
@@ -173,8 +176,14 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
             return exit;
         }
     }
+
+    let metrics = match crate::metrics::serve(args.metrics, output) {
+        Ok(metrics) => metrics,
+        Err(exit) => return exit,
+    };
     let settings = Settings {
         keep_data: args.keep_data,
+        metrics,
         ..Settings::new(&global.runs_dir)
     };
     if args.find_rate {

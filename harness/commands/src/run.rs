@@ -77,6 +77,9 @@ pub struct Run {
     /// Keep the data directories of the programs even if the run passes.
     #[arg(long, conflicts_with = "dry_run")]
     pub(crate) keep_data: bool,
+    /// Serve live figures to Prometheus; a port alone is on loopback.
+    #[arg(long, value_name = "[IP:]PORT", value_parser = crate::metrics::address, conflicts_with = "dry_run")]
+    pub(crate) metrics: Option<std::net::SocketAddr>,
     /// Stop after the first experiment that does not pass.
     #[arg(long)]
     pub(crate) fail_fast: bool,
@@ -148,8 +151,14 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
             return exit.worse(written.unwrap_or(Exit::Pass));
         }
     };
+
+    let metrics = match crate::metrics::serve(args.metrics, output) {
+        Ok(metrics) => metrics,
+        Err(exit) => return exit,
+    };
     let mut settings = Settings {
         keep_data: args.keep_data,
+        metrics,
         agents,
         changes: sets(&overrides),
         ..Settings::new(&global.runs_dir)

@@ -148,11 +148,20 @@ impl<'a> Injection<'a> {
             record.target = fault.set_up()?;
             wait();
             record.requested = Some(self.cx.now());
+            tracing::info!(
+                "fault `{}`: injecting {} into {}",
+                self.name,
+                self.kind,
+                record.target
+            );
             fault.inject()?;
             record.scope = fault.scope();
-            record.effective = Some(fault.confirm_effect()?);
+            let effect = record.effective.insert(fault.confirm_effect()?);
+            tracing::info!("fault `{}` took effect: {}", self.name, effect.evidence);
+
             fault.recover()?;
-            record.healed = Some(fault.confirm_recovery()?);
+            let healed = record.healed.insert(fault.confirm_recovery()?);
+            tracing::info!("fault `{}` has ended: {}", self.name, healed.evidence);
             Ok(())
         };
         let failed = steps().err().map(|FaultError(why)| why);

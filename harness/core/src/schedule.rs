@@ -160,7 +160,7 @@ fn run_one(
     }
     if let Some(problem) = &record.problem {
         let problem = &*tally_secrets::mask(problem);
-        tracing::debug!(fault = record.name, problem, "a fault was not confirmed");
+        tracing::info!(fault = record.name, problem, "a fault was not confirmed");
     }
     record
 }

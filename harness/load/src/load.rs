@@ -10,7 +10,7 @@ use tally_clients::{Endpoint, Limits, Options};
 use tally_config::Share;
 use tally_core::{Context, Silent};
 use tally_history::{Cause, Contract, FINAL_READS, FaultRecord, Line, Timeline};
-use tally_trial::{LaneReport, Load, Trial, TrialError};
+use tally_trial::{Figures, LaneReport, Load, Trial, TrialError};
 
 use crate::agent;
 use crate::client::ServiceClient;
@@ -58,6 +58,7 @@ impl ServiceClient<'_> {
             limits: self.probe.options().limits,
             recorder: Recorder::new(self.trial.writer()?.clone()),
             started: AtomicU64::new(0),
+            contract: self.contract(),
             teardown: OnceLock::new(),
             rivals: OnceLock::new(),
             timeline: Mutex::new(Timeline::new(
@@ -89,6 +90,7 @@ struct ServiceLoad<'a> {
     limits: Limits,
     origins: Vec<Endpoint>,
     recorder: Recorder,
+    contract: Contract,
     /// The requests that this process has started, including those in flight; 0 once the load is sent.
     started: AtomicU64,
     /// The failures of the scenarios' teardown, once that has run.
@@ -266,6 +268,16 @@ impl Load for ServiceLoad<'_> {
         line
     }
 
+    fn figures(&self) -> Figures {
+        let started = self.started.load(Ordering::Relaxed);
+        Figures {
+            users: crate::users::active(self.trial, &self.client.loads),
+            ..self
+                .recorder
+                .figures(self.trial.now(), started, &self.contract.loads)
+        }
+    }
+
     /// Reads back the latest acknowledged writes until the next fault starts or the load is sent. The rate is low because the load
     /// is being measured; everything is read back after the load.
     fn after_fault(&self, ended: &[FaultRecord], sent: &AtomicBool) -> Result<(), TrialError> {
@@ -309,7 +321,13 @@ impl Load for ServiceLoad<'_> {
     fn read_back(&self, faults: &[FaultRecord]) -> Result<(), TrialError> {
         self.client.check_driver()?;
         let trial = self.trial;
-        let progress = |done, all| trial.show_counts(&format!("read back {done} of {all},"), &self.counts());
+        let progress = |done, all| {
+            let figures = Figures {
+                phase: "read-back",
+                ..self.figures()
+            };
+            trial.show_counts(&format!("read back {done} of {all},"), &self.counts(), figures);
+        };
         let read = self.with_reader(faults, &trial.with_grace(GRACE), |reader| {
             self.read_models(&reader, &progress)?;
             reader.read_all(outage_timeout(trial.plan, faults), &progress)

@@ -196,7 +196,19 @@ impl PreparedRequest {
     pub fn fetch(&self, endpoint: &Endpoint, id: &str, timeout: Duration) -> Result<Response, FetchError> {
         let mut bytes = Vec::new();
         self.write(&Values { id, ..Values::NONE }, &mut bytes);
-        fetch(endpoint, &bytes, timeout)
+        let fetched = fetch(endpoint, &bytes, timeout);
+
+        let shown = || tally_secrets::redact(&self.transcript(&Values { id, ..Values::NONE }));
+        match &fetched {
+            Ok(response) => tracing::debug!(
+                "probe `{}`: {}: {}",
+                shown(),
+                endpoint.address,
+                self.protocol.status(response)
+            ),
+            Err(error) => tracing::debug!("probe `{}`: {error}", shown()),
+        }
+        fetched
     }
 
     /// Checks that `response` is a success.

@@ -1,6 +1,7 @@
 //! The rate, latency and errors of the last second, for the progress display.
 
 use tally_history::{Function, Outcome, RequestRecord};
+use tally_trial::LastSecond;
 
 /// The most latencies that are kept per second; at higher rates, every second or fourth one is, and so on.
 const MAX_LATENCIES: usize = 2_048;
@@ -13,7 +14,7 @@ pub(crate) struct Recent {
     failed: u64,
     latencies: Vec<u64>,
     halvings: u32,
-    shown: String,
+    shown: Option<LastSecond>,
 }
 
 impl Recent {
@@ -38,19 +39,37 @@ impl Recent {
         }
     }
 
-    /// `200/s  p95 3.1 ms  errors 0/s  `, updated once a second; empty in the first.
-    pub(crate) fn describe(&mut self, now: u64) -> String {
+    /// Updated once a second; none in the first.
+    pub(crate) fn last_second(&mut self, now: u64) -> Option<LastSecond> {
         let seconds = now.saturating_sub(self.since) as f64 / 1e9;
         if seconds >= 1.0 {
             let last = std::mem::take(self);
-            let p95 = Function::P95
-                .of_values(last.latencies)
-                .map_or_else(|| "-".to_owned(), |nanos| format!("{:.1} ms", nanos / 1e6));
+            let [p50, p95, p99] = [5_000, 9_500, 9_900]
+                .map(|rank| Some(Function::Percentile(rank).of_values(last.latencies.clone())? / 1e9));
             let [rate, errors] =
                 [last.succeeded + last.failed, last.failed].map(|count| count as f64 / seconds);
-            (self.since, self.shown) = (now, format!("{rate:.0}/s  p95 {p95}  errors {errors:.0}/s  "));
+            self.since = now;
+            self.shown = Some(LastSecond {
+                rate,
+                errors,
+                p50,
+                p95,
+                p99,
+            });
         }
-        self.shown.clone()
+        self.shown
+    }
+
+    /// `200/s  p95 3.1 ms  errors 0/s  `.
+    pub(crate) fn describe(&mut self, now: u64) -> String {
+        let Some(LastSecond {
+            rate, errors, p95, ..
+        }) = self.last_second(now)
+        else {
+            return String::new();
+        };
+        let p95 = p95.map_or_else(|| "-".to_owned(), |seconds| format!("{:.1} ms", seconds * 1e3));
+        format!("{rate:.0}/s  p95 {p95}  errors {errors:.0}/s  ")
     }
 }
 

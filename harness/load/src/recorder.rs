@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 use tally_history::{Cause, Outcome, RequestRecord, Spill};
-use tally_trial::SharedWriter;
+use tally_trial::{Figures, Series, SharedWriter};
 
 use crate::recent::Recent;
 use crate::requests::RequestPosition;
@@ -80,6 +80,8 @@ struct Table {
     /// By load: the first requests with an unknown outcome.
     interrupted: BTreeMap<u16, Vec<RequestPosition>>,
     recent: Recent,
+    /// By load and step.
+    series: BTreeMap<(u16, u16), Series>,
     counts: Counts,
 }
 
@@ -107,9 +109,21 @@ impl Recorder {
             counts.sent += u64::from(done.timing.sent.is_some());
             counts.iterations += u64::from(done.iteration.is_some());
             counts.succeeded += u64::from(done.outcome == Outcome::Ok);
+
+            let series = table
+                .series
+                .entry((record.op.load, record.op.step.unwrap_or(0)))
+                .or_default();
+            if done.outcome == Outcome::Ok {
+                series
+                    .latency
+                    .extend(done.timing.done.map(|end| end.saturating_sub(record.op.intended)));
+            }
             if let Some(cause) = done.cause.filter(|cause| *cause != Cause::Stopped) {
                 *counts.failures.entry(cause).or_default() += 1;
+                *series.errors.entry(cause).or_default() += 1;
             }
+
             if done.needs_read_back {
                 let write = AckedWrite {
                     which,
@@ -176,6 +190,29 @@ impl Recorder {
     /// The rate, latency and errors of the last second.
     pub(crate) fn pace(&self, now: u64) -> String {
         self.with(|table| table.recent.describe(now))
+    }
+
+    /// `started` includes the requests in flight. Steps of one name count together.
+    pub(crate) fn figures(&self, now: u64, started: u64, loads: &[tally_history::LoadContract]) -> Figures {
+        self.with(|table| {
+            let mut series = BTreeMap::<_, Series>::new();
+            for ((load, step), own) in &table.series {
+                let load = &loads[usize::from(*load)];
+                let step = load.steps.get(usize::from(*step)).cloned().unwrap_or_default();
+                series.entry((load.name.clone(), step)).or_default().add(own);
+            }
+
+            let counts = &table.counts;
+            Figures {
+                sent: counts.sent.max(started),
+                ok: counts.succeeded,
+                errors: counts.failures.values().sum(),
+                in_flight: started.saturating_sub(counts.sent),
+                last_second: table.recent.last_second(now),
+                series,
+                ..Figures::default()
+            }
+        })
     }
 
     pub(crate) fn counts(&self) -> Counts {

@@ -26,7 +26,7 @@ use crate::requests::{BoundLoad, RequestPosition};
 pub(crate) use behavior::{Behavior, LANES, Next, Start, Turn};
 use outbox::Outbox;
 pub(crate) use single::Single;
-pub(crate) use status::status;
+pub(crate) use status::{active, status};
 
 /// The nanoseconds that an iteration without a request takes at least, so that such iterations cannot occupy the sending thread.
 const MIN_IDLE: u64 = 1_000_000;

@@ -85,14 +85,18 @@ impl Output {
         let colors = Colors::of_this_process(style.color);
         let level = match style.verbose {
             0 => "warn",
-            1 => "info",
-            _ => "debug",
+            1 => "warn,tally=info",
+            _ => "warn,tally=debug",
         };
         let format = match (style.progress, colors.problems) {
             (ProgressForm::Json, _) => Format::Json,
             (_, true) => Format::Colored,
             (_, false) => Format::Plain,
         };
+        tally_log::mask_with(match format {
+            Format::Json => mask_json,
+            Format::Plain | Format::Colored => |line| sanitize(line, true),
+        });
         tally_log::init(level, format);
         Self {
             json: style.json,

@@ -12,6 +12,8 @@ use super::write_err;
 
 /// Plain lines at most this often within a phase.
 const PERIOD: Duration = Duration::from_secs(5);
+/// The same for figures in JSON.
+const FIGURES_PERIOD: Duration = Duration::from_secs(1);
 
 /// A progress display.
 #[derive(Debug)]
@@ -86,6 +88,23 @@ impl Progress {
         }
         self.last = Some(Instant::now());
         self.line(" ", "tick", text);
+    }
+
+    /// Like [`Progress::tick`]. In JSON it comes every second, with the fields of `figures`.
+    pub fn tick_with(&mut self, text: &str, figures: &impl serde::Serialize) {
+        if self.kind != Kind::Json {
+            return self.tick(text);
+        }
+        if self.last.is_some_and(|last| last.elapsed() < FIGURES_PERIOD) {
+            return;
+        }
+        self.last = Some(Instant::now());
+
+        let mut line = json!(figures);
+        line["event"] = "tick".into();
+        line["seconds"] = self.started.elapsed().as_secs_f64().into();
+        line["text"] = text.into();
+        write_err(&mask_json(&line.to_string()));
     }
 
     /// Reports a notable event.

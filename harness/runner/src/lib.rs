@@ -5,6 +5,7 @@
 pub mod capacity;
 pub mod comparison;
 pub mod hpa_settings;
+pub mod metrics;
 mod registry;
 pub mod run;
 

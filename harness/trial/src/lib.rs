@@ -4,6 +4,7 @@
 //! load, faults and sampling side by side, drains, writes the fault log and cleans up. All of them share one [`Trial`].
 
 mod error;
+mod figures;
 mod host;
 mod lanes;
 mod result;
@@ -13,6 +14,7 @@ mod trial;
 mod writer;
 
 pub use error::TrialError;
+pub use figures::{Figures, LastSecond, Series};
 pub use lanes::{Lane, run_lanes};
 pub use result::{Crash, Ended, Memory, TrialResult, TunnelDelay};
 pub use run::System;

@@ -1,5 +1,6 @@
 //! The trial loop.
 
+use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
@@ -12,6 +13,7 @@ use tally_core::Context as _;
 use tally_history::{FaultRecord, LOST_AGENTS, Sample, TrialWriter};
 
 use crate::error::TrialError;
+use crate::figures::Figures;
 use crate::host;
 use crate::result::{Ended, Memory, TrialResult};
 use crate::target::{Deployment, Load, Target};
@@ -21,7 +23,9 @@ use crate::writer::SharedWriter;
 #[cfg(test)]
 mod tests;
 
-/// How often the status line is updated and the deployment is maintained.
+/// The status is updated on every fifth poll.
+const POLLS_PER_STATUS: u32 = 5;
+/// How often the deployment is maintained.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(200);
 /// How long agents may run beyond the phases of the plan: for their start, and for the drain.
@@ -134,7 +138,7 @@ struct Running<'a> {
     load: &'a dyn Load,
     agents: Option<&'a AgentGroup>,
     /// The names of the faults that have ended.
-    ended: Mutex<Vec<String>>,
+    ended: Mutex<BTreeSet<String>>,
 }
 
 /// Sets a flag when dropped, so that threads which wait for it also end after an error or a panic.
@@ -249,18 +253,18 @@ impl Running<'_> {
     }
 
     /// Runs `work` on another thread, while this one shows the status and maintains the deployment.
-    fn phase<T: Send>(&self, name: &str, work: impl FnOnce() -> T + Send) -> Result<T, TrialError> {
+    fn phase<T: Send>(&self, name: &'static str, work: impl FnOnce() -> T + Send) -> Result<T, TrialError> {
         let (working, done) = sync_channel::<()>(0);
         std::thread::scope(|scope| {
             let thread = scope.spawn(move || {
                 let _working = working;
                 work()
             });
+            let mut polls = (0..POLLS_PER_STATUS).cycle();
             while done.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                self.trial.show_counts(
-                    name,
-                    &[self.active_faults(), self.load.pace(), self.load.counts()].concat(),
-                );
+                if polls.next() == Some(0) {
+                    self.show_status(name);
+                }
                 if !self.trial.runner.is_exiting() {
                     self.deployment.maintain();
                 }
@@ -269,24 +273,37 @@ impl Running<'_> {
         })
     }
 
-    /// `[fault: crash]  `; empty if none is active.
-    fn active_faults(&self) -> String {
-        let (now, ended) = (
-            self.trial.now(),
-            self.ended.lock().unwrap_or_else(PoisonError::into_inner),
+    fn show_status(&self, phase: &'static str) {
+        let faults = self.active_faults();
+        let mut line = self.load.pace() + &self.load.counts();
+        if !faults.is_empty() {
+            line = format!("[fault: {}]  {line}", faults.join(", "));
+        }
+        self.trial.show_counts(
+            phase,
+            &line,
+            Figures {
+                phase,
+                faults,
+                ..self.load.figures()
+            },
         );
+    }
+
+    fn active_faults(&self) -> Vec<String> {
+        if self.trial.is_cancelled() {
+            return Vec::new();
+        }
+
+        let now = self.trial.now();
+        let ended = self.ended.lock().unwrap_or_else(PoisonError::into_inner);
         let active = self
             .trial
             .plan
             .faults
             .iter()
             .filter(|fault| fault.start <= now && !ended.contains(&fault.name));
-        let names: Vec<&str> = active.map(|fault| fault.name.as_str()).collect();
-        if names.is_empty() || self.trial.is_cancelled() {
-            String::new()
-        } else {
-            format!("[fault: {}]  ", names.join(", "))
-        }
+        active.map(|fault| fault.name.clone()).collect()
     }
 
     /// Injects the faults, and sends each to `on_fault` when it has ended.
@@ -303,7 +320,7 @@ impl Running<'_> {
             self.ended
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
-                .push(fault.name.clone());
+                .insert(fault.name.clone());
             // The receiver may have failed; that is reported at the end.
             let _ = on_fault.send(fault.clone());
         })

@@ -9,6 +9,7 @@ use tally_core::Capabilities;
 use tally_history::{FaultRecord, Sample};
 
 use crate::error::TrialError;
+use crate::figures::Figures;
 use crate::result::{Crash, Memory, TunnelDelay};
 use crate::trial::Trial;
 
@@ -171,6 +172,11 @@ pub trait Load: Sync {
 
     /// The counts for the status line.
     fn counts(&self) -> String;
+
+    /// The same as numbers. The trial adds what is not about requests.
+    fn figures(&self) -> Figures {
+        Figures::default()
+    }
 
     /// Called after each fault with all that have ended, on its own thread. Must return soon after `sent` is set.
     fn after_fault(&self, _ended: &[FaultRecord], _sent: &AtomicBool) -> Result<(), TrialError> {

@@ -13,6 +13,7 @@ use tally_history::{FaultRecord, RunWriter, TrialWriter};
 use tally_output::Progress;
 
 use crate::error::TrialError;
+use crate::figures::Figures;
 use crate::writer::SharedWriter;
 
 /// The runner of an experiment, as a trial sees it. It shows progress, and may cancel the trial.
@@ -36,6 +37,9 @@ pub trait Runner: Sync {
     fn agent_hosts(&self, _trial: &Trial<'_>, _count: u32, _limit: Duration) -> Result<AgentHosts, String> {
         Err("this command starts no agents".to_owned())
     }
+    /// Gets the current figures, several times a second.
+    fn on_figures(&self, _figures: Figures) {}
+
     /// Calls `show` once with exclusive access to the progress display.
     fn with_progress(&self, show: &mut dyn FnMut(&mut Progress));
 }
@@ -141,9 +145,20 @@ impl<'a> Trial<'a> {
         Silent(|| self.now(), is_over)
     }
 
-    /// Shows the status line: the phase, the time, and the load's counts.
-    pub fn show_counts(&self, phase: &str, counts: &str) {
-        self.status(&format!("{phase} {:.0} s  {counts}", self.now() as f64 / 1e9));
+    /// Shows the status line, with the time between `doing` and the load's `counts`, and publishes the figures.
+    pub fn show_counts(&self, doing: &str, counts: &str, figures: Figures) {
+        let elapsed = self.now() as f64 / 1e9;
+        let figures = Figures {
+            experiment: self.experiment.name.clone(),
+            trial: self.number,
+            elapsed,
+            ..figures
+        };
+
+        let text = format!("{doing} {elapsed:.0} s  {counts}");
+        self.runner
+            .with_progress(&mut |progress| progress.tick_with(&text, &figures));
+        self.runner.on_figures(figures);
     }
 
     /// The run's id in a form that can be embedded in other names.

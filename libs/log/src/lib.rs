@@ -4,7 +4,7 @@ mod rotating;
 
 use std::io::{Result, Write};
 use std::path::PathBuf;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, OnceLock, PoisonError};
 
 use tracing_subscriber::EnvFilter;
 
@@ -12,6 +12,8 @@ pub use rotating::{LOG_BYTES, RotatingFile};
 
 /// The log file of this process and the prefix of its lines; none for standard error.
 static FILE: Mutex<Option<(RotatingFile, String)>> = Mutex::new(None);
+
+static MASK: OnceLock<fn(&str) -> String> = OnceLock::new();
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +41,11 @@ pub fn init(default_filter: &str, format: Format) {
     };
 }
 
+/// Passes every line through `mask`, which removes secrets. Only the first call has an effect.
+pub fn mask_with(mask: fn(&str) -> String) {
+    MASK.get_or_init(|| mask);
+}
+
 /// Redirects the log of this process to the rotating file at `path`, and starts each line with `prefix`.
 pub fn redirect(path: PathBuf, prefix: &str) {
     let file = RotatingFile::new(path, LOG_BYTES);
@@ -50,9 +57,11 @@ struct Writer;
 
 impl Write for Writer {
     fn write(&mut self, line: &[u8]) -> Result<usize> {
+        let masked = MASK.get().map(|mask| mask(&String::from_utf8_lossy(line)));
+        let shown = masked.as_ref().map_or(line, String::as_bytes);
         let _lost = match &mut *FILE.lock().unwrap_or_else(PoisonError::into_inner) {
-            Some((file, prefix)) => file.append(&[prefix.as_bytes(), line].concat()),
-            None => std::io::stderr().write_all(line),
+            Some((file, prefix)) => file.append(&[prefix.as_bytes(), shown].concat()),
+            None => std::io::stderr().write_all(shown),
         };
         Ok(line.len())
     }

@@ -30,7 +30,8 @@ pub struct Distribution {
 }
 
 impl Distribution {
-    fn empty() -> Self {
+    /// With all its buckets, and no time in them.
+    pub fn empty() -> Self {
         let bounds = BOUNDS.into_iter().chain([u64::MAX]);
         Self {
             buckets: bounds.map(|bound| (bound, 0)).collect(),
@@ -38,7 +39,8 @@ impl Distribution {
         }
     }
 
-    fn extend(&mut self, times: impl IntoIterator<Item = u64>) {
+    /// Counts times, in nanoseconds.
+    pub fn extend(&mut self, times: impl IntoIterator<Item = u64>) {
         for time in times {
             self.count += 1;
             self.sum += u128::from(time);

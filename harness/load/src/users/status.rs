@@ -9,9 +9,9 @@ use tally_workloads::{Pattern, next_active};
 
 use crate::requests::{BoundLoad, BoundLoads};
 
-/// `users 50  iterations 120 of 500  `, as far as the loads have them.
-pub(crate) fn status(trial: &Trial<'_>, loads: &BoundLoads, iterations: u64) -> String {
-    let (all, now) = (|| loads.loads.iter().zip(&trial.plan.loads), trial.now());
+/// How many users are active; none if no load has any.
+pub(crate) fn active(trial: &Trial<'_>, loads: &BoundLoads) -> Option<u32> {
+    let now = trial.now();
     // Agents do not report their users, so the plan stands in.
     let active = |(load, planned): (&BoundLoad, &PlannedLoad)| match &planned.pattern {
         _ if load.records_iterations && trial.agents.is_none() => {
@@ -31,9 +31,25 @@ pub(crate) fn status(trial: &Trial<'_>, loads: &BoundLoads, iterations: u64) -> 
         }
         pattern => pattern.users(),
     };
-    let users = all().filter_map(active).reduce(u32::saturating_add);
+    loads
+        .loads
+        .iter()
+        .zip(&trial.plan.loads)
+        .filter_map(active)
+        .reduce(u32::saturating_add)
+}
+
+/// `users 50  iterations 120 of 500  `, as far as the loads have them.
+pub(crate) fn status(trial: &Trial<'_>, loads: &BoundLoads, iterations: u64) -> String {
+    let users = active(trial, loads);
     let mut line = users.map(|count| format!("users {count}  ")).unwrap_or_default();
-    let counted = || all().filter(|(load, _)| load.records_iterations);
+    let counted = || {
+        loads
+            .loads
+            .iter()
+            .zip(&trial.plan.loads)
+            .filter(|(load, _)| load.records_iterations)
+    };
     if counted().next().is_some() {
         let planned: Option<u64> = counted()
             .map(|(load, planned)| load.iterations.count(&planned.pattern))

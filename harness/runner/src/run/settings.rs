@@ -19,6 +19,8 @@ pub struct Settings {
     pub changes: Vec<String>,
     /// Keep the programs' data directories even after a pass.
     pub keep_data: bool,
+    /// Serves the figures of the running trial.
+    pub metrics: Option<crate::metrics::Exporter>,
     /// The load agents; none if this process sends.
     pub agents: Option<Agents>,
     /// Launches the experiments of a plug-in.
@@ -35,6 +37,7 @@ impl Settings {
                 .collect(),
             changes: Vec::new(),
             keep_data: false,
+            metrics: None,
             agents: None,
             plugin: None,
         }

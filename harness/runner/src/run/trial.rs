@@ -39,6 +39,7 @@ impl TrialRun<'_> {
             interrupt: self.interrupt,
             watch: &watch,
             progress: Mutex::new(progress),
+            metrics: self.settings.metrics.as_ref(),
         };
         let launch = Launch {
             experiment: self.experiment,
@@ -125,6 +126,7 @@ struct Hooks<'a> {
     interrupt: Interrupt,
     watch: &'a Watch<'a>,
     progress: Mutex<&'a mut Progress>,
+    metrics: Option<&'a crate::metrics::Exporter>,
 }
 
 impl Runner for Hooks<'_> {
@@ -158,6 +160,12 @@ impl Runner for Hooks<'_> {
     fn agent_hosts(&self, trial: &Trial<'_>, count: u32, limit: Duration) -> Result<AgentHosts, String> {
         let service = trial.experiment.service().ok_or("no service is tested")?;
         tally_kubernetes_target::start_agents(service, count, limit, trial)
+    }
+
+    fn on_figures(&self, figures: tally_trial::Figures) {
+        if let Some(metrics) = self.metrics {
+            metrics.publish(figures);
+        }
     }
 
     fn with_progress(&self, act: &mut dyn FnMut(&mut Progress)) {

@@ -33,6 +33,13 @@ pub(crate) fn run_with_input(
     input: Vec<u8>,
     is_over: &dyn Fn() -> bool,
 ) -> Result<Output, String> {
+    let arguments: Vec<_> = command.get_args().map(std::ffi::OsStr::to_string_lossy).collect();
+    tracing::debug!(
+        "running {} {}",
+        command.get_program().display(),
+        tally_secrets::redact(&tally_secrets::mask(&arguments.join(" ")))
+    );
+
     communicate(command, input, is_over)
         .map_err(|error| format!("`{}`: {error}", command.get_program().display()))
 }

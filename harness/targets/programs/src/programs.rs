@@ -133,6 +133,12 @@ impl Programs {
         let logs = logs.canonicalize().map_err(trouble)?;
         for ((program, command), label) in programs.iter().zip(commands).zip(labels) {
             let log = logs.join(format!("{label}.log"));
+            tracing::info!(
+                "starting `{label}`: {}",
+                tally_secrets::redact(&tally_secrets::mask(&program.command.join(" ")))
+            );
+            tracing::debug!("`{label}` logs to {}", log.display());
+
             let config = Config {
                 command,
                 data: program.data.clone().map(Into::into),
@@ -458,9 +464,15 @@ fn labels(programs: &[Program]) -> Result<Vec<String>, StartError> {
 fn listen(mut child: Child, program: &Program, index: usize, shared: &Arc<Shared>) -> JoinHandle<()> {
     let shared = Arc::clone(shared);
     let mount = program.data.clone().filter(|_| program.breakable_disk);
+    let name = program.name.clone();
     std::thread::spawn(move || {
         for event in child::messages::<Event>(&mut child) {
-            shared.views()[index].on_event(event);
+            let view = &mut shared.views()[index];
+            let before = view.phase;
+            view.on_event(event);
+            if view.phase != before {
+                tracing::debug!(pid = view.process, "`{name}` is {:?}", view.phase);
+            }
             shared.changed.notify_all();
         }
         let ended = child.wait();

@@ -138,6 +138,17 @@ impl Load for PlatformLoad<'_> {
         )
     }
 
+    fn figures(&self) -> tally_trial::Figures {
+        let counts = self.recorder.counts();
+        tally_trial::Figures {
+            sent: counts.sent,
+            ok: counts.answered,
+            errors: counts.refused,
+            in_flight: counts.accepted.saturating_sub(counts.answered),
+            ..Default::default()
+        }
+    }
+
     /// Waits until every accepted request is answered, or as long as [`DrainDeadline`] allows.
     fn drain(&self) {
         let (trial, drain) = (self.trial, self.trial.plan.phases.drain);
