@@ -24,6 +24,7 @@ topics=(
   'scenario-cpu 1 tests/zoo/scenario.py cpu "$TALLY"'
   'scenario-memory 1 tests/zoo/scenario.py memory "$TALLY"'
   'soak 1 tests/zoo/scenario.py flat "$TALLY"'
+  'long-runs 22 tests/benchmarks/soak.py "$TALLY"'
   'capacity 2 tests/zoo/capacity.py "$TALLY"'
   'coordinator 1 tests/benchmarks/coordinator.py "$TALLY"'
   'containers 2 tests/benchmarks/containers.py "$TALLY"'

@@ -35,11 +35,13 @@ mod kernel;
 mod kind_setup;
 mod lateness;
 mod lifecycle;
+mod live_figures;
 mod load;
 #[path = "../support/mock_server.rs"]
 mod mock_server;
 mod models;
 mod nodes;
+mod offered_load;
 mod offline;
 mod once;
 mod one_screen;
@@ -65,6 +67,8 @@ mod service;
 #[path = "../support/shop.rs"]
 mod shop;
 mod signals;
+mod soak;
+mod streams;
 mod supervisor;
 mod teardown;
 mod validity;

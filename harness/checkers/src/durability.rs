@@ -491,7 +491,6 @@ mod tests {
                 _ => Found::Unknown,
             };
             reads.push(Read {
-                id: 0,
                 check: 0,
                 node: 0,
                 at: reads.len() as u64,

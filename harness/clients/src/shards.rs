@@ -135,12 +135,7 @@ impl Shards {
         let is_once = error_code(response).filter(|code| ["MOVED", "ASK"].contains(code))? == "ASK";
         let message = text(response)?;
         let (slot, address) = message.split_once(' ')?;
-        // An address without a host is on the host of the node that replied.
-        let node = match address.rsplit_once(':') {
-            Some(("", port)) => self.node_at(&format!("{}:{port}", self.host_of(from?.into())?))?,
-            _ => self.node_at(address)?,
-        };
-
+        let node = self.resolve(address, from)?;
         if !is_once {
             let slot = self.slots.get(slot.parse::<usize>().ok()?)?;
             slot.store(
@@ -151,10 +146,15 @@ impl Shards {
         Some(Redirect { node, is_once })
     }
 
-    fn host_of(&self, node: usize) -> Option<String> {
-        let known = self.known();
-        let [direct, _] = known.advertised.get(&known.nodes.get(&node)?.0)?;
-        Some(direct.rsplit_once(':')?.0.to_owned())
+    /// An address without a host is on the host of the node that it came `from`.
+    fn resolve(&self, address: &str, from: Option<u16>) -> Option<usize> {
+        let Some(("", port)) = address.rsplit_once(':') else {
+            return self.node_at(address);
+        };
+
+        let (id, _) = self.known().nodes.get(&from?.into())?.clone();
+        let [direct, _] = self.known().advertised.get(&id)?.clone();
+        self.node_at(&format!("{}:{port}", direct.rsplit_once(':')?.0))
     }
 
     fn node_at(&self, address: &str) -> Option<usize> {
@@ -242,6 +242,10 @@ mod tests {
             [Some(1), Some(0), None]
         );
         assert_eq!(shards.strangers(), ["10.0.0.3:1"]);
+        assert_eq!(
+            [0, 1].map(|from| shards.resolve(":1", Some(from))),
+            [Some(0), Some(1)]
+        );
         shards.learn(0, "b 10.0.0.2:1@2 myself,master - 0 0 3 connected 0-12182");
         shards.learn(1, deposed);
         assert_eq!(shards.owner(&request("GET foo")), Some(0));

@@ -32,7 +32,7 @@ pub(crate) const CODES: &[(&str, &str)] = &[
     ("F0601", "A fault starts or ends outside the measure phase. `at` counts from the start of that phase, so changing the warm-up does not move faults."),
     ("F0602", "Two faults overlap on the same victim. Their effects and recoveries could not be told apart."),
     ("F0604", "A burst or a stage is outside the measure phase."),
-    ("F0605", "A trial has more than 5,000,000 requests, or a fault is repeated more than 100 times."),
+    ("F0605", "A trial has more than 500,000,000 requests (5,000,000 on the platform), or a fault is repeated more than 100 times."),
     ("F0701", "The target has nothing that this fault could affect, such as a leader with `protocol = \"none\"`."),
     ("F0801", "There are too few trials for a confidence interval. With n trials, an order-statistic interval of the median covers 1 - 2/2^n, which reaches 95 % at n = 6."),
     ("F0802", "There are too few requests for this percentile: the p99 of 50 requests is only their maximum."),

@@ -72,7 +72,9 @@ pub use service::client::{Client, DRIVER_PORT_VARIABLE};
 pub use service::containers::{API_SERVER, Compose, node_name};
 pub use service::model::{ModelSpec, OperationSpec, has_placeholder};
 pub use service::program::{PortName, PortNames};
-pub use service::{Block, Branch, COUNTERS, Capture, Effect, Flow, MAX_PASSES, Repeat, Scenario, Step};
+pub use service::{
+    Block, Branch, COUNTERS, Capture, Effect, Flow, MAX_PASSES, Repeat, Scenario, Step, Stream,
+};
 pub use service::{
     COPIES, CommandLine, Connection, Data, LOAD, Managed, NEEDS_TARGET, Program, Proto, ReadBack, Register,
     RequestSpec, RowOrder, Runtime, Service, ServiceCheck, Url, Workload, WorkloadKind, WorkloadName,

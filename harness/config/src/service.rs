@@ -41,7 +41,7 @@ pub(crate) use request::RequestKeys;
 pub use request::{CommandLine, Data, Register, RequestSpec, RowOrder};
 pub use route::{LOAD, Link, LinkMode, Topology};
 pub use runtime::{Managed, Runtime};
-pub use scenario::{Block, Branch, Capture, Effect, Flow, MAX_PASSES, Repeat, Scenario, Step};
+pub use scenario::{Block, Branch, Capture, Effect, Flow, MAX_PASSES, Repeat, Scenario, Step, Stream};
 pub(crate) use target::{TargetKeys, read_target};
 pub use url::Url;
 pub use variables::COUNTERS;
@@ -155,7 +155,7 @@ keys! {
         /// How many redirects to follow on the same server. With 0, the redirect itself is the response.
         #[serde(default)]
         redirects: u8 = Kind::integer(0, 50), default 0;
-        /// The size limit of a response: headers and body, as sent.
+        /// How much of a response is kept: headers and body, as sent. A larger HTTP body is counted, but checks cannot read it.
         #[serde(rename = "max_answer", default = "max_response")]
         max_response: u64 = Kind::size(1 << 10, 1 << 30), default "1MiB", alias "max_answer";
     }

@@ -169,7 +169,7 @@ impl Codec for Http2 {
                     return true;
                 }
                 Poll::Ready(Ok(())) => {
-                    decoded.message(stream.id, &stream.incoming.bytes, stream.incoming.finish())
+                    decoded.message(stream.id, &stream.incoming.bytes, stream.incoming.finish());
                 }
                 Poll::Ready(Err(event)) => decoded.event(stream.id, event),
             }

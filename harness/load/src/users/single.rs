@@ -54,7 +54,7 @@ impl Behavior for Single<'_> {
         self.loads.values(turn.which, |values| {
             self.loads
                 .request(turn.which)
-                .write(&Values { cookies, ..*values }, out)
+                .write(&Values { cookies, ..*values }, out);
         });
     }
 

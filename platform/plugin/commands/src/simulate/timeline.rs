@@ -35,7 +35,7 @@ pub(super) fn timeline(plan: &Arc<Plan>, tag: &str) -> Timeline {
 }
 
 /// The first request number of a closed load.
-const fn first_request_number(plan: &Plan, index: usize) -> u64 {
+fn first_request_number(plan: &Plan, index: usize) -> u64 {
     plan.schedule.len() as u64 + index as u64 * MAX_CLOSED
 }
 

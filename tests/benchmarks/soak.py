@@ -1,0 +1,88 @@
+#!/usr/bin/env python3
+"""Peak memory and disk space of long runs against Redis, beside the estimates of `--dry-run`. Prints a Markdown table.
+
+A high rate stands in for a long time. Each write sets one bit, so that Redis itself stays small.
+"""
+
+import argparse
+import json
+import os
+import re
+import subprocess
+import tempfile
+import time
+from contextlib import suppress
+from pathlib import Path
+
+HEAD = """version = 1
+name = "soak"
+phases.measure = "{seconds}s"
+safety.max_rate = "1000000/s"
+fault = [{{ name = "freeze", kind = "pause", at = "{period}ms", every = "{period}ms", for = "100ms" }}]
+[target]
+protocol = "redis"
+connections = 64
+timeout = "1m"
+command = ["redis-server", "--bind", "127.0.0.1", "--port", "{{{{ port }}}}", "--save", ""]
+[[load]]
+name = "l"
+rate = "{rate}/s"
+"""
+READ_BACK = "\n[[check]]\nname = 'kept'\nwhen = 'after'\nrequest = 'GETBIT bits {{ n }}'\nthat = 'body == 1'"
+LOADS = {
+    "writes": "request = 'SETBIT bits {{ n }} 1'" + READ_BACK,
+    "scenario": "steps = [{ request = 'SETBIT bits {{ n }} 1', effect = 'write' }]" + READ_BACK,
+    "register": "model = 'register'\nkeys = 64\nread = 'GET {{ key }}'\nwrite = 'SET {{ key }} {{ value }}'",
+}
+
+
+def unnamed_bytes(pid):
+    """The size of a process's temporary files."""
+    total = 0
+    with suppress(OSError):
+        for file in Path(f"/proc/{pid}/fd").iterdir():
+            status = file.stat()
+            total += status.st_size if status.st_nlink == 0 else 0
+    return total
+
+
+def measure(tally, folder):
+    """The verdict, and megabytes of memory, of the record and of temporary files."""
+    command = [tally, "run", "soak.toml", "--quiet"]
+    scratch = 0
+    with subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL) as process:
+        while not (ended := os.wait4(process.pid, os.WNOHANG))[0]:
+            scratch = max(scratch, unnamed_bytes(process.pid))
+            time.sleep(0.2)
+
+    run = (folder / "runs/latest").resolve()
+    record = sum(file.stat().st_size for file in run.rglob("*"))
+    verdict = json.loads((run / "results.json").read_text())["verdict"]
+    return verdict, [size / 1e6 for size in (ended[2].ru_maxrss * 1024, record, scratch)]
+
+
+def main():
+    cases = ["writes:50000:60", "writes:50000:600", "scenario:20000:25", "register:20000:25"]
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("tally", type=lambda path: Path(path).resolve())
+    parser.add_argument("cases", nargs="*", default=cases, help="LOAD:RATE:SECONDS, such as writes:1000:28800")
+    parser.add_argument("--out", type=Path, help="a folder in which the runs stay")
+    args = parser.parse_args()
+
+    print("| load | requests | verdict | memory, MB (estimate) | record | temporary files |\n|---|--:|---|--:|--:|--:|")
+    for case in args.cases:
+        load, rate, seconds = case.split(":")
+        with tempfile.TemporaryDirectory() as name:
+            folder = args.out or Path(name)
+            text = HEAD.format(seconds=seconds, rate=rate, period=int(seconds) * 210) + LOADS[load]
+            (folder / "soak.toml").write_text(text)
+            planned = subprocess.check_output([args.tally, "run", "soak.toml", "--dry-run"], cwd=folder, text=True)
+            verdict, sizes = measure(args.tally, folder)
+
+        estimates = map(int, re.findall(r"(\d+) MB", planned))
+        cells = [f"{size:,.0f} ({estimate:,})" for size, estimate in zip(sizes, estimates, strict=True)]
+        print(f"| {load} | {int(rate) * int(seconds):,} | {verdict} |", " | ".join(cells), "|", flush=True)
+
+
+if __name__ == "__main__":
+    main()

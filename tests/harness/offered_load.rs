@@ -1,0 +1,190 @@
+//! What a server receives is what the file describes, with and without errors.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use super::flow::{UNHURRIED, says};
+use super::mock_server::{HANG_UP, MockServer, response};
+use super::program::{Sandbox, in_turns};
+use super::scenarios::{line, parts, reply, run, targets};
+
+const FORMS: [&str; 2] = ["request = 'GET /a'", "steps = [{ request = 'GET /a' }]"];
+
+#[test]
+fn users_keep_their_pace_and_headers_whatever_the_response() {
+    let replies = [reply(200, ""), reply(500, ""), HANG_UP.to_vec()];
+    for (form, answer) in FORMS
+        .iter()
+        .flat_map(|form| replies.clone().map(|answer| (form, answer)))
+    {
+        let times = Arc::new(Mutex::new(Vec::new()));
+        let seen = Arc::clone(&times);
+        let server = MockServer::on("127.0.0.1:0", move |request| {
+            if parts(request).1 != "/a" || line(request, "x-shop: ") != "7" {
+                return reply(200, "");
+            }
+            seen.lock().unwrap().push(Instant::now());
+            answer.clone()
+        });
+
+        let load = format!("iterations = 4\nthink = '100ms'\nheaders.x-shop = '7'\n{form}");
+        run(&Sandbox::new(), &server, &load, UNHURRIED);
+        let times = times.lock().unwrap();
+        assert_eq!(times.len(), 4, "{form}");
+        assert!(
+            times
+                .windows(2)
+                .all(|pair| pair[1] - pair[0] >= Duration::from_millis(100)),
+            "{form}"
+        );
+    }
+}
+
+#[test]
+fn each_user_starts_at_its_own_time_and_returns_its_own_cookie() {
+    for (form, status) in FORMS.iter().flat_map(|form| [(form, "200 OK"), (form, "500 Oh")]) {
+        let visitors = AtomicU32::new(0);
+        let server = MockServer::on("127.0.0.1:0", move |request| match line(request, "Cookie: ") {
+            "" => response(
+                status,
+                &format!(
+                    "Set-Cookie: v=session-8f3a91c{}\r\n",
+                    visitors.fetch_add(1, Ordering::Relaxed)
+                ),
+                b"",
+            ),
+            cookie => response(status, "", cookie.as_bytes()),
+        });
+        let sandbox = Sandbox::new();
+        run(
+            &sandbox,
+            &server,
+            &format!("users = 3\nthink = '50ms'\n{form}"),
+            &["--set", "phases.measure=2s"],
+        );
+
+        let requests = server.requests();
+        let own = requests.iter().filter(|request| parts(request).1 == "/a");
+        let cookies: Vec<&str> = own.map(|request| line(request, "Cookie: ")).collect();
+        assert_eq!(
+            cookies.iter().filter(|cookie| cookie.is_empty()).count(),
+            3,
+            "{form}"
+        );
+        assert_eq!(BTreeSet::from_iter(cookies).len(), 4, "{form}");
+
+        let mut early = BTreeSet::new();
+        tally_history::read_history(
+            &sandbox.path("runs/latest/trials/0001/history.jsonl.zst"),
+            &[],
+            |line| {
+                assert!(!format!("{line:?}").contains("session-8f3"), "{line:?}");
+                if let tally_history::Line::Request(record) = line
+                    && record.op.intended < 50_000_000
+                {
+                    early.insert(record.op.intended);
+                }
+            },
+        )
+        .unwrap();
+        assert_eq!(early.len(), 3, "{form}");
+    }
+}
+
+#[test]
+fn the_path_of_a_url_from_the_environment_precedes_requests_unless_they_repeat_it() {
+    let cases = [
+        (["/items", "/v20?a=1"], ["/v2/items", "/v2/v20?a=1"]),
+        (["/v2/items", "/login"], ["/v2/items", "/login"]),
+        (["ORIGIN/login", "/items"], ["/login", "/v2/items"]),
+    ];
+    in_turns(cases, |([first, second], sent)| {
+        let server = MockServer::on("127.0.0.1:0", |_| reply(200, ""));
+        let origin = format!("http://{}", server.address);
+        let text = format!(
+            "version = 1\nname = 'x'\nphases.measure = '1m'\ntarget.url = '{{{{ env.BASE_URL }}}}'\n\
+            [[load]]\nname = 'l'\niterations = 1\nsteps = [{{ request = 'GET {first}' }}, {{ request = 'GET {second}' }}]"
+        );
+
+        let sandbox = Sandbox::new();
+        let file = sandbox.write("x.toml", &text.replace("ORIGIN", &origin));
+        let base = format!("{origin}/v2/");
+        sandbox
+            .start_with(&["run", &file], &[("BASE_URL", Path::new(&base))])
+            .wait()
+            .expect_of_run(0);
+        assert_eq!(targets(&server, "/")[1..], sent);
+    });
+}
+
+#[test]
+fn captured_objects_and_tables_are_sent_as_json() {
+    let server = MockServer::on("127.0.0.1:0", |_| {
+        reply(200, r#"{"item": {"size": 3}, "word": "[x"}"#)
+    });
+    let load = r#"iterations = 1
+steps = [{ request = "/a", capture = { item = "json('$.item')", word = "json('$.word')" } },
+  { request = "PUT /item", body = "{{ item }}", effect = "write" }, { request = "PUT /word", body = "{{ word }}" }]
+[[check]]
+name = "kept"
+when = "after"
+request = "POST /search"
+body = { key = "{{ id }}" }
+that = "json('$.item')""#;
+    run(&Sandbox::new(), &server, load, UNHURRIED);
+
+    let requests = server.requests();
+    let kind = |path| {
+        line(
+            requests.iter().find(|request| parts(request).1 == path).unwrap(),
+            "Content-Type: ",
+        )
+    };
+    assert_eq!(
+        ["/item", "/word", "/search"].map(kind),
+        ["application/json", "", "application/json"]
+    );
+}
+
+#[test]
+fn a_large_body_matters_only_to_a_check_that_reads_it() {
+    let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", &vec![b'a'; 1_500_000]));
+    let checked = |check| {
+        run(
+            &Sandbox::new(),
+            &server,
+            &format!("iterations = 2\nrequest = '/'\ncheck = \"{check}\""),
+            UNHURRIED,
+        )
+    };
+    checked("status == 200 && size == 1500000").expect_of_run(0);
+    says(&checked("!(body contains 'a')").expect(3), "max_response");
+}
+
+#[test]
+fn the_status_of_a_websocket_handshake_can_be_checked() {
+    let server = MockServer::on("127.0.0.1:0", |_| response("101 Switching Protocols", "", b""));
+    run(
+        &Sandbox::new(),
+        &server,
+        "iterations = 2\nrequest = '/'\ncheck = 'status == 101'",
+        UNHURRIED,
+    )
+    .expect_of_run(0);
+}
+
+#[test]
+fn too_many_variables_are_refused() {
+    let server = MockServer::on("127.0.0.1:0", |_| reply(200, ""));
+    let set: Vec<String> = (0..5_001).map(|index| format!("set.v{index} = 1")).collect();
+    let done = run(
+        &Sandbox::new(),
+        &server,
+        &format!("iterations = 1\nrequest = '/'\n{}", set.join("\n")),
+        &[],
+    );
+    says(&done.expect(2), "at most 5000 variables");
+}

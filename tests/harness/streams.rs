@@ -1,0 +1,77 @@
+//! Server-sent events. `tests/zoo/streams.py` has real servers, HTTP/2 and faults.
+
+use super::flow::{UNHURRIED, says};
+use super::mock_server::MockServer;
+use super::program::{Done, Sandbox};
+use super::scenarios::{parts, reply, run};
+
+const EVENTS: &str = "data: {\"job\": 7}\n\n: ping\n\nevent: end\ndata: [DONE]\n\n";
+
+/// `/open` falls silent after its events, `/whole` ends, and `/empty` has none.
+fn load(keys: &str, flags: &[&str]) -> Done {
+    let server = MockServer::on("127.0.0.1:0", |request| {
+        let head = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n";
+        let open = format!("{head}{:x}\r\n{EVENTS}\r\n", EVENTS.len());
+        match parts(request).1 {
+            "/empty" => head.into(),
+            "/open" => open.into(),
+            "/whole" => (open + "0\r\n\r\n").into(),
+            path => reply(200, path),
+        }
+    });
+    run(
+        &Sandbox::new(),
+        &server,
+        &format!("iterations = 2\n{keys}"),
+        &[UNHURRIED, flags].concat(),
+    )
+}
+
+#[test]
+fn a_stream_ends_where_the_file_says_and_its_events_are_json() {
+    for (end, count) in [("last = '[DONE]'", 2), ("events = 1", 1), ("for = '1s'", 2)] {
+        let keys = format!(
+            r#"steps = [
+  {{ request = "/open", stream.{end}, check = "count('$') == {count}", capture.job = "json('$[0].data.job')" }},
+  {{ request = "/{{{{ job }}}}", check = "body == '/7'" }}]
+[[expect]]
+that = "success_rate == 100% && max(first_event) < 1m && max(event_gap) < 1m""#
+        );
+        says(
+            &load(&keys, &[]).expect_of_run(0),
+            &format!("2 streams with {} events", 2 * count),
+        );
+    }
+}
+
+#[test]
+fn a_stream_that_does_not_reach_its_end_is_no_success() {
+    for (path, end, why) in [
+        ("/whole", "last = 'bye'", "before one with `bye`"),
+        ("/whole", "events = 3", "before all 3"),
+        ("/whole", "for = '1m'", "before its time was up"),
+        ("/open", "for = '1m'", "timeout"),
+        ("/empty", "for = '100ms'", "timeout"),
+    ] {
+        let done = load(
+            &format!("request = '{path}'\nstream.{end}"),
+            &["--once", "--set", "target.timeout=2s"],
+        );
+        says(&done.expect(1), why);
+    }
+}
+
+#[test]
+fn another_type_of_response_is_not_judged_as_a_stream() {
+    says(
+        &load("request = '/plain'\nstream.events = 1", &[]).expect(3),
+        "text/event-stream",
+    );
+}
+
+#[test]
+fn once_shows_what_had_arrived_by_the_timeout() {
+    let done = load("request = '/open'", &["--once", "--set", "target.timeout=2s"]).expect(1);
+    says(&done, "< data: [DONE]");
+    says(&done, "after 2 event(s)");
+}
