@@ -14,8 +14,10 @@ mod palette;
 mod per_second;
 mod plot;
 mod rate;
+mod readout;
 mod rows;
 mod throughput;
+mod timeline;
 mod violation;
 mod workload;
 
@@ -37,8 +39,10 @@ pub(crate) use per_second::{cpu, errors, latency_by_group, memory, users};
 pub use plot::small_panel;
 use plot::{Plot, Size};
 pub(crate) use rate::{latency_against_rate, rate_curve};
+use readout::{Period, Readout};
 pub use rows::{Row, Rows};
 pub(crate) use throughput::throughput;
+pub(crate) use timeline::timeline;
 pub use violation::Clock;
 pub(crate) use violation::violation;
 pub(crate) use workload::pods;
@@ -51,6 +55,8 @@ use crate::table::Table;
 pub const ROWS: usize = 120;
 /// The most faults drawn behind a chart; more would hide it.
 const BANDS: usize = 24;
+/// The most faults or roles that the pointer names in one panel.
+const PERIODS: usize = 500;
 
 /// A chart, ready for a page.
 #[derive(Debug, Serialize)]
@@ -126,14 +132,33 @@ impl Panel {
             drawings: vec![draw(Size::wide(heights[0]))?, draw(Size::narrow(heights[1]))?],
         })
     }
+
+    /// Adds the clock time and `periods` to what the pointer shows. Too many periods are all left out, since some would mislead.
+    fn annotated(mut self, started: Option<u64>, periods: Vec<Period>) -> Self {
+        if let Some(readout) = self
+            .drawings
+            .iter_mut()
+            .find_map(|drawing| drawing.readout.as_mut())
+        {
+            readout.started = started;
+            if periods.len() <= PERIODS {
+                readout.periods = periods;
+            }
+        }
+        self
+    }
 }
 
 /// The size and the content of an `<svg>` element.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub(crate) struct Drawing {
     pub(crate) width: u32,
     pub(crate) height: u32,
     body: String,
+    /// The left and the right edge of the plot.
+    edges: [i32; 2],
+    /// Only the narrow drawing of a panel has it, for both.
+    readout: Option<Readout>,
 }
 
 /// An entry of a legend.
@@ -171,13 +196,18 @@ pub struct Timeline {
     /// Warm-up and drain, in seconds.
     outside: Vec<(f64, f64)>,
     bands: Vec<Band>,
+    /// The clock time of its start, in nanoseconds since the Unix epoch.
+    started: Option<u64>,
 }
 
 impl Timeline {
     /// The timeline of a trial, up to its last request or sample.
     pub fn of(trial: &TrialReport) -> Self {
         let sampled = trial.samples.last().map_or(0.0, |sample| sample.at as f64 / 1e9);
-        Self::until(Some(trial), sampled.max(trial.summary.seconds.len() as f64))
+        Self {
+            started: trial.started,
+            ..Self::until(Some(trial), sampled.max(trial.summary.seconds.len() as f64))
+        }
     }
 
     fn until(trial: Option<&TrialReport>, end: f64) -> Self {
@@ -191,6 +221,7 @@ impl Timeline {
             });
         let faults = trial.into_iter().flat_map(|trial| &trial.faults).take(BANDS);
         Self {
+            started: None,
             end,
             outside: outside.filter(|(from, to)| to - from > 0.001).collect(),
             bands: faults
@@ -212,7 +243,7 @@ impl Timeline {
         lines: &[Line],
         marks: &[Mark],
     ) -> Result<Panel, Error> {
-        Panel::new(label, heights, |size| {
+        let panel = Panel::new(label, heights, |size| {
             let x = Axis::time(self.end, size.time_ticks());
             Plot {
                 outside: &self.outside,
@@ -221,7 +252,8 @@ impl Timeline {
                 ..Plot::new(size, &x, y, lines)
             }
             .draw()
-        })
+        })?;
+        Ok(panel.annotated(self.started, self.bands.iter().filter_map(Band::period).collect()))
     }
 
     /// A legend of `lines` and of the background.

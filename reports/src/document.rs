@@ -7,6 +7,9 @@ use crate::error::Error;
 use crate::table::{Badge, Table, Text, Tone};
 use crate::unit;
 
+/// The most rows of a [short table](Document::short_table).
+pub(crate) const SHORT_TABLE: usize = 8;
+
 /// How much a format shows. Each level includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Detail {
@@ -40,6 +43,7 @@ pub(crate) enum Block {
     Sparkline(&'static str, Vec<u64>, String),
     Section(Group),
     Fold(Group),
+    View(Group),
 }
 
 #[derive(Debug, Serialize)]
@@ -110,6 +114,15 @@ impl Document {
     pub fn fold(&mut self, heading: impl Into<String>, open: bool, write: impl FnOnce(&mut Self)) {
         let group = self.group(heading.into(), open, 0, write);
         self.blocks.extend(group.map(Block::Fold));
+    }
+
+    /// Blocks that a page shows behind a link of its navigation, and other formats in place. `name` is one word.
+    pub(crate) fn view(&mut self, name: &str, write: impl FnOnce(&mut Self)) {
+        if !self.shows(Detail::Full) {
+            return write(self);
+        }
+        let group = self.group(name.to_owned(), true, 0, write);
+        self.blocks.extend(group.map(Block::View));
     }
 
     fn group(
@@ -207,6 +220,25 @@ impl Document {
         self.blocks
             .extend((!table.rows.is_empty()).then_some(Block::Table(table)));
         self.omitted(more, source);
+    }
+
+    /// A table of which a page shows a few rows and folds the others. Rows with a bad or doubtful result come first.
+    pub(crate) fn short_table(&mut self, mut table: Table, noun: &str) {
+        if !self.shows(Detail::Full) || table.rows.len() <= SHORT_TABLE {
+            return self.table(table);
+        }
+
+        table.rows.sort_by_key(|row| {
+            row.iter()
+                .flat_map(|cell| &cell.badge)
+                .all(|badge| badge.tone == Tone::Good)
+        });
+        // The fold takes some of the room.
+        let rows = table.rows.split_off(SHORT_TABLE - 2);
+        self.table(table.clone());
+        self.fold(format!("{} more {noun}", rows.len()), false, |doc| {
+            doc.table(Table { rows, ..table });
+        });
     }
 
     /// Says that `count` items are only in the file `source`, if there are any.

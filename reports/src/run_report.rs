@@ -10,7 +10,7 @@ use tally_history::{
     TrialValidity, Validity, Window, WorkloadSummary, independent, is_default,
 };
 
-use crate::claim::{Claim, Reason};
+use crate::claim::{Claim, ClaimState, Reason};
 use crate::table::{Text, Tone};
 use crate::unit;
 
@@ -396,7 +396,12 @@ impl TrialReport {
 impl RunReport {
     /// The first of the trials that went worst.
     pub(crate) fn worst_trial(&self) -> Option<&TrialReport> {
-        self.trials.iter().min_by_key(|trial| trial.soundness())
+        self.trials.iter().min_by_key(|trial| {
+            let mut own = self.claims.iter().filter(|claim| claim.trial == trial.number);
+            let has_failed = own.any(|claim| matches!(claim.state, ClaimState::Violated(_)));
+            let [is_safe, is_correct, rest @ ..] = trial.soundness();
+            (is_safe, is_correct, !has_failed, rest)
+        })
     }
 
     /// The trials whose times may be reported: the valid ones; simulated trials with the same seed and plan count once.

@@ -2,6 +2,7 @@
 
 mod aftermath;
 mod breakdown;
+mod checks;
 mod cluster;
 mod comparison;
 mod errors;

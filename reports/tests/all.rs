@@ -23,6 +23,7 @@ mod directory;
 mod fairness;
 mod formats;
 mod junit;
+mod navigation;
 mod opened;
 mod page;
 mod screen;

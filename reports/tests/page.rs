@@ -2,7 +2,7 @@
 
 use serde_json::json;
 use tally_history::{Extra, Validity};
-use tally_reports::{MOST_BYTES, RunReport, sanitize};
+use tally_reports::{ExpectedLatency, MOST_BYTES, RunReport, sanitize};
 
 use crate::render::{html, markdown, text};
 use crate::{markup, synthetic};
@@ -62,6 +62,11 @@ fn poisoned(nasty: &str) -> RunReport {
                 effect.evidence = nasty.to_owned();
             }
         }
+        trial.expected_latency = vec![ExpectedLatency {
+            name: nasty.to_owned(),
+            limits: vec![(nasty.to_owned(), 9)],
+            per_second: vec![7],
+        }];
         for memory in &mut trial.memory {
             memory.label = nasty.to_owned();
         }
@@ -106,11 +111,13 @@ fn the_page_is_well_formed() {
     }
 }
 
-/// Nothing is fetched and nothing runs: no address, no script, no handler, and a policy that would forbid them.
+/// Nothing is fetched and nothing else runs: no address, no other script, no handler, and a policy that would forbid them.
 #[test]
 fn the_page_needs_nothing_from_outside() {
-    let page = html(&synthetic::run(120)).unwrap();
-    assert!(page.contains("content=\"default-src 'none'; style-src 'unsafe-inline'; img-src data:\""));
+    let page = markup::without_script(&html(&synthetic::run(120)).unwrap());
+    assert!(page.contains(
+        "content=\"default-src 'none'; style-src 'unsafe-inline'; img-src data:; script-src 'sha256-"
+    ));
     for outside in [
         "http:",
         "https:",
@@ -134,7 +141,7 @@ fn the_page_needs_nothing_from_outside() {
 fn strings_of_the_run_are_only_text() {
     for nasty in NASTY {
         let report = poisoned(nasty);
-        let page = html(&report).unwrap();
+        let page = markup::without_script(&html(&report).unwrap());
         markup::check(&page).unwrap_or_else(|problem| panic!("{nasty:?}: {problem}"));
         for harm in [
             "<script",

@@ -128,16 +128,22 @@ fn a_page_that_is_no_pass_opens_with_the_evidence() {
     ] {
         assert!(page.contains(part), "{part}");
     }
-    let lanes = page
-        .split("<svg class=\"wide\"")
-        .nth(1)
-        .unwrap()
-        .split("</svg>")
-        .next()
-        .unwrap();
-    assert!(lanes.contains("f-limit"), "the lost writes are not marked");
-    let mut report = synthetic::run(30);
-    assert!(opening(&report).contains("156 ms"));
-    report.verdict = "PASS".into();
-    assert!(!opening(&report).contains("156 ms"));
+    assert!(opening(&synthetic::run(30)).contains("156 ms"));
+
+    let page = html(&unsafe_run(), OPTIONS).unwrap();
+    assert_eq!(page.matches("the status is 404").count(), 1);
+    for chart in ["Timeline", "Nodes over time"] {
+        let figure = page.split_once(&format!("aria-label=\"{chart}\"")).unwrap().1;
+        let drawings = figure
+            .split_once("</figure>")
+            .unwrap()
+            .0
+            .split_once("<desc")
+            .unwrap()
+            .1;
+        assert!(
+            drawings.contains("f-limit"),
+            "{chart} does not mark the lost writes"
+        );
+    }
 }

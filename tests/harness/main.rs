@@ -48,6 +48,7 @@ mod one_screen;
 mod origins;
 mod outages;
 mod overwrite;
+mod page;
 mod planted_secret;
 mod policies;
 #[path = "../support/program.rs"]

@@ -68,6 +68,8 @@ fn a_loss_is_shown_with_its_node_and_its_fault() {
         loss["node"] == "db-1" && loss["faults"][0] == "crash" && loss["count"] == found["lost"],
         "{found}"
     );
+    assert_eq!(found["read_backs"][0]["name"], "kept");
+    assert_eq!(found["read_backs"][0]["failed"], found["lost"]);
     let page = read("report.html");
     assert!(page.contains("<code>kept</code> on <code>db-1</code>") && !page.contains("`kept`"));
     assert!(page.split("<h2").nth(1).unwrap().contains("read-back of 0"));

@@ -10,6 +10,8 @@ use crate::unit;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Scale {
     Linear,
+    /// Linear, in seconds of a trial.
+    Time,
     /// By decimal logarithm; only values above 0 have a place.
     Log,
     /// By the number of nines; values are shares from 0.5 to 0.9999.
@@ -25,6 +27,8 @@ pub struct Axis {
     pub(crate) to: f64,
     /// Places and labels.
     pub(crate) ticks: Vec<(f64, String)>,
+    /// Formats a value for the pointer.
+    pub(super) show: fn(f64) -> String,
 }
 
 /// The shares that the percentile axis names.
@@ -55,7 +59,8 @@ impl Axis {
             _ => format!("{} h", second / 3_600),
         };
         Self {
-            scale: Scale::Linear,
+            scale: Scale::Time,
+            show: elapsed,
             from: 0.0,
             to: end,
             ticks: (0..=(end / step as f64) as u64)
@@ -75,6 +80,7 @@ impl Axis {
         let label = |at: f64| (at, unit::nanos((at * 1e9).round() as u64));
         Self {
             scale: Scale::Linear,
+            show: |seconds| unit::nanos((seconds * 1e9) as u64),
             from: 0.0,
             to: end,
             ticks: (0..=(end / step) as u64)
@@ -96,6 +102,7 @@ impl Axis {
         let steps = (max / step).ceil();
         Self {
             scale: Scale::Linear,
+            show: unit::digits,
             from: 0.0,
             to: steps * step,
             ticks: (0..=steps as u64)
@@ -144,6 +151,7 @@ impl Axis {
         };
         Self {
             scale: Scale::Log,
+            show: |nanos| unit::nanos(nanos as u64),
             from: from.log10(),
             to: to.log10(),
             ticks: all
@@ -159,6 +167,7 @@ impl Axis {
         let count = names.len();
         Self {
             scale: Scale::Linear,
+            show: unit::digits,
             from: -0.5,
             to: count as f64 - 0.5,
             ticks: names
@@ -212,6 +221,7 @@ impl Axis {
         let ticks = below.chain([(0.0, "same".to_owned())]).chain(above).map(label);
         Self {
             scale: Scale::Log,
+            show: unit::digits,
             from: -reach.log10(),
             to: reach.log10(),
             ticks: ticks.collect(),
@@ -223,6 +233,7 @@ impl Axis {
         let place = |share: f64| -(1.0 - share).log10();
         Self {
             scale: Scale::Nines,
+            show: |share| format!("p{}", (share * 1e4).round() / 100.0),
             from: place(0.5),
             to: place(0.9999),
             ticks: SHARES
@@ -236,12 +247,21 @@ impl Axis {
     /// The position of `value`; none if it has none on this scale. Values beyond an end are clamped to it.
     pub(crate) fn place(&self, value: f64) -> Option<f64> {
         let place = match self.scale {
-            Scale::Linear => value,
+            Scale::Linear | Scale::Time => value,
             Scale::Log if value > 0.0 => value.log10(),
             Scale::Nines if value < 1.0 => -(1.0 - value).log10(),
             Scale::Log | Scale::Nines => return None,
         };
         place.is_finite().then(|| place.clamp(self.from, self.to))
+    }
+
+    /// The position of `value`, from 0 at one end to 1 at the other.
+    pub(super) fn fraction(&self, value: f64) -> Option<f64> {
+        Some((self.place(value)? - self.from) / (self.to - self.from))
+    }
+
+    pub(super) fn is_time(&self) -> bool {
+        self.scale == Scale::Time
     }
 
     /// Pads the labels to `width` pixels, so that plots above each other begin at the same place.
@@ -256,6 +276,14 @@ impl Axis {
     pub(crate) fn label_width(&self) -> u32 {
         let widest = self.ticks.iter().map(|(_, label)| label.chars().count()).max();
         widest.unwrap_or(0) as u32 * 7
+    }
+}
+
+/// `12 s`, `7:59:30`.
+fn elapsed(seconds: f64) -> String {
+    match seconds as u64 {
+        seconds @ 0..120 => format!("{seconds} s"),
+        seconds => format!("{}:{:02}:{:02}", seconds / 3_600, seconds / 60 % 60, seconds % 60),
     }
 }
 

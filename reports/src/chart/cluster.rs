@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use tally_history::{ClusterSummary, FaultRecord, RolePeriod};
 
+use super::readout::Period;
 use super::{Axis, Band, Chart, Error, LegendEntry, ROWS, Row, Rows, Style, Timeline};
 use crate::run_report::{Correctness, TrialReport};
 use crate::table::{Layout, Table};
@@ -26,6 +27,7 @@ struct Lanes {
     end: f64,
     rows: Vec<Row>,
     legend: Vec<LegendEntry>,
+    periods: Vec<Period>,
 }
 
 impl Lanes {
@@ -38,6 +40,9 @@ impl Lanes {
         }
         if !meaning.is_empty() && self.legend.iter().all(|entry| entry.text != meaning) {
             self.legend.push(LegendEntry::filled(style, "area", meaning));
+        }
+        if !meaning.is_empty() {
+            self.periods.push((from, to, format!("{lane}: {meaning}")));
         }
         let (step, last) = (self.end / STEPS, self.rows.len() - 1);
         let bars = &mut self.rows[last].bars;
@@ -173,6 +178,7 @@ pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error
         end: time.end,
         rows: Vec::new(),
         legend: Vec::new(),
+        periods: Vec::new(),
     };
     for node in cluster.nodes.iter().take(MAX_LANES) {
         lanes.node(node, cluster, faults);
@@ -230,7 +236,8 @@ pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error
         shaded: None,
         upright: None,
     }
-    .panel("")?;
+    .panel("")?
+    .annotated(time.started, lanes.periods);
     let mut description = "A lane for each node, with its roles, faults and violations, and one for each link that a fault hit.".to_owned();
     if cluster.nodes.len().max(links.len()) > MAX_LANES {
         description += &format!(" The first {MAX_LANES} of each are shown.");

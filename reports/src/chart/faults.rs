@@ -4,6 +4,7 @@ use tally_history::FaultRecord;
 
 use super::LegendEntry;
 use super::palette::Style;
+use super::readout::Period;
 
 /// One fault's window, in seconds.
 #[derive(Clone, Debug)]
@@ -45,6 +46,12 @@ impl Band {
 
     pub(crate) const fn style(&self) -> Style {
         Style::Band(self.pattern)
+    }
+
+    /// When it was active, with its number and name.
+    pub(super) fn period(&self) -> Option<Period> {
+        let (from, to) = self.active?;
+        Some((from, to, format!("{} {}", self.label, self.name)))
     }
 
     /// The position of its label.

@@ -12,6 +12,8 @@ pub struct Line {
     pub(super) points: Vec<Point>,
     /// True if a value holds until the next one.
     pub(super) steps: bool,
+    /// What the pointer calls it; if empty, what the legend calls its style.
+    pub(super) name: String,
 }
 
 impl Line {
@@ -21,6 +23,7 @@ impl Line {
             style,
             points,
             steps: false,
+            name: String::new(),
         }
     }
 
@@ -30,6 +33,14 @@ impl Line {
             style,
             points,
             steps: true,
+            name: String::new(),
+        }
+    }
+
+    pub(super) fn named(self, name: impl Into<String>) -> Self {
+        Self {
+            name: name.into(),
+            ..self
         }
     }
 }

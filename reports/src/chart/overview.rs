@@ -117,6 +117,7 @@ fn load(arms: &[ArmTrials<'_>]) -> Series {
         lines.truncate(1);
         for line in &mut lines {
             line.style = Style::Axis;
+            line.name = "all arms".into();
         }
     }
     Series {

@@ -12,6 +12,7 @@ use super::axis::Axis;
 use super::faults::Band;
 use super::line::{Line, Mark, Point, thin};
 use super::palette::{Style, with_classes};
+use super::readout::Readout;
 use super::{Drawing, Error, Panel};
 
 type Context<'a, 'b> = ChartContext<'a, SVGBackend<'b>, Cartesian2d<Axis, Axis>>;
@@ -100,7 +101,7 @@ impl<'a> Plot<'a> {
     /// Draws it.
     pub(crate) fn draw(&self) -> Result<Drawing, Error> {
         let mut svg = String::new();
-        {
+        let edges = {
             let root =
                 SVGBackend::with_string(&mut svg, (self.size.width, self.size.height)).into_drawing_area();
             let mut chart = ChartBuilder::on(&root)
@@ -117,11 +118,17 @@ impl<'a> Plot<'a> {
             self.above(&mut chart)?;
             self.numbers(&root, &chart)?;
             root.present()?;
-        }
+            chart.plotting_area().get_pixel_range().0
+        };
         Ok(Drawing {
             width: self.size.width,
             height: self.size.height,
             body: with_classes(&svg),
+            edges: [edges.start, edges.end],
+            readout: self
+                .size
+                .is_narrow()
+                .then(|| Readout::new(self.x, self.y, self.lines, self.marks)),
         })
     }
 
@@ -211,7 +218,7 @@ impl<'a> Plot<'a> {
         let dots = self
             .marks
             .iter()
-            .filter(|mark| matches!(mark.style, Style::Series(_)));
+            .filter(|mark| matches!(mark.style, Style::Series(_) | Style::Bound));
         chart.draw_series(
             dots.filter_map(|mark| Some(Circle::new(place(mark)?, 5, mark.style.color().filled()))),
         )?;

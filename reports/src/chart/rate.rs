@@ -105,6 +105,7 @@ fn panel<const N: usize>(
     let mut x = Axis::counts(dots.iter().map(|(rate, _)| *rate).fold(0.0, f64::max));
     // Room for the last label.
     x.to *= 1.03;
+    x.show = |rate| format!("{} requests/s", unit::digits(rate));
     for (_, label) in &mut x.ticks {
         label.push_str("/s");
     }

@@ -9,6 +9,7 @@ use plotters::style::Color;
 use super::axis::Axis;
 use super::palette::{Style, with_classes};
 use super::plot::{font, stroke};
+use super::readout::Readout;
 use super::{Drawing, Error, Panel, Size};
 
 /// Pixels of one row.
@@ -71,7 +72,7 @@ impl Rows<'_> {
         let cut = |row: &Row| truncated(&row.name, NAMES[narrow]);
         let y = Axis::names(self.rows.iter().map(cut));
         let mut svg = String::new();
-        {
+        let edges = {
             let root = SVGBackend::with_string(&mut svg, (size.width, size.height)).into_drawing_area();
             let mut chart = ChartBuilder::on(&root)
                 .margin_top(8)
@@ -123,11 +124,14 @@ impl Rows<'_> {
                 }))?;
             }
             root.present()?;
-        }
+            chart.plotting_area().get_pixel_range().0
+        };
         Ok(Drawing {
             width: size.width,
             height: size.height,
             body: with_classes(&svg),
+            edges: [edges.start, edges.end],
+            readout: (size.is_narrow() && x.is_time()).then(|| Readout::new(x, &y, &[], &[])),
         })
     }
 }

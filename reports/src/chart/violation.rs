@@ -97,6 +97,7 @@ impl Svg {
             width: width as u32,
             height: height as u32,
             body: self.0,
+            ..Drawing::default()
         }
     }
 }

@@ -1,8 +1,10 @@
-//! One self-contained page: no script, nothing fetched, and the same bytes for the same input.
+//! One self-contained page: readable without its script, with nothing fetched, and the same bytes for the same input.
 
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use minijinja::syntax::SyntaxConfig;
 use minijinja::value::Serde;
 use minijinja::{AutoEscape, Environment, UndefinedBehavior, Value, context, escape_formatter};
+use ring::digest::{SHA256, digest};
 
 use super::{Format, Options};
 use crate::arm::Arm;
@@ -29,6 +31,7 @@ pub(super) const FORMAT: Format = Format {
 pub const MOST_BYTES: usize = 2 * 1024 * 1024;
 
 const STYLE: &str = include_str!("../../templates/style.css");
+const SCRIPT: &str = include_str!("../../templates/page.js");
 
 /// The page of a run.
 ///
@@ -54,12 +57,15 @@ pub fn comparison_html(comparison: &Comparison, arms: &[Arm], options: Options<'
 /// # Errors
 /// If a chart cannot be drawn or the page exceeds [`MOST_BYTES`]. Both are bugs, because every part is bounded.
 pub fn to_html(title: &str, write: impl Fn(&mut Document)) -> Result<String, Error> {
+    // The page's policy lets only the script with this hash run.
+    let hash = &BASE64_STANDARD.encode(digest(&SHA256, SCRIPT.as_bytes()));
+
     let mut bytes = 0;
     for halvings in 0..=6 {
         let mut document = Document::build(Detail::Full, halvings, &write);
         document.error.take().map_or(Ok(()), Err)?;
         let blocks = Value::from(Serde(document.blocks()));
-        let values = context! { title, blocks, style => STYLE };
+        let values = context! { title, blocks, hash, style => STYLE, script => SCRIPT };
         let page = fill(include_str!("../../templates/page.html"), values)?;
         bytes = page.len();
         if bytes <= MOST_BYTES {

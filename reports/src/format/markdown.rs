@@ -57,7 +57,7 @@ fn blocks(all: &[Block], level: usize) -> String {
             }
             Block::Table(content) => table(content),
             Block::Image(description, file) => format!("![{description}]({file})\n"),
-            Block::Section(group) | Block::Fold(group) => {
+            Block::Section(group) | Block::Fold(group) | Block::View(group) => {
                 let heading = capitalized(&escape(&group.heading));
                 format!("#{hashes} {heading}\n\n{}", blocks(&group.blocks, level + 1))
             }

@@ -102,7 +102,7 @@ impl Terminal {
                     self.line(2, &group.heading, None);
                     self.blocks(&group.blocks, depth + 1);
                 }
-                Block::Section(group) | Block::Fold(group) => {
+                Block::Section(group) | Block::Fold(group) | Block::View(group) => {
                     self.heading(&group.heading);
                     self.blocks(&group.blocks, usize::from(matches!(block, Block::Section(_))));
                 }

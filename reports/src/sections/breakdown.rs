@@ -6,7 +6,7 @@ use tally_history::{Breakdown, Cause, Group, ProgramUsage, WindowSummary};
 
 use crate::chart::{self, Timeline};
 use crate::document::Detail::{Brief, Full};
-use crate::document::Document;
+use crate::document::{Document, SHORT_TABLE};
 use crate::table::{Layout, Table, Text, Tone, named_row};
 use crate::{phrase, row, unit};
 
@@ -87,7 +87,8 @@ fn counted(mut counts: Vec<(String, u64)>, most: usize) -> String {
     parts.join(", ")
 }
 
-pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, time: &Timeline) {
+/// If `is_featured`, the overview has the table by endpoint already.
+pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, time: &Timeline, is_featured: bool) {
     let Breakdown {
         loads,
         endpoints,
@@ -95,17 +96,18 @@ pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, time: &Timeline)
         ..
     } = breakdown;
     // If every load has one endpoint, one table says it all.
-    let (loads_shown, endpoints) = if endpoints.len() == loads.len() {
-        (endpoints, &[][..])
-    } else {
-        (loads, &endpoints[..])
+    let (loads_shown, endpoints): (&[Group], &[Group]) = match (endpoints.len() == loads.len(), is_featured) {
+        (true, true) => (&[], &[]),
+        (true, false) => (endpoints, &[]),
+        (false, true) => (loads, &[]),
+        (false, false) => (loads, endpoints),
     };
     for (by, groups, series) in [
-        ("load", &loads_shown[..], &loads[..]),
+        ("load", loads_shown, &loads[..]),
         ("endpoint", endpoints, &[]),
         ("node", nodes, nodes),
     ] {
-        if groups.len() < 2 && by != "node" {
+        if groups.len().max(series.len()) < 2 && by != "node" {
             continue;
         }
         doc.section(Brief, format!("by {by}"), |doc| {
@@ -134,11 +136,28 @@ pub(super) fn shortened(name: &str, most: usize) -> String {
     characters.into_iter().collect()
 }
 
-fn table(doc: &mut Document, by: &str, groups: &[Group]) {
+/// The name of a step or, if the file gives it none, its request.
+pub(super) fn step_label(step: &Group, all: &[Group]) -> String {
+    // The request of a step that was never reached is not known.
+    if !step.is_unnamed_step() || step.request.is_empty() {
+        return step.name.clone();
+    }
+
+    let alike = all
+        .iter()
+        .filter(|other| other.is_unnamed_step() && other.request == step.request);
+    if alike.count() > 1 {
+        format!("{} ({})", step.request, step.name)
+    } else {
+        step.request.clone()
+    }
+}
+
+pub(super) fn table(doc: &mut Document, by: &str, groups: &[Group]) {
     let full = doc.shows(Full);
     let mut sorted: Vec<&Group> = groups.iter().collect();
     // A long table is cut, so failures come first.
-    if sorted.len() > 20 {
+    if sorted.len() > doc.limit(20, SHORT_TABLE) {
         sorted
             .sort_by_key(|group| std::cmp::Reverse(group.counts.sent.saturating_sub(group.counts.answered)));
     }
@@ -148,6 +167,13 @@ fn table(doc: &mut Document, by: &str, groups: &[Group]) {
         let (counts, latency) = (&group.counts, &group.latency);
         let is_named = by != "endpoint" || group.name.contains('.');
         let name = match (is_named, has_one_name) {
+            _ if group.is_unnamed_step() && !group.request.is_empty() => {
+                if full {
+                    Text::from(short(&group.request)).note(&group.name)
+                } else {
+                    Text::from(short(&step_label(group, groups)))
+                }
+            }
             (true, _) => Text::from(&group.name).note(if full { &group.request[..] } else { "" }),
             (false, true) => Text::from(short(&group.request)),
             (false, false) => Text::from(short(&format!("{} {}", group.name, group.request))),
@@ -180,7 +206,7 @@ fn table(doc: &mut Document, by: &str, groups: &[Group]) {
         .into_iter()
         .chain(full.then_some("received"))
         .chain(["statuses and errors"]);
-    doc.table(Table::new(head, rows).layout(Layout::Details));
+    doc.short_table(Table::new(head, rows).layout(Layout::Details), &format!("{by}s"));
 }
 
 pub(super) fn programs(doc: &mut Document, programs: &[ProgramUsage], time: &Timeline) {

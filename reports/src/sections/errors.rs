@@ -31,11 +31,14 @@ pub(super) fn causes(doc: &mut Document, window: &WindowSummary) {
             .into_iter()
             .chain(has_responses.then_some("one response"));
         let table = Table::new(head, rows);
-        doc.table(if has_responses {
-            table.layout(Layout::Details)
-        } else {
-            table
-        });
+        doc.short_table(
+            if has_responses {
+                table.layout(Layout::Details)
+            } else {
+                table
+            },
+            "causes",
+        );
     } else if !window.failures.is_empty() {
         let counted: Vec<_> = causes
             .map(|cause| format!("{}: {}", cause.label(), unit::count(cause.count)))

@@ -3,7 +3,7 @@
 use tally_history::{FaultRecord, Loss, Step};
 
 use super::breakdown::shortened;
-use crate::chart::{self, Timeline};
+use crate::chart;
 use crate::document::Detail::Full;
 use crate::document::Document;
 use crate::run_report::{Correctness, TrialReport, Violation};
@@ -12,6 +12,8 @@ use crate::{row, unit};
 
 /// The most operations of a violation on one screen.
 const MAX_STEPS: usize = 4;
+/// The violations that a page opens with if none has operations to show.
+const OPENING_EXAMPLES: usize = 5;
 
 /// What a page opens with if `trial` has a violation: the first one, and where and when the others happened.
 pub(super) fn opening(doc: &mut Document, trial: &TrialReport) {
@@ -19,19 +21,14 @@ pub(super) fn opening(doc: &mut Document, trial: &TrialReport) {
         return;
     };
     let Some(first) = found.violations.first() else {
-        return doc.lines(found.examples.iter().take(5));
+        return doc.lines(found.examples.iter().take(OPENING_EXAMPLES));
     };
     doc.paragraph(described(first));
-    doc.fold("The operations that prove it", true, |doc| {
-        doc.table(operations(first));
-    });
-    doc.table(losses(&found.losses));
-    if trial.summary.cluster.is_some() || !trial.faults.is_empty() {
-        doc.chart(|| chart::lanes(&Timeline::of(trial), trial));
-    }
-    if first.evidence.iter().any(|step| step.model.is_some()) {
+    doc.short_table(operations(first), "operations");
+    doc.short_table(losses(&found.losses), "losses");
+    doc.fold("A picture of these operations", false, |doc| {
         doc.chart(|| chart::violation(first, &trial.faults, chart::Clock::Time));
-    }
+    });
 }
 
 /// The same in a few lines.
@@ -109,12 +106,19 @@ fn operations(violation: &Violation) -> Table {
     Table::new(["operation", "time", "request", "response"], rows).layout(Layout::Words)
 }
 
-/// Gaps in the history, and the first violations with the operations that prove them.
-pub(super) fn all(doc: &mut Document, found: &Correctness, faults: &[FaultRecord]) {
+/// Gaps in the history, and the first violations with the operations that prove them. If `is_featured`, those of the
+/// [`opening`] are left out.
+pub(super) fn all(doc: &mut Document, found: &Correctness, faults: &[FaultRecord], is_featured: bool) {
     for gap in found.gaps.iter().take(doc.limit(5, 64)) {
         doc.paragraph(Text::badge(Tone::Doubtful, "gap in the history").then(gap));
     }
-    for (index, violation) in found.violations.iter().take(doc.limit(3, 64)).enumerate() {
+    for (index, violation) in found
+        .violations
+        .iter()
+        .take(doc.limit(3, 64))
+        .enumerate()
+        .skip(is_featured.into())
+    {
         if violation.evidence.is_empty() {
             doc.lines([violation.to_string()]);
         }
@@ -130,11 +134,9 @@ pub(super) fn all(doc: &mut Document, found: &Correctness, faults: &[FaultRecord
         });
     }
     // The first examples repeat the violations.
-    doc.lines(
-        found
-            .examples
-            .iter()
-            .skip(found.violations.len())
-            .take(doc.limit(5, 64)),
-    );
+    let shown = match found.violations.len() {
+        0 if is_featured && found.is_violated() => OPENING_EXAMPLES,
+        count => count,
+    };
+    doc.lines(found.examples.iter().skip(shown).take(doc.limit(5, 64)));
 }

@@ -2,16 +2,17 @@
 
 use tally_history::{Counts, FaultRecord, Function, Metric};
 
-use super::{evidence, faults, headline, trial};
+use super::trial::{Shown, TOPICS, Topic};
+use super::{breakdown, checks, errors, evidence, faults, headline, trial};
 use crate::document::Detail::{Brief, Full, Summary};
 use crate::document::Document;
 use crate::metric::FAULT_METRICS;
-use crate::plugin::{Plugins, Subject};
+use crate::plugin::{Plugins, Sections, Subject};
 use crate::run_report::{Correctness, ExpectationLine, RunReport, TrialReport, Warning};
 use crate::service::sections_of;
 use crate::statistics::median;
 use crate::table::{Layout, Table, Text};
-use crate::{phrase, row, unit};
+use crate::{chart, phrase, row, unit};
 
 const METHOD: [(&str, &str); 8] = [
     (
@@ -55,66 +56,165 @@ const METHOD: [(&str, &str); 8] = [
 
 pub(crate) fn run(doc: &mut Document, report: &RunReport, plugins: Plugins<'_>) {
     let system = sections_of(plugins, report.trials.iter());
-    let subject = system.subject();
     headline::headline(doc, report);
     if let Some(caveat) = report.trials.iter().find_map(|trial| system.caveat(trial)) {
         doc.paragraph(caveat);
     }
-    if !doc.shows(Full) {
-        identity(doc, report);
+
+    if doc.shows(Full) {
+        page(doc, report, system);
+    } else {
+        column(doc, report, system);
     }
-    let summary = |doc: &mut Document| doc.section(Full, "summary", |doc| doc.tiles(tiles(report, subject)));
-    let is_pass = report.verdict == "PASS";
-    if is_pass {
-        summary(doc);
-    } else if let Some(worst) = report.worst_trial() {
-        let which = (report.trials.len() > 1).then(|| format!(" from trial {}", worst.number));
-        doc.section(Full, format!("evidence{}", which.unwrap_or_default()), |doc| {
-            evidence::opening(doc, worst);
-        });
-    }
+}
+
+/// One trial after the other. Warnings come late, because the end stays on a terminal's screen.
+fn column(doc: &mut Document, report: &RunReport, system: &dyn Sections) {
+    const TRIALS: usize = 20;
+    let is_only = report.trials.len() == 1;
+
+    identity(doc, report);
     doc.section(Brief, "expectations", |doc| {
         expectations(doc, &Vec::from_iter(&report.expectations));
     });
-    // A page is read from the top; in a terminal, the end stays on the screen.
-    if doc.shows(Full) {
-        warnings(doc, report, usize::MAX);
-    }
-    if !is_pass {
-        let whole = report.worst_trial().and_then(|worst| worst.summary.window(""));
-        if let Some(whole) = whole.filter(|whole| !whole.failures.is_empty()) {
-            doc.section(Full, "errors", |doc| trial::requests(doc, whole));
-        }
-        summary(doc);
-    }
-    if let [only] = &report.trials[..] {
-        trial::trial(doc, only, system, true);
-    } else {
-        let shown = doc.limit(20, doc.charted(6));
-        doc.section(Brief, "trials", |doc| {
-            trial::overview(doc, &report.trials, subject);
-            doc.omitted(report.trials.len().saturating_sub(shown), "results.json");
+    trials(doc, report, system.subject(), TRIALS);
+
+    for trial in report.trials.iter().take(TRIALS) {
+        let shown = Shown {
+            trial,
+            system,
+            is_only,
+            is_featured: false,
+        };
+        of_trial(doc, &shown, |doc, shown| {
+            for (_, topic) in TOPICS {
+                topic(doc, shown);
+            }
         });
-        for (index, one) in report.trials.iter().take(shown).enumerate() {
-            doc.fold(format!("trial {}", one.number), index == 0, |doc| {
-                trial::trial(doc, one, system, false);
+    }
+
+    gaps(doc, report);
+    warnings(doc, report, usize::MAX);
+    next_steps(doc, report);
+}
+
+/// An overview, and a view for each topic.
+fn page(doc: &mut Document, report: &RunReport, system: &dyn Sections) {
+    let subject = system.subject();
+    let featured = report.worst_trial();
+    let all = report.trials.iter().map(|trial| Shown {
+        trial,
+        system,
+        is_only: report.trials.len() == 1,
+        is_featured: featured.is_some_and(|worst| std::ptr::eq(worst, trial)),
+    });
+    let mut shown: Vec<Shown<'_>> = all.collect();
+    shown.sort_by_key(|one| !one.is_featured);
+    shown.truncate(doc.charted(6));
+
+    doc.view("overview", |doc| overview(doc, report, subject));
+    doc.view("trials", |doc| {
+        trials(doc, report, subject, shown.len());
+        for one in shown.iter().skip(1) {
+            of_trial(doc, one, |doc, one| {
+                doc.chart(|| chart::timeline(one.trial));
             });
         }
+    });
+
+    for (name, topic) in TOPICS {
+        doc.view(name, |doc| {
+            for one in &shown {
+                of_trial(doc, one, topic);
+            }
+            if name == "faults" {
+                gaps(doc, report);
+            }
+        });
     }
+
+    doc.view("run", |doc| {
+        next_steps(doc, report);
+        doc.section(Full, "environment", |doc| {
+            identity(doc, report);
+            let rows = report.environment.iter().map(|(name, value)| [name, value]);
+            doc.table(Table::new(["name", "value"], rows).layout(Layout::Words));
+        });
+        doc.section(Full, "method", |doc| {
+            doc.definitions(METHOD.iter().chain(subject.run_method).copied());
+        });
+    });
+}
+
+/// What a page opens with: the evidence for the verdict, then the timeline and the tables of the worst trial.
+fn overview(doc: &mut Document, report: &RunReport, subject: &Subject) {
+    let worst = report.worst_trial();
+    let which = worst
+        .filter(|_| report.trials.len() > 1)
+        .map(|worst| format!(" from trial {}", worst.number))
+        .unwrap_or_default();
+
+    if let Some(worst) = worst {
+        doc.section(Full, format!("evidence{which}"), |doc| {
+            evidence::opening(doc, worst);
+        });
+    }
+    doc.section(Full, "expectations", |doc| {
+        expectations(doc, &Vec::from_iter(&report.expectations));
+    });
+    warnings(doc, report, usize::MAX);
+    let Some(worst) = worst else {
+        return;
+    };
+
+    doc.tiles(tiles(report, subject));
+    doc.section(Full, format!("timeline{which}"), |doc| {
+        trial::truncated(doc, worst);
+        trial::invalid(doc, worst, subject, "");
+        doc.chart(|| chart::timeline(worst));
+    });
+
+    if let Some(groups) = &worst.summary.breakdown {
+        doc.section(Full, format!("endpoints{which}"), |doc| {
+            breakdown::table(doc, "endpoint", &groups.endpoints);
+        });
+    }
+    doc.section(Full, format!("checks{which}"), |doc| checks::checks(doc, worst));
+    if let Some(whole) = worst.summary.window("") {
+        doc.section(Full, format!("errors{which}"), |doc| errors::causes(doc, whole));
+    }
+}
+
+/// Writes a part of a trial, in a fold if the run has several.
+fn of_trial(doc: &mut Document, shown: &Shown<'_>, write: Topic) {
+    if shown.is_only {
+        write(doc, shown);
+    } else {
+        doc.fold(
+            format!("trial {}", shown.trial.number),
+            shown.is_featured,
+            |doc| write(doc, shown),
+        );
+    }
+}
+
+/// A row for each of several trials, of which the report has `detailed` in full.
+fn trials(doc: &mut Document, report: &RunReport, subject: &Subject, detailed: usize) {
+    if report.trials.len() > 1 {
+        doc.section(Brief, "trials", |doc| {
+            trial::overview(doc, &report.trials, subject);
+            doc.omitted(report.trials.len().saturating_sub(detailed), "results.json");
+        });
+    }
+}
+
+fn gaps(doc: &mut Document, report: &RunReport) {
     doc.section(Summary, "longest gap in responses, over all faults", |doc| {
         faults::gaps(doc, report);
     });
-    if !doc.shows(Full) {
-        warnings(doc, report, usize::MAX);
-    }
-    doc.section(Full, "environment", |doc| {
-        identity(doc, report);
-        let rows = report.environment.iter().map(|(name, value)| [name, value]);
-        doc.table(Table::new(["name", "value"], rows).layout(Layout::Words));
-    });
-    doc.section(Full, "method", |doc| {
-        doc.definitions(METHOD.iter().chain(subject.run_method).copied());
-    });
+}
+
+fn next_steps(doc: &mut Document, report: &RunReport) {
     doc.section(Brief, "next steps", |doc| {
         let line = |label: &str, text: &String| Text::from(label).then_code(text);
         let mut lines: Vec<Text> = report.data.iter().map(|path| line("data:  ", path)).collect();
@@ -156,7 +256,7 @@ pub(super) fn expectations(doc: &mut Document, lines: &[&ExpectationLine]) {
             row[3] = phrase::window(&line.when).into();
         }
     }
-    doc.table(table);
+    doc.short_table(table, "expectations");
     if lines.is_empty() {
         doc.note("The experiment expects nothing.");
     }

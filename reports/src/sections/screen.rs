@@ -130,7 +130,11 @@ fn results(doc: &mut Document, trial: &TrialReport, width: usize) {
     });
     rows.extend(shown.into_iter().map(|group| {
         let is_unique = endpoints.iter().filter(|other| other.name == group.name).count() == 1;
-        let name = if is_unique { &group.name } else { &group.request };
+        let name = if is_unique {
+            &breakdown::step_label(group, endpoints)
+        } else {
+            &group.request
+        };
         row(&breakdown::shortened(name, width), &group.counts, &group.latency)
     }));
     doc.table(table(rows));

@@ -2,7 +2,7 @@
 
 use tally_history::{Second, WindowSummary};
 
-use super::{breakdown, cluster, evidence, faults, workload};
+use super::{breakdown, checks, cluster, evidence, faults, workload};
 use crate::chart::{self, Timeline};
 use crate::document::Detail::{Brief, Full, Summary};
 use crate::document::Document;
@@ -22,28 +22,56 @@ const COLUMNS: [&str; 8] = [
     "max",
 ];
 
-/// `is_only` is false if the run has more trials, and so an [`overview`].
-pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sections, is_only: bool) {
-    let (summary, subject, time) = (&trial.summary, system.subject(), Timeline::of(trial));
-    if let Some(nodes) = &summary.cluster {
+/// A trial, and its place in the report.
+pub(super) struct Shown<'a> {
+    pub(super) trial: &'a TrialReport,
+    pub(super) system: &'a dyn Sections,
+    /// False if the run has more trials, and so an [`overview`].
+    pub(super) is_only: bool,
+    /// Whether the page opens with it. Its topics do not repeat what is shown there.
+    pub(super) is_featured: bool,
+}
+
+pub(super) type Topic = fn(&mut Document, &Shown<'_>);
+
+/// The topics of a trial, under their names in a page's navigation.
+pub(super) const TOPICS: [(&str, Topic); 7] = [
+    ("cluster", nodes),
+    ("latency", latency),
+    ("load", load),
+    ("scaling", scaling),
+    ("faults", fault_log),
+    ("correctness", correctness),
+    ("resources", resources),
+];
+
+fn nodes(doc: &mut Document, &Shown { trial, .. }: &Shown<'_>) {
+    if let Some(nodes) = &trial.summary.cluster {
         doc.section(Brief, "cluster", |doc| {
-            // The evidence at the top of the page has these lanes already.
-            if !is_only || trial.correctness.iter().all(|found| found.violations.is_empty()) {
-                doc.chart(|| chart::lanes(&time, trial));
-            }
+            doc.chart(|| chart::lanes(&Timeline::of(trial), trial));
             cluster::cluster(doc, nodes);
         });
     }
+}
+
+/// Warns if the history of `trial` is incomplete.
+pub(super) fn truncated(doc: &mut Document, trial: &TrialReport) {
+    if trial.summary.torn {
+        doc.paragraph(
+            Text::badge(Tone::Doubtful, "truncated")
+                .then("the history ends early, so this is only its first part"),
+        );
+    }
+}
+
+fn latency(doc: &mut Document, shown: &Shown<'_>) {
+    let trial = shown.trial;
+    let summary = &trial.summary;
     doc.section(Brief, "latency", |doc| {
-        if summary.torn {
-            doc.paragraph(
-                Text::badge(Tone::Doubtful, "truncated")
-                    .then("the history ends early, so this is only its first part"),
-            );
-        }
-        doc.chart(|| chart::latency(&time, &summary.seconds));
-        if is_only || doc.shows(Full) {
-            invalid(doc, trial, subject, "");
+        truncated(doc, trial);
+        doc.chart(|| chart::latency(&Timeline::of(trial), &summary.seconds));
+        if shown.is_only || doc.shows(Full) {
+            invalid(doc, trial, shown.system.subject(), "");
             windows(doc, trial);
             if let Some(window) = summary.window("").filter(|_| summary.breakdown.is_some()) {
                 breakdown::averages(doc, window);
@@ -60,13 +88,23 @@ pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sectio
             doc.chart(|| chart::latency_against_rate(summary));
         }
     });
+}
+
+fn load(doc: &mut Document, shown: &Shown<'_>) {
+    let Shown { trial, system, .. } = *shown;
+    let summary = &trial.summary;
+    let time = Timeline::of(trial);
+
     doc.section(Brief, "load", |doc| {
         doc.chart(|| chart::throughput(&time, &summary.seconds));
         if let Some(window) = summary.window("") {
             if summary.breakdown.is_some() {
                 breakdown::traffic(doc, window);
             }
-            requests(doc, window);
+            outcomes(doc, window);
+            if !shown.is_featured {
+                super::errors::causes(doc, window);
+            }
         }
         if let Some(breakdown) = &summary.breakdown {
             doc.chart(|| chart::errors(&time, "cause", breakdown.errors.iter().collect()));
@@ -75,29 +113,51 @@ pub(super) fn trial(doc: &mut Document, trial: &TrialReport, system: &dyn Sectio
         system.trial(doc, Slot::Load, trial);
     });
     if let Some(groups) = &summary.breakdown {
-        breakdown::groups(doc, groups, &time);
+        breakdown::groups(doc, groups, &time, shown.is_featured);
     }
+}
+
+fn scaling(doc: &mut Document, &Shown { trial, system, .. }: &Shown<'_>) {
     system.trial(doc, Slot::BeforeFaults, trial);
     if let Some(summary) = &trial.workload {
         doc.section(Summary, "scaling of the workload", |doc| {
-            workload::workload(doc, summary, &time);
+            workload::workload(doc, summary, &Timeline::of(trial));
         });
     }
+}
+
+fn fault_log(doc: &mut Document, &Shown { trial, system, .. }: &Shown<'_>) {
     doc.section(Brief, format!("faults ({})", trial.faults.len()), |doc| {
-        faults::log(doc, trial, subject);
+        faults::log(doc, trial, system.subject());
         super::aftermath::tables(doc, trial);
         system.trial(doc, Slot::Faults, trial);
     });
+}
+
+fn correctness(doc: &mut Document, shown: &Shown<'_>) {
+    let Shown { trial, system, .. } = *shown;
+    if !shown.is_featured {
+        doc.section(Summary, "checks", |doc| checks::checks(doc, trial));
+    }
+
     doc.section(Summary, "correctness", |doc| match &trial.correctness {
         Some(found) => {
             system.trial(doc, Slot::Correctness, trial);
-            evidence::all(doc, found, &trial.faults);
+            // A cluster has these lanes in its own section.
+            if trial.summary.cluster.is_none() && !trial.faults.is_empty() && !found.violations.is_empty() {
+                doc.chart(|| chart::lanes(&Timeline::of(trial), trial));
+            }
+            evidence::all(doc, found, &trial.faults, shown.is_featured);
         }
         None => doc.paragraph(Text::badge(Tone::Doubtful, "not checked")),
     });
+}
+
+fn resources(doc: &mut Document, &Shown { trial, system, .. }: &Shown<'_>) {
+    let summary = &trial.summary;
     system.trial(doc, Slot::AfterCorrectness, trial);
     doc.section(Summary, "programs", |doc| {
-        breakdown::programs(doc, &summary.programs, &time);
+        breakdown::programs(doc, &summary.programs, &Timeline::of(trial));
     });
     doc.section(Summary, "load generator", |doc| {
         generator(doc, &trial.generator);
@@ -202,6 +262,11 @@ fn numbers(name: String, window: &WindowSummary) -> Vec<Text> {
 }
 
 pub(super) fn requests(doc: &mut Document, window: &WindowSummary) {
+    outcomes(doc, window);
+    super::errors::causes(doc, window);
+}
+
+fn outcomes(doc: &mut Document, window: &WindowSummary) {
     let counts = &window.counts;
     let always = [(counts.offered, "in all"), (counts.answered, "succeeded")];
     let rare = [
@@ -226,7 +291,6 @@ pub(super) fn requests(doc: &mut Document, window: &WindowSummary) {
     if doc.shows(Summary) {
         doc.paragraph(format!("requests: {}", parts.join(", ")));
     }
-    super::errors::causes(doc, window);
 }
 
 fn generator(doc: &mut Document, facts: &GeneratorFacts) {

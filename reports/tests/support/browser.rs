@@ -23,19 +23,30 @@ pub(crate) fn browser() -> Option<PathBuf> {
 
 /// The clipped content of these pages, each with its page and window.
 pub(crate) fn clipped(browser: &Path, pages: &[(&str, String)]) -> Vec<String> {
+    inspect(browser, LOOK, "#all", pages)
+}
+
+/// The lines that the page `inspector` writes about `pages`, which are opened at `fragment` in every window.
+pub(crate) fn inspect(
+    browser: &Path,
+    inspector: &str,
+    fragment: &str,
+    pages: &[(&str, String)],
+) -> Vec<String> {
     let folder = tempfile::tempdir().unwrap();
-    let mut look = LOOK.to_owned();
+    let mut look = inspector.to_owned();
     for (name, page) in pages {
         std::fs::write(folder.path().join(format!("{name}.html")), page).unwrap();
         for (window, width, medium) in WINDOWS {
             look.push_str(&format!(
-                "<iframe title=\"{name} {window}\" src=\"{name}.html\" width=\"{width}\" height=\"900\" data-medium=\"{medium}\"></iframe>\n"
+                "<iframe title=\"{name} {window}\" src=\"{name}.html{fragment}\" width=\"{width}\" height=\"900\" data-medium=\"{medium}\"></iframe>\n"
             ));
         }
     }
     let file = folder.path().join("look.html");
     std::fs::write(&file, look).unwrap();
     let done = Command::new(browser)
+        .env("TZ", "UTC")
         .args([
             "--headless",
             "--no-sandbox",

@@ -30,13 +30,17 @@ pub(crate) fn check(page: &str) -> Result<(), String> {
         {
             match key {
                 "id" if !ids.insert(value) => return Err(format!("two ids {value}")),
+                "href" => wanted.extend(value.strip_prefix('#')),
                 "aria-labelledby" => wanted.extend(value.split(' ')),
                 _ if key.starts_with("on") => return Err(format!("a handler {key}")),
                 _ => {}
             }
         }
-        if name == "style" {
-            rest = rest.split_once("</style>").ok_or("an open style")?.1;
+        if matches!(name, "style" | "script") {
+            rest = rest
+                .split_once(&format!("</{name}>"))
+                .ok_or("an open style or script")?
+                .1;
         } else if !closed {
             open.push(name);
         }
@@ -48,6 +52,14 @@ pub(crate) fn check(page: &str) -> Result<(), String> {
         Some(id) => Err(format!("nothing has the id {id}")),
         None => Ok(()),
     }
+}
+
+/// A page without Tally's own script, so that any other one stands out.
+pub(crate) fn without_script(page: &str) -> String {
+    page.replace(
+        concat!("<script>", include_str!("../../templates/page.js"), "</script>"),
+        "",
+    )
 }
 
 fn near(text: &str) -> String {

@@ -11,8 +11,8 @@ use tally_reports::{
 
 /// What reports call the system under test.
 pub(crate) const SUBJECT: &str = "service";
-/// The charts of a trial: latency, percentiles, throughput and lag.
-pub(crate) const CHARTS: usize = 4;
+/// The charts of a trial: timeline, latency, percentiles, throughput and lag.
+pub(crate) const CHARTS: usize = 5;
 /// The panels of the first chart of a comparison.
 pub(crate) const PANELS: &[&str] = &["load", "latency"];
 

@@ -10,7 +10,7 @@ use crate::service::{self, MS, SECOND, burst, noise, quantiles};
 
 pub(crate) const SUBJECT: &str = "platform";
 /// Those of a service, queue depth and sets.
-pub(crate) const CHARTS: usize = 6;
+pub(crate) const CHARTS: usize = 7;
 pub(crate) const PANELS: &[&str] = &["load", "ready workers", "latency"];
 
 fn sample(n: u64, seconds: u64) -> Sample {

@@ -1,0 +1,257 @@
+//! The chart that opens a run: load, latency, errors and faults on one time axis.
+
+use tally_history::{Second, Window};
+
+use super::{
+    Arrangement, Axis, BANDS, Band, Chart, Error, LegendEntry, Line, Mark, Point, ROWS, Style, Timeline,
+    per_row, supports_p99, values,
+};
+use crate::run_report::{ExpectedLatency, TrialReport};
+use crate::table::{Table, named_row};
+use crate::{phrase, unit};
+
+// The panels share a legend, so no two lines share a style.
+const REQUESTS: Style = Style::Series(5);
+const SUCCEEDED: Style = Style::Series(2);
+const ERRORS: Style = Style::Series(1);
+const MEDIAN: Style = Style::Series(4);
+const EXPECTED: [Style; ExpectedLatency::MAX] = [Style::Series(0), Style::Series(6), Style::Series(3)];
+
+/// One panel, before it is drawn.
+struct Strip {
+    label: &'static str,
+    height: u32,
+    y: Axis,
+    lines: Vec<Line>,
+    marks: Vec<Mark>,
+}
+
+impl Strip {
+    fn of_counts(label: &'static str, height: u32, lines: Vec<Line>) -> Self {
+        let mut y = Axis::counts(values(&lines).fold(0.0, f64::max));
+        // A low panel has no room for the labels in between.
+        y.ticks.drain(1..y.ticks.len() - 1);
+        Self {
+            label,
+            height,
+            y,
+            lines,
+            marks: Vec::new(),
+        }
+    }
+}
+
+/// None if no request was due.
+pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
+    let seconds = &trial.summary.seconds;
+    if seconds.is_empty() {
+        return Ok(None);
+    }
+
+    let mut time = Timeline::of(trial);
+    let bands = trial
+        .faults
+        .iter()
+        .enumerate()
+        .map(|(index, fault)| Band::of(index, fault, time.end));
+    let bands: Vec<Band> = bands.collect();
+    let mut strips = vec![load(seconds), latency(trial), errors(trial)];
+    if bands.len() > BANDS {
+        time.bands.clear();
+        strips.push(active_faults(&bands, seconds.len()));
+    }
+
+    let width = strips
+        .iter()
+        .map(|strip| strip.y.label_width())
+        .max()
+        .unwrap_or(0);
+    let mut periods = bands.iter().filter_map(Band::period).collect();
+    let mut panels = Vec::new();
+    let mut legend = Vec::new();
+    for strip in &mut strips {
+        strip.y.pad_labels(width);
+        let panel = time.panel(
+            strip.label,
+            [strip.height; 2],
+            &strip.y,
+            &strip.lines,
+            &strip.marks,
+        )?;
+        panels.push(panel.annotated(time.started, std::mem::take(&mut periods)));
+
+        legend.extend(
+            strip
+                .lines
+                .iter()
+                .map(|line| LegendEntry::line(line.style, &line.name)),
+        );
+        if !strip.marks.is_empty() {
+            legend.push(LegendEntry::filled(
+                Style::Bound,
+                "dot",
+                "first and last lost write",
+            ));
+        }
+    }
+
+    let mut description = "Requests count in their scheduled second.".to_owned();
+    if trial
+        .expected_latency
+        .iter()
+        .any(|expected| !expected.limits.is_empty())
+    {
+        description += " A limit applies to its whole window, not to each second.";
+    }
+
+    let each = per_row(seconds.len(), ROWS / 2);
+    let note = (each > 1).then(|| format!("Each row has the highest values of {each} seconds."));
+    let chart = Chart::new("Timeline", description, panels, time.legend(legend));
+    Ok(Some(
+        chart
+            .arranged(Arrangement::Opening)
+            .data(table(&strips, seconds.len(), each), note),
+    ))
+}
+
+fn per_second(style: Style, name: &str, values: impl Iterator<Item = Option<u64>>) -> Line {
+    let points = values
+        .enumerate()
+        .map(|(second, value)| (second as f64 + 0.5, value.map(|value| value as f64)));
+    Line::straight(style, points.collect()).named(name)
+}
+
+/// A second without a success has no latency.
+fn durations(style: Style, name: &str, nanos: impl Iterator<Item = u64>) -> Line {
+    per_second(style, name, nanos.map(|nanos| (nanos > 0).then_some(nanos)))
+}
+
+fn load(seconds: &[Second]) -> Strip {
+    let lines = vec![
+        per_second(
+            REQUESTS,
+            "requests",
+            seconds.iter().map(|second| Some(second.offered)),
+        ),
+        per_second(
+            SUCCEEDED,
+            "succeeded",
+            seconds.iter().map(|second| Some(second.answered)),
+        ),
+    ];
+    Strip::of_counts("load, requests/s", 95, lines)
+}
+
+fn latency(trial: &TrialReport) -> Strip {
+    let seconds = &trial.summary.seconds;
+    let mut lines = vec![durations(MEDIAN, "p50", seconds.iter().map(|second| second.p50))];
+    for (expected, style) in trial.expected_latency.iter().zip(EXPECTED) {
+        lines.retain(|line| line.name != expected.name);
+        lines.push(durations(
+            style,
+            &expected.name,
+            expected.per_second.iter().copied(),
+        ));
+        lines.extend(limits(trial, expected));
+    }
+    if trial.expected_latency.is_empty() {
+        lines.push(if supports_p99(seconds) {
+            durations(EXPECTED[0], "p99", seconds.iter().map(|second| second.p99))
+        } else {
+            durations(EXPECTED[0], "max", seconds.iter().map(|second| second.max))
+        });
+    }
+
+    Strip {
+        label: "latency, logarithmic",
+        height: 170,
+        y: Axis::durations(values(&lines)),
+        lines,
+        marks: Vec::new(),
+    }
+}
+
+/// Each limit, as a line over the window that it applies to.
+fn limits(trial: &TrialReport, expected: &ExpectedLatency) -> impl Iterator<Item = Line> {
+    expected.limits.iter().filter_map(|(when, nanos)| {
+        // What expectations call `measure` is the summary's whole window.
+        let spans = match when.as_str() {
+            "always" => &[Window::ALWAYS][..],
+            "measure" => &trial.summary.window("")?.spans,
+            name => &trial.summary.window(name)?.spans,
+        };
+        let reached = spans
+            .iter()
+            .filter(|span| span.from / 1_000_000_000 < trial.summary.seconds.len() as u64);
+
+        let points = reached.flat_map(|span| {
+            [
+                (span.from as f64 / 1e9, Some(*nanos as f64)),
+                (span.to as f64 / 1e9, None),
+            ]
+        });
+        let name = format!("limit for {} {}", expected.name, phrase::scope(when));
+        Some(Line::stepped(Style::Bound, points.collect()).named(name.trim_end()))
+    })
+}
+
+fn errors(trial: &TrialReport) -> Strip {
+    let counts = trial
+        .summary
+        .seconds
+        .iter()
+        .map(|second| Some(second.refused + second.failed));
+    let losses = trial
+        .correctness
+        .iter()
+        .flat_map(|found| &found.losses)
+        .take(ROWS);
+    let marks = losses.flat_map(|loss| [loss.from, loss.to]).map(|at| Mark {
+        style: Style::Bound,
+        at: at as f64 / 1e9,
+        value: 0.0,
+    });
+    Strip {
+        marks: marks.collect(),
+        ..Strip::of_counts("errors/s", 80, vec![per_second(ERRORS, "errors", counts)])
+    }
+}
+
+/// For faults that are too many to be drawn behind the lines.
+fn active_faults(bands: &[Band], length: usize) -> Strip {
+    let mut active = vec![0; length];
+    for (from, to) in bands.iter().filter_map(|band| band.active) {
+        for count in active.iter_mut().take(to as usize + 1).skip(from as usize) {
+            *count += 1;
+        }
+    }
+
+    let line = per_second(Style::Edge, "active faults", active.into_iter().map(Some));
+    Strip::of_counts("active faults", 70, vec![line])
+}
+
+fn table(strips: &[Strip], length: usize, each: usize) -> Table {
+    let lines = strips
+        .iter()
+        .flat_map(|strip| strip.lines.iter().map(|line| (line, strip.y.show)));
+    let columns: Vec<_> = lines.filter(|(line, _)| line.style != Style::Bound).collect();
+
+    let rows = (0..length).step_by(each).map(|from| {
+        let cells = columns.iter().map(|(line, show)| {
+            let known = line
+                .points
+                .iter()
+                .skip(from)
+                .take(each)
+                .filter_map(|point: &Point| point.1);
+            known.reduce(f64::max).map_or_else(|| "none".to_owned(), show)
+        });
+        named_row(format!("{} s", unit::count(from as u64)), cells)
+    });
+    Table::new(
+        ["from"]
+            .into_iter()
+            .chain(columns.iter().map(|(line, _)| line.name.as_str())),
+        rows,
+    )
+}
