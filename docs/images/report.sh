@@ -10,5 +10,5 @@ profile=$(mktemp -d)
 trap 'rm -rf "$profile"' EXIT
 
 chromium --headless --no-sandbox --disable-gpu --disable-quic --disable-sync --disable-background-networking \
-  --disable-component-update --no-first-run --user-data-dir="$profile" --hide-scrollbars --window-size=980,1200 \
+  --disable-component-update --no-first-run --user-data-dir="$profile" --hide-scrollbars --window-size=1140,1220 \
   --screenshot="$here/report.png" "file://$run/report.html"
