@@ -188,3 +188,51 @@ fn too_many_variables_are_refused() {
     );
     says(&done.expect(2), "at most 5000 variables");
 }
+
+#[test]
+fn filters_cut_text_format_dates_and_take_fields() {
+    let server = MockServer::on("127.0.0.1:0", |_| reply(200, ""));
+    let load = r#"iterations = 1
+set = { word = "grüße", day = 86400, ids = [4, 5] }
+request = "PUT /a"
+body = "x {{ word | slice(1, 3) }} {{ word | slice(-2) }} {{ day | times(31) | date('%F') }} {{ ids | without(ids.0) }}""#;
+    run(&Sandbox::new(), &server, load, UNHURRIED).expect_of_run(0);
+    assert_eq!(
+        parts(server.requests().last().unwrap()).2,
+        "x rü ße 1970-02-01 [5]"
+    );
+}
+
+#[test]
+fn without_relogin_a_401_is_an_error_like_any_other() {
+    let server = MockServer::on("127.0.0.1:0", |request| {
+        reply(if parts(request).1 == "/a" { 401 } else { 200 }, "")
+    });
+    run(
+        &Sandbox::new(),
+        &server,
+        "iterations = 2\nlogin.request = '/in'\nrelogin = false\nrequest = '/a'",
+        UNHURRIED,
+    );
+    assert_eq!(targets(&server, "/")[1..], ["/in", "/a", "/a"]);
+}
+
+#[test]
+fn a_timeout_has_a_duration_and_the_status_0() {
+    let server = MockServer::on("127.0.0.1:0", |request| {
+        if parts(request).1 == "/1" {
+            Vec::new()
+        } else {
+            reply(200, "")
+        }
+    });
+    let load = "iterations = 2\nrequest = '/{{ iteration }}'\nmetric = { took = 'duration', dead = 'status == 0' }\n\
+        [[expect]]\nthat = 'count(metric.took) == 2 && sum(metric.dead) / iterations == 0.5'";
+    run(
+        &Sandbox::new(),
+        &server,
+        load,
+        &[UNHURRIED, &["--set", "target.timeout=2s"]].concat(),
+    )
+    .expect_of_run(0);
+}

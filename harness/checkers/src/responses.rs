@@ -127,7 +127,9 @@ impl Responses {
                         continue;
                     }
                 };
-                let situation = format!("successes of the step `{}.{name}`{place}", load.name);
+                let is_shared = load.steps.iter().filter(|other| *other == name).count() > 1;
+                let which = if is_shared { "one of the steps" } else { "the step" };
+                let situation = format!("successes of {which} `{}.{name}`{place}", load.name);
                 missing.push(Coverage::required(situation, 0, remedy));
             }
         }

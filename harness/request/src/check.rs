@@ -91,6 +91,14 @@ impl Check {
         Self::read(text, Statuses::Http)
     }
 
+    /// Like [`Self::parse`], where there may have been no response, so that the status is 0.
+    ///
+    /// # Errors
+    /// See [`Self::parse`].
+    pub fn of_attempt(text: &str) -> Result<Self, ParseError> {
+        Self::read(text, Statuses::HttpOrNone)
+    }
+
     /// Reads a condition on responses to gRPC calls, whose `status` is a name or a number from 0 to 16.
     ///
     /// # Errors
@@ -217,6 +225,11 @@ impl BoundCheck {
     /// Whether it is true or false, and not a value.
     pub const fn is_condition(&self) -> bool {
         self.root.is_condition()
+    }
+
+    /// See [`Check::is_duration`].
+    pub const fn is_duration(&self) -> bool {
+        matches!(self.root, Node::Took)
     }
 
     /// Its value as a sample of a metric: a number, nanoseconds, or 1 and 0 for true and false. None if the response lacks it.

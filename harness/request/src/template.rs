@@ -401,6 +401,19 @@ fn value(inner: &str, start: usize) -> Result<Part, ParseError> {
             "use `iteration`",
         ));
     }
+    // The same goes for `id`; and a part of a secret would not be masked.
+    let is_cut = filters
+        .iter()
+        .any(|filter| matches!(filter.operation, Operation::Slice(..) | Operation::Date));
+    if is_cut && matches!(name, Name::Id | Name::Number | Name::Environment(_)) {
+        return Err(ParseError::new(
+            place,
+            place + word.len(),
+            format!("`{word}` has to stay whole"),
+            "use a variable, `uuid` or `text(8)`",
+        ));
+    }
+
     Ok(Part::Value {
         name,
         filters,

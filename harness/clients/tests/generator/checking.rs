@@ -105,12 +105,12 @@ fn responses_of_any_server_are_handed_over() {
     }
 }
 
-/// A request without a response is handed over with none, and a response that is too long is refused with the reason.
+/// A request without a response is handed over with none, and a head that is too long is refused with the reason.
 #[test]
 fn what_is_no_response_is_handed_over_as_none() {
     let sink = Sink::start(|arrival| match arrival.key.as_str() {
         "/silent" => None,
-        "/long" => reply("200 OK", &"x".repeat(5_000)),
+        "/long" => reply(&format!("200 OK\r\nX: {}", "x".repeat(5_000)), ""),
         _ => reply("200 OK", "short"),
     });
     let requested = [("GET", "/silent"), ("GET", "/long"), ("GET", "/short")];

@@ -207,11 +207,11 @@ fn only_a_refused_request_is_resent() {
             "/refused" => stream.respond.send_reset(Reason::REFUSED_STREAM),
             "/reset" => stream.respond.send_reset(Reason::INTERNAL_ERROR),
             "/large" => {
-                let mut body = stream
+                let head = http::Response::builder().header("x", "x".repeat(5_000));
+                stream
                     .respond
-                    .send_response(http::Response::new(()), false)
+                    .send_response(head.body(()).unwrap(), true)
                     .unwrap();
-                body.send_data(vec![0; 5_000].into(), true).unwrap();
             }
             "/goaway" => {
                 held.push(stream);

@@ -162,7 +162,7 @@ fn a_dropped_get_is_not_resent() {
 fn a_redirected_request_is_indeterminate() {
     let sink = Sink::start(|arrival| match arrival.key.as_str() {
         "/new" => reply("303 See Other\r\nLocation: /missing", ""),
-        "/large" => reply("200 OK", &"x".repeat(5_000)),
+        "/large" => reply(&format!("200 OK\r\nX: {}", "x".repeat(5_000)), ""),
         _ => reply("404 Not Found", ""),
     });
     let requests = [("POST", "/new"), ("POST", "/missing"), ("GET", "/large")];

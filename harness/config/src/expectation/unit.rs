@@ -55,7 +55,7 @@ impl Unit {
         match (self, other) {
             (unit, Self::Number | Self::Share) => Some(unit),
             (unit, divisor) if unit == divisor => Some(Self::Number),
-            (unit, Self::Count) if unit != Self::Number => Some(unit),
+            (unit, Self::Count) => Some(unit),
             _ => None,
         }
     }

@@ -268,6 +268,7 @@ impl RequestKeys {
             });
         }
         load.only_with(&["on_failure"], "steps", diagnostics);
+        load.only_with(&["relogin"], "login", diagnostics);
         load.only_with(&["rows", "columns"], "data", diagnostics);
         if load.scheme.is_some() {
             load.refuse(

@@ -44,6 +44,9 @@ pub struct Scenario {
     pub set: Vec<(String, Template)>,
     /// Whether each iteration begins without cookies.
     pub clear_cookies: bool,
+    /// Whether a 401 is an error like any other, instead of leading to a new login.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub logs_in_once: bool,
     /// The load's headers. Its requests have them already; its read-backs get them too.
     pub headers: Vec<(String, Template)>,
     /// The variables that are certainly set after every step with an effect. Agents, which send no read-back, do not get them.
@@ -133,6 +136,11 @@ impl Scenario {
             min: share(|think| think.min.as_secs_f64()),
             max: share(|think| think.max.as_secs_f64()),
         }
+    }
+
+    /// Whether a 401 leads to a new login.
+    pub fn logs_in_again(&self) -> bool {
+        !self.login.is_empty() && !self.logs_in_once
     }
 
     /// The steps that are measured: those of the login and of an iteration.

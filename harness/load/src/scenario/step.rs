@@ -26,6 +26,11 @@ pub(super) const fn has_samples(done: &Completion) -> bool {
     done.timing.sent.is_some() && !matches!(done.cause, Some(Cause::Stopped | Cause::Undecided))
 }
 
+/// A request that timed out has a `duration`. Without it, a metric would leave out the slowest requests.
+fn is_timed_wait(sample: &BoundCheck, exchange: &Exchange) -> bool {
+    sample.is_duration() && exchange.sent.failure == Some(tally_clients::Failure::Timeout)
+}
+
 /// The scenario of a load.
 #[derive(Clone, Copy)]
 pub(crate) struct Steps<'a> {
@@ -269,7 +274,7 @@ impl<'a> Steps<'a> {
     fn may_repeat(self, done: &Completion) -> bool {
         done.status.is_some_and(Status::is_unauthenticated)
             && done.outcome == Outcome::Fail
-            && !self.scenario.spec.login.is_empty()
+            && self.scenario.spec.logs_in_again()
     }
 
     /// Takes the samples of step `index`. Returns false if one cannot be evaluated, which leaves the step undecided.
@@ -290,7 +295,9 @@ impl<'a> Steps<'a> {
                 for ((name, from), metric) in step.metrics.iter().zip(&spec.metrics) {
                     // A failed step has captured nothing, so its variables may be those of an earlier iteration.
                     let is_stale = has_failed && metric.from.names().iter().any(is_own);
-                    let lacks_response = exchange.response.is_none() && metric.from.asks_response();
+                    let lacks_response = exchange.response.is_none()
+                        && metric.from.asks_response()
+                        && !is_timed_wait(from, exchange);
                     if is_stale || lacks_response && !from.is_condition() {
                         continue;
                     }
@@ -336,7 +343,8 @@ impl<'a> Steps<'a> {
             .response
             .as_ref()
             .map(|response| request.status(response));
-        if status.is_none() && from.asks_response() && !from.is_condition() {
+        if status.is_none() && !is_timed_wait(from, exchange) && from.asks_response() && !from.is_condition()
+        {
             return Ok(());
         }
         let take = || {

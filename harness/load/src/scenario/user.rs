@@ -172,7 +172,7 @@ impl User {
         let was_repeated = self.iteration.repeated.take().is_some();
         let is_denied = done.status.is_some_and(Status::is_unauthenticated)
             || done.code.as_deref() == Some(crate::sign_in::CODE);
-        if !is_denied || done.outcome == Outcome::Ok || steps.scenario.spec.login.is_empty() {
+        if !is_denied || done.outcome == Outcome::Ok || !steps.scenario.spec.logs_in_again() {
             return false;
         }
         self.is_logged_in = false;

@@ -88,7 +88,11 @@ pub(super) fn sample(
         Ok(value) => match (value.number().map(|number| number.to_f64()), &*value.text()) {
             (Some(number), _) if number.is_finite() => Ok(Some(number)),
             (_, word @ ("true" | "false")) => Ok(Some(f64::from(word == "true"))),
-            _ => Err(format!("{} is not a number", value.shown())),
+            // The value is not shown, because it is often a token.
+            _ => Err(format!(
+                "{} is not a number; `!= null` counts whether it is there",
+                message(root)
+            )),
         },
     }
 }

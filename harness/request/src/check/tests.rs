@@ -316,7 +316,7 @@ fn mistakes_have_a_place() {
         (
             "status == 700",
             "status == 700",
-            "a final status is from 200 to 599",
+            "a final status is 101, or from 200 to 599",
         ),
         ("status == 'ok'", "status == 'ok'", "compare it with a number"),
         (

@@ -10,6 +10,8 @@ use crate::scope::Name;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Statuses {
     Http,
+    /// Also 0, for a request without a response.
+    HttpOrNone,
     Grpc,
     Named(Syntax),
 }
@@ -28,7 +30,9 @@ pub(super) fn check(root: &Node<Name>, text: &str, statuses: Statuses) -> Result
             "use `status`, `body` or `json('$.x')`",
         );
     }
-    if statuses != Statuses::Http && root.any(&mut |node| matches!(node, Node::Url)) {
+    if matches!(statuses, Statuses::Grpc | Statuses::Named(_))
+        && root.any(&mut |node| matches!(node, Node::Url))
+    {
         return whole(
             "only an HTTP response has a URL",
             "use `status`, `body` or `json('$.x')`",
@@ -86,7 +90,13 @@ fn impossible(node: &Node<Name>, statuses: Statuses) -> Option<(String, String)>
         } => {
             let one = |left: &Node<Name>, operator, right: &Node<Name>| match left {
                 Node::Status if statuses == Statuses::Grpc => coded(right),
-                Node::Status if statuses != Statuses::Http => named(right),
+                Node::Status if matches!(statuses, Statuses::Named(_)) => named(right),
+                Node::Status
+                    if statuses == Statuses::HttpOrNone
+                        && matches!(right, Node::Number(number) if [0.0, 200.0].contains(&number.to_f64())) =>
+                {
+                    None
+                }
                 Node::Body if statuses == Statuses::Named(Syntax::Sql) && operator != Operator::Contains => {
                     Some((
                         "the body is the whole result of the statement".into(),

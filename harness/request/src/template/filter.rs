@@ -28,11 +28,16 @@ pub(super) enum Operation {
     Mod,
     Append,
     Without,
+    /// From one character up to another; a negative position counts from the end.
+    Slice(i64, i64),
+    Date,
     /// Written as `item.id`.
     Field,
 }
 
-const NAMES: [(&str, Operation); 12] = [
+const NAMES: [(&str, Operation); 14] = [
+    ("slice", Operation::Slice(0, 0)),
+    ("date", Operation::Date),
     ("base64", Operation::Base64),
     ("url", Operation::Url),
     ("json", Operation::Json),
@@ -60,6 +65,8 @@ pub(super) struct Filter {
 pub(super) struct BoundFilter {
     pub(super) operation: Operation,
     argument: Bound,
+    /// The field of the argument that is meant.
+    field: Option<String>,
     seed: u64,
 }
 
@@ -85,31 +92,41 @@ impl Filter {
         };
         let call = word.strip_suffix(')').and_then(|call| call.split_once('('));
         let (head, inside) = call.unwrap_or((word, ""));
-        let Some((_, operation)) = NAMES.into_iter().find(|(name, _)| *name == head) else {
+        let Some((_, mut operation)) = NAMES.into_iter().find(|(name, _)| *name == head) else {
             return Err(invalid(
                 "is no filter",
                 suggest(head, &NAMES.map(|(name, _)| name), ""),
             ));
         };
-        let argument = inside.trim();
-        let name = match (
-            matches!(operation, Plus | Times | Mod | Append | Without),
-            argument,
-        ) {
-            (false, "") => None,
-            (false, _) => return Err(invalid("takes no argument", format!("write `{head}`"))),
-            (true, _) if argument.parse::<i64>().is_ok() => None,
-            (true, _) if argument.starts_with(char::is_alphabetic) => {
+
+        let mut argument = inside.trim();
+        let mut name = None;
+        match operation {
+            Operation::Slice(..) => {
+                operation = parse_slice(argument)
+                    .ok_or_else(|| invalid("needs one or two positions", "write `slice(0, 7)`".into()))?;
+            }
+            Operation::Date => {
+                let format = super::quoted(argument).filter(|format| date(0, format).is_some());
+                argument = format.ok_or_else(|| {
+                    invalid("needs a format of strftime", "write `date('%Y-%m-%d')`".into())
+                })?;
+            }
+            Plus | Times | Mod | Append | Without if argument.parse::<i64>().is_ok() => {}
+            Plus | Times | Mod | Append | Without => {
+                if !argument.starts_with(char::is_alphabetic) {
+                    return Err(invalid(
+                        "needs an integer or a variable",
+                        format!("write `{head}(2)`"),
+                    ));
+                }
                 let at = start + word.len() - 1 - inside.trim_start().len();
-                Some((Name::parse(argument, at)?, at))
+                name = Some((Name::parse(Name::split_field(argument).0, at)?, at));
             }
-            (true, _) => {
-                return Err(invalid(
-                    "needs an integer or a variable",
-                    format!("write `{head}(2)`"),
-                ));
-            }
-        };
+            _ if argument.is_empty() => {}
+            _ => return Err(invalid("takes no argument", format!("write `{head}`"))),
+        }
+
         Ok(Self {
             operation,
             argument: argument.to_owned(),
@@ -124,6 +141,10 @@ impl Filter {
                 Some((name, at)) => name.bind(scope, *at, at + self.argument.len())?,
                 None => Bound::Text(self.argument.clone()),
             },
+            field: Name::split_field(&self.argument)
+                .1
+                .filter(|_| self.name.is_some())
+                .map(str::to_owned),
             seed: if self.operation == Operation::Pick {
                 scope.draws.next_seed()
             } else {
@@ -146,7 +167,12 @@ impl BoundFilter {
 
     /// The filtered value; null if the filter does not apply to it.
     pub(super) fn apply(&self, value: &Cell, values: &Values<'_>) -> Cell {
-        let (text, argument) = (value.text(), self.argument.cell(values));
+        let text = value.text();
+        let mut argument = self.argument.cell(values);
+        if let Some(path) = &self.field {
+            argument = Cell::of_json(Json::parse(argument.text()).and_then(|json| json.field(path)));
+        }
+
         let plain = |text: String| Some(Cell::new(text, CellType::Untyped));
         let calculate = |operation: fn(i128, i128) -> Option<i128>| {
             plain(operation(text.parse().ok()?, argument.text().parse().ok()?)?.to_string())
@@ -162,6 +188,11 @@ impl BoundFilter {
             Operation::Raw => plain(text.to_owned()),
             Operation::UrlDecode => plain(url_decode(text)),
             Operation::HtmlDecode => plain(html_decode(text)),
+            Operation::Slice(from, to) => plain(slice(text, from, to)),
+            Operation::Date => text
+                .parse()
+                .ok()
+                .and_then(|seconds| plain(date(seconds, argument.text())?)),
             Operation::Plus => calculate(i128::checked_add),
             Operation::Times => calculate(i128::checked_mul),
             Operation::Mod => calculate(i128::checked_rem_euclid),
@@ -179,4 +210,27 @@ impl BoundFilter {
         };
         result.unwrap_or_else(|| Cell::empty(CellType::Null))
     }
+}
+
+fn parse_slice(arguments: &str) -> Option<Operation> {
+    let positions: Option<Vec<i64>> = arguments
+        .split(',')
+        .map(|text| text.trim().parse().ok())
+        .collect();
+    match positions?[..] {
+        [from] => Some(Operation::Slice(from, i64::MAX)),
+        [from, to] => Some(Operation::Slice(from, to)),
+        _ => None,
+    }
+}
+
+fn slice(text: &str, from: i64, to: i64) -> String {
+    let length = text.chars().count() as i64;
+    let [from, to] = [from, to].map(|at| if at < 0 { (length + at).max(0) } else { at });
+    text.chars().take(to as usize).skip(from as usize).collect()
+}
+
+/// Formats Unix seconds in UTC.
+fn date(seconds: i64, format: &str) -> Option<String> {
+    jiff::fmt::strtime::format(format, jiff::Timestamp::from_second(seconds).ok()?).ok()
 }

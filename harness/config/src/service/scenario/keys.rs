@@ -35,6 +35,8 @@ keys! {
         steps: Vec<Table<EntryKeys>>;
         /// One step or a list, which each user takes before its first iteration, and again after a 401.
         login: Option<Steps>;
+        /// Whether a user logs in again after a 401, and repeats that request.
+        relogin: bool, default true;
         /// One step or a list, taken once before the load and not measured. All users get its variables.
         setup: Option<Steps>;
         /// One step or a list, taken once after the read-back, with the variables and cookies of `setup`.

@@ -72,6 +72,7 @@ pub(crate) fn read(
         scenario: Scenario {
             headers: content.headers.clone(),
             clear_cookies: keys.clear_cookies,
+            logs_in_once: !keys.relogin,
             declares_id: declares_id(load),
             ..Scenario::default()
         },
@@ -239,7 +240,9 @@ impl Builder<'_> {
     fn expression(&mut self, (text, node): &(String, Node), is_grpc: bool, table: &Reader) -> Option<Check> {
         let parsed = if_declared(Check::try_from(text.clone()), table, Check::unknown_variables);
         let check = located(parsed, node, self.diagnostics)?;
-        if check.asks_response() {
+        if check.asks_response() && !is_grpc && table.scheme.is_none() {
+            located(Check::of_attempt(text), node, self.diagnostics)
+        } else if check.asks_response() {
             condition(text, node, table, is_grpc, self.diagnostics)
         } else {
             Some(check)

@@ -79,6 +79,11 @@ pub(super) fn rows() -> Vec<(String, String, String)> {
     let mut rows = Vec::new();
     for (key, load, values) in [
         (
+            "relogin",
+            "request = '/', login.request = '/', relogin = #",
+            ["true", "false"],
+        ),
+        (
             "clear_cookies",
             "steps = [{ request = '/' }], clear_cookies = #",
             ["true", "false"],
