@@ -83,4 +83,5 @@ fault = [{ name = "freeze", kind = "pause", at = "2s", for = "300ms" }]"#,
         says(&reported, text);
     }
     assert!(sandbox.path("runs/latest/report.html").exists());
+    assert!(!reported.out.contains("edited"), "{}", reported.out);
 }

@@ -75,3 +75,9 @@ fn once_shows_what_had_arrived_by_the_timeout() {
     says(&done, "< data: [DONE]");
     says(&done, "after 2 event(s)");
 }
+
+#[test]
+fn a_stream_without_events_has_waited_for_one() {
+    let keys = "request = '/empty'\nstream.for = '200ms'\n[[expect]]\nthat = 'min(event_gap) >= 200ms && min(first_event) >= 200ms'";
+    load(keys, &[]).expect_of_run(0);
+}

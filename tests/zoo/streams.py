@@ -42,16 +42,19 @@ def fault(kind):
     return f"[[fault]]\nname = 'f'\nkind = '{kind}'\nat = '1s'\nfor = '1s'\n"
 
 
-def run(target, load):
-    """The counts, the causes of errors and the samples of three users with one iteration each."""
-    text = f"version = 1\nname = 's'\nphases.measure = '1m'\n[target]\n{target}\n"
-    text += f"[[load]]\nname = 'l'\nusers = 3\niterations_per_user = 1\n{load}"
+def summarize(target, load):
+    text = f"version = 1\nname = 's'\nphases.measure = '9s'\n[target]\n{target}\n[[load]]\nname = 'l'\n{load}"
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "s.toml").write_text(text)
         command = [Path(sys.argv[1]).resolve(), "run", "s.toml", "--json", "--progress", "none"]
         output = subprocess.run(command, cwd=folder, stdout=subprocess.PIPE, check=False).stdout
 
-    summary = json.loads(output)["experiments"][0]["report"]["trials"][0]["summary"]
+    return json.loads(output)["experiments"][0]["report"]["trials"][0]["summary"]
+
+
+def run(target, load):
+    """The counts, the causes of errors and the samples of three users with one iteration each."""
+    summary = summarize(target, f"users = 3\niterations_per_user = 1\n{load}")
     always = summary["windows"][0]
     found = {"ok": always["counts"]["answered"]} | {one["cause"]: one["count"] for one in always.get("failures", [])}
     return found, {one["name"]: one["values"] for one in summary["breakdown"]["metrics"]}
@@ -79,6 +82,14 @@ def check(name):
     print("ok:", name, flush=True)
 
 
+def old_streams_belong_to_the_fault_that_cuts_them():
+    summary = summarize(NODE, "rate = '4/s'\n" + TIMED + fault("kill").replace("at = '1s'", "at = '4s'"))
+    counts = {window["name"]: window["counts"] for window in summary["windows"]}
+    assert counts["always"]["offered"] - counts["always"]["answered"] >= 10, counts
+    assert counts["before"]["offered"] == counts["before"]["answered"] > 0, counts
+
+
 if __name__ == "__main__":
+    old_streams_belong_to_the_fault_that_cuts_them()
     for case in CASES:
         check(case)

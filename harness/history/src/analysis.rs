@@ -1,6 +1,6 @@
 //! An index of a trial, from which every metric of every window is computed.
 //!
-//! Memory does not grow with the number of requests: each takes 48 bytes of a temporary file.
+//! Memory does not grow with the number of requests: each takes 56 bytes of a temporary file.
 
 mod checks;
 mod classes;
@@ -26,6 +26,7 @@ use crate::error::Result;
 use crate::frame::Tail;
 use crate::history::{Line, read_history};
 use crate::metric::{Form, Function, Metric, Source, of_failovers, of_faults, of_one, of_shutdowns};
+use crate::op::{Cause, Outcome, RequestRecord};
 use crate::plugin::{Measurements, Plugin};
 use crate::record::{FaultRecord, SCHEMA_VERSION, Sample};
 use crate::row::{End, Row, with_requests_in_flight};
@@ -120,8 +121,9 @@ impl Analysis {
             Line::Request(record) => {
                 self.is_synchronous = true;
                 let class = self.classes.of(record);
-                self.users.add(record, class);
-                Some(Row::of(record, class))
+                let at = self.caught_at(record).unwrap_or(record.op.intended);
+                self.users.add(record, class, at);
+                Some(Row::of(record, class).move_to(at))
             }
             Line::Plugin(line) => line.row(),
             Line::ReadBack(_) => None,
@@ -130,6 +132,29 @@ impl Analysis {
         self.last_arrival = self.last_arrival.max(row.arrival());
         self.longest = self.longest.max(row.duration().unwrap_or(0));
         self.rows.push(row);
+    }
+
+    /// When a fault caught a request that is too old for its [impact window](Self::impact): a stream that was open, or a request
+    /// that lost its connection to the fault. Extending the window instead would excuse all other requests of that time.
+    fn caught_at(&self, RequestRecord { op, done }: &RequestRecord) -> Option<u64> {
+        let end = done.timing.done.or(done.timing.gave_up)?;
+        let long = op.intended.saturating_add(SECOND)..=end;
+        let is_stream = done.first_event().is_some();
+        if long.is_empty() || !(is_stream || done.cause == Some(Cause::Reset)) {
+            return None;
+        }
+
+        self.faults.iter().rev().find_map(|fault| {
+            let strike = window::of_fault(fault).from;
+            let harmful = if is_stream {
+                fault.excused()?
+            } else {
+                fault.active()?
+            };
+            let is_its_doing =
+                done.outcome == Outcome::Ok || end <= harmful.to || done.cause == Some(Cause::Timeout);
+            (long.contains(&strike) && is_its_doing).then_some(strike)
+        })
     }
 
     /// States until when the load ran, so that rates are per second of that time. The history alone cannot show it: users who wait
@@ -417,7 +442,7 @@ impl Analysis {
         self.rows.by_second(|second, rows| {
             latency.reset();
             for row in rows {
-                let due = at(&mut seconds, row.intended);
+                let due = at(&mut seconds, row.due());
                 due.offered += 1;
                 due.answered += u64::from(row.end == End::Answered);
                 due.refused += u64::from(row.end == End::Refused);
@@ -426,7 +451,7 @@ impl Analysis {
                     End::Failed | End::TooSlow | End::Unanswered | End::Stopped
                 ));
                 if let Some(duration) = row.duration() {
-                    at(&mut seconds, row.intended.saturating_add(duration)).completed += 1;
+                    at(&mut seconds, row.due().saturating_add(duration)).completed += 1;
                 }
                 record(&mut latency, row.latency());
             }

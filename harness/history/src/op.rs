@@ -255,6 +255,18 @@ impl Completion {
         })
     }
 
+    /// The time from due to its first server-sent event, if it had one.
+    pub(crate) fn first_event(&self) -> Option<u64> {
+        let sample = |index: usize| {
+            self.samples
+                .iter()
+                .find(|(name, _)| name == STREAM_SAMPLES[index].0)?
+                .1
+                .as_u64()
+        };
+        sample(0).filter(|events| *events > 0).and_then(|_| sample(1))
+    }
+
     /// Whether the service confirmed that the request took effect.
     pub fn is_acknowledged(&self) -> bool {
         self.outcome == Outcome::Ok && !self.unconfirmed

@@ -30,7 +30,10 @@ const UNKNOWN: u64 = u64::MAX;
 /// One request. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row {
+    /// The time that decides its windows: when it was due, unless it was [moved](Row::move_to).
     pub(crate) intended: u64,
+    /// By how much it was moved.
+    moved: u64,
     lag: u64,
     first_byte: u64,
     /// Until the response, or until the client gave up.
@@ -58,6 +61,7 @@ impl Row {
         };
         Self {
             intended,
+            moved: 0,
             lag: since(timing.sent, Some(intended)),
             first_byte: since(timing.first_byte, timing.sent),
             duration: since(timing.done.or(timing.gave_up), Some(intended)),
@@ -107,7 +111,7 @@ impl Row {
     }
 
     /// The row as it is stored in a temporary file.
-    pub(crate) fn encode(&self) -> [[u8; 8]; 6] {
+    pub(crate) fn encode(&self) -> [[u8; 8]; 7] {
         let flags = u32::from_le_bytes([
             self.end as u8,
             self.accepted.into(),
@@ -122,16 +126,18 @@ impl Row {
             self.duration,
             pair([flags, self.class]),
             pair(self.bytes),
+            self.moved,
         ]
         .map(u64::to_le_bytes)
     }
 
-    pub(crate) fn decode(words: &[[u8; 8]; 6]) -> Self {
+    pub(crate) fn decode(words: &[[u8; 8]; 7]) -> Self {
         use End::{Answered, Dropped, Failed, Refused, Stopped, TooSlow, Unanswered, Undecided};
-        let [intended, lag, first_byte, duration, class, bytes] = words.map(u64::from_le_bytes);
+        let [intended, lag, first_byte, duration, class, bytes, moved] = words.map(u64::from_le_bytes);
         let [end, accepted, bits, tag, ..] = words[4];
         Self {
             intended,
+            moved,
             lag,
             first_byte,
             duration,
@@ -147,10 +153,22 @@ impl Row {
         }
     }
 
+    /// Counts it in the windows of a later time. Its durations stay.
+    pub(crate) const fn move_to(mut self, at: u64) -> Self {
+        self.moved = at - self.intended;
+        self.intended = at;
+        self
+    }
+
+    /// When it was due.
+    pub(crate) const fn due(&self) -> u64 {
+        self.intended - self.moved
+    }
+
     /// When its successful response arrived.
     pub(crate) fn arrival(&self) -> Option<u64> {
         let duration = self.duration().filter(|_| self.end == End::Answered)?;
-        Some(self.intended.saturating_add(duration))
+        Some(self.due().saturating_add(duration))
     }
 
     /// From due to sent.
@@ -197,7 +215,11 @@ pub(crate) fn with_requests_in_flight(impact: Window, rows: &[Row]) -> Window {
         from: impact.from.saturating_sub(1_000_000_000),
         to: impact.from,
     };
-    let recent = || due_in(rows, before).iter().filter(|row| row.lag().is_some());
+    let recent = || {
+        due_in(rows, before)
+            .iter()
+            .filter(|row| row.lag().is_some() && row.moved == 0)
+    };
     let ended = recent().filter(|row| row.has_response && row.duration < impact.from - row.intended);
     let slowest = ended.map(|row| row.duration).max().unwrap_or(0);
     let lasted = |row: &Row| row.waited().unwrap_or(row.lag.saturating_add(2 * slowest));

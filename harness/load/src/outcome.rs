@@ -98,7 +98,7 @@ pub(crate) fn completion(
     {
         reason.push_str("; `stream` says where an endless stream ends");
     }
-    done.samples = stream::samples(sent);
+    done.samples = stream::samples(load, sent);
     done.attempts = u32::from(sent.attempts);
     done.resent = u32::from(sent.resent);
     done.redirects = sent.redirects;

@@ -198,7 +198,7 @@ impl PreparedRequest {
         self.write(&Values { id, ..Values::NONE }, &mut bytes);
         let fetched = fetch(endpoint, &bytes, timeout);
 
-        let shown = || tally_secrets::redact(&self.transcript(&Values { id, ..Values::NONE }));
+        let shown = || self.transcript(&Values { id, ..Values::NONE });
         match &fetched {
             Ok(response) => tracing::debug!(
                 "probe `{}`: {}: {}",

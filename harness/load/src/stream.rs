@@ -3,7 +3,7 @@
 //! A server that shuts down, or a proxy whose upstream died, may end a stream as if it were complete. Only the file can say where
 //! it should have ended.
 
-use tally_clients::{Exchange, Response, Sent, StreamEnd};
+use tally_clients::{Events, Exchange, Failure, Response, Sent, StreamEnd};
 use tally_history::STREAM_SAMPLES;
 
 use crate::requests::{BoundLoad, BoundLoads};
@@ -57,19 +57,21 @@ pub(crate) fn doubt(
     }
 }
 
-/// The number of events, and their times if there were any.
-pub(crate) fn samples(sent: &Sent) -> Vec<(String, serde_json::Number)> {
-    let Some(events) = sent.events else {
-        return Vec::new();
+/// The number of events, the wait for the first, and the longest gap. A timeout without any event gives a lower bound on both.
+pub(crate) fn samples(load: &BoundLoad, sent: &Sent) -> Vec<(String, serde_json::Number)> {
+    let is_timeout = sent.failure == Some(Failure::Timeout);
+    let values = match sent.events {
+        Some(events @ Events { count: 1.., .. }) => vec![
+            events.count.into(),
+            events.first_ns.saturating_sub(sent.intended_ns),
+            events.longest_gap_ns,
+        ],
+        None if load.stream.is_none() || !is_timeout => return Vec::new(),
+        _ if is_timeout => vec![0, sent.response_ns(), sent.service_ns()],
+        _ => vec![0],
     };
-    let values = [
-        events.count.into(),
-        events.first_ns.saturating_sub(sent.intended_ns),
-        events.longest_gap_ns,
-    ];
 
     let all = STREAM_SAMPLES.into_iter().zip(values);
-    all.filter(|((_, is_duration), _)| events.count > 0 || !is_duration)
-        .map(|((name, _), value)| (name.to_owned(), value.into()))
+    all.map(|((name, _), value)| (name.to_owned(), value.into()))
         .collect()
 }

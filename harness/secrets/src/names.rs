@@ -1,7 +1,8 @@
 //! Recognises the names of headers, variables and fields that hold credentials.
 
 /// How the name of a header or variable that holds a credential ends, in lower case and without punctuation.
-const ENDINGS: [&str; 15] = [
+const ENDINGS: [&str; 16] = [
+    "sessionid",
     "authorization",
     "auth",
     "cookie",

@@ -14,7 +14,7 @@ const READ_RECORD: f64 = 8.0;
 const MODEL_RECORD: f64 = 30.0;
 
 /// Bytes of temporary files: for each request or iteration, each write or read of it, and each change of a scenario's item.
-const ROW_SCRATCH: f64 = 48.0;
+const ROW_SCRATCH: f64 = 56.0;
 const LEDGER_SCRATCH: f64 = 24.0;
 const ITEM_SCRATCH: f64 = 400.0;
 

@@ -11,7 +11,7 @@ use crate::error::{HistoryError, Result};
 use crate::row::{End, Row, due_in};
 use crate::window::{Window, merged};
 
-/// Rows in a chunk: 384 KiB.
+/// Rows in a chunk: 448 KiB.
 const CHUNK: usize = if cfg!(test) { 64 } else { 8_192 };
 
 #[derive(Debug)]
@@ -104,10 +104,10 @@ impl Rows {
     }
 
     /// Appends the rows of a chunk to `rows`.
-    fn load(&self, index: usize, buffer: &mut Vec<[[u8; 8]; 6]>, rows: &mut Vec<Row>) {
+    fn load(&self, index: usize, buffer: &mut Vec<[[u8; 8]; 7]>, rows: &mut Vec<Row>) {
         match (&self.chunks[index].rows[..], &self.file) {
             ([], Some(file)) => {
-                buffer.resize(CHUNK, [[0; 8]; 6]);
+                buffer.resize(CHUNK, [[0; 8]; 7]);
                 let bytes = buffer.as_flattened_mut().as_flattened_mut();
                 let offset = (index * bytes.len()) as u64;
                 match file.read_exact_at(bytes, offset) {

@@ -81,11 +81,18 @@ impl Users {
             .ok()
     }
 
-    pub(super) fn add(&mut self, RequestRecord { op, done }: &RequestRecord, class: u32) {
+    pub(super) fn add(&mut self, RequestRecord { op, done }: &RequestRecord, class: u32, at: u64) {
         for (name, value) in &done.samples {
             if let Some((tag, value)) = self.tag(name).zip(value.as_f64()) {
-                self.rows
-                    .push(Row::sample(op.intended, class, tag, End::Answered, value));
+                // A first event from before the fault is not the fault's.
+                let is_earlier = name == STREAM_SAMPLES[1].0 && op.intended.saturating_add(value as u64) < at;
+                self.rows.push(Row::sample(
+                    if is_earlier { op.intended } else { at },
+                    class,
+                    tag,
+                    End::Answered,
+                    value,
+                ));
             }
         }
         if let Some(Iteration {

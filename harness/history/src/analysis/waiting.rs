@@ -82,8 +82,8 @@ impl Analysis {
         self.rows.scan(&[Window::ALWAYS], |row| {
             let Some(endpoint) = endpoint(row) else { return };
             let wait = Window {
-                from: row.intended,
-                to: row.intended.saturating_add(row.waited().unwrap_or(0)),
+                from: row.due(),
+                to: row.due().saturating_add(row.waited().unwrap_or(0)),
             };
             let Some(span) = spans.get(spans.partition_point(|span| span.to <= wait.from)) else {
                 return;

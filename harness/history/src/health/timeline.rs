@@ -40,6 +40,28 @@ struct Request {
     fate: Fate,
 }
 
+impl Request {
+    /// A stream shows the service at two moments: at its first event, and when it breaks. Its length is no wait.
+    fn parts(self, RequestRecord { op, done }: &RequestRecord) -> [Option<Self>; 2] {
+        let opened = done.first_event().map(|wait| Self {
+            end: op.intended.saturating_add(wait),
+            fate: Fate::Served,
+            ..self
+        });
+        match opened {
+            Some(_) if self.fate == Fate::Served => [opened, None],
+            Some(_) if done.cause == Some(Cause::Reset) => [
+                opened,
+                Some(Self {
+                    sent: self.end,
+                    ..self
+                }),
+            ],
+            _ => [Some(self), None],
+        }
+    }
+}
+
 /// The requests of a lane that were sent at about the same time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Slot {
@@ -111,12 +133,15 @@ impl Timeline {
                     return;
                 };
                 let op = &record.op;
+                let parts = request.parts(record);
                 let node = op.node.filter(|_| self.promises.is_pinned);
                 for lane in [Some(Lane::Whole), op.step.map(Lane::Step), node.map(Lane::Node)]
                     .into_iter()
                     .flatten()
                 {
-                    self.slot(op.load, lane, request.sent).add(request);
+                    for part in parts.into_iter().flatten() {
+                        self.slot(op.load, lane, part.sent).add(part);
+                    }
                 }
             }
             Line::Plugin(line) if let Some(row) = line.row() => self.add_row(row),

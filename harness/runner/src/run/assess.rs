@@ -34,7 +34,7 @@ impl Judgement {
     }
 }
 
-/// The result of trial `number`, from its files. Writes its promises and interval logs beside them.
+/// The result of trial `number`, from its files. Writes its promises and interval logs beside them, unless it was killed.
 ///
 /// # Errors
 /// If its files cannot be read or written.
@@ -49,7 +49,9 @@ pub(super) fn assess(
     interrupted: bool,
 ) -> Result<Judgement> {
     let reader = TrialReader::at(directory);
-    reader.keep_promises(&experiment.promises(plan))?;
+    if !result.was_killed {
+        reader.keep_promises(&experiment.promises(plan))?;
+    }
     let (analysis, check) = read(checkers, &reader, plan, &result, stop.as_ref(), interrupted)?;
     let summary = analysis.summary(measure(plan));
 
@@ -143,7 +145,9 @@ fn read(
     if !interrupted {
         analysis.set_load_end(stop.map_or(u64::MAX, |stop| stop.at).min(plan.measure_end()));
     }
-    analysis.write_interval_logs(reader.directory())?;
+    if !result.was_killed {
+        analysis.write_interval_logs(reader.directory())?;
+    }
     Ok((analysis, check))
 }
 
