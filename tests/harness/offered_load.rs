@@ -193,13 +193,13 @@ fn too_many_variables_are_refused() {
 fn filters_cut_text_format_dates_and_take_fields() {
     let server = MockServer::on("127.0.0.1:0", |_| reply(200, ""));
     let load = r#"iterations = 1
-set = { word = "grüße", day = 86400, ids = [4, 5] }
+set = { word = "gr\u00fc\u00dfe", day = 86400, ids = [4, 5] }
 request = "PUT /a"
 body = "x {{ word | slice(1, 3) }} {{ word | slice(-2) }} {{ day | times(31) | date('%F') }} {{ ids | without(ids.0) }}""#;
     run(&Sandbox::new(), &server, load, UNHURRIED).expect_of_run(0);
     assert_eq!(
         parts(server.requests().last().unwrap()).2,
-        "x rü ße 1970-02-01 [5]"
+        "x r\u{fc} \u{df}e 1970-02-01 [5]"
     );
 }
 
