@@ -4,23 +4,29 @@
 Prints a Markdown table with a column for each binary. The faults of each subject are replaced by one schedule, whose
 order the seed draws. Real systems need `examples/known-bugs/install`, with and without --findings, and both of its
 `bin` folders on the PATH. A finding need not be the bug that the subject is known for, so read the output in --out.
+A hunt that has its result there already, for the same binary, file, seed and budget, is not repeated.
 """
 
 import argparse
+import hashlib
 import json
+import os
 import re
 import runpy
 import shutil
 import signal
 import subprocess
 import tempfile
+import threading
 import time
-from dataclasses import dataclass
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import asdict, dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 STORE = "tests/hunt/store.toml"
 STORAGE = ("power-loss", "kill", "stop", "disk-full", "disk-fail")
+INTERRUPTED = threading.Event()
 
 
 @dataclass
@@ -30,6 +36,7 @@ class Subject:
     edit: tuple[str, str] = ("", "")
     kinds: tuple[str, ...] = STORAGE  # those that it promises to survive
     keys: str = ""
+    stop_signal: str = ""
     pause: int = 3  # seconds from one fault to the next
     budget: int = 600  # seconds
 
@@ -41,7 +48,16 @@ class Subject:
         for kind in self.kinds:
             text += f'\n[[fault]]\nname = "{kind}"\nkind = "{kind}"\n{schedule}{self.keys}\n'
             text += f'at = "{self.pause}s"\nevery = "{self.pause}s"\nfor = "200ms"\n'
+            if kind == "stop" and self.stop_signal:
+                text += f'signal = "{self.stop_signal}"\n'
         return text
+
+
+@dataclass
+class Result:
+    text: str
+    found_after: float | None  # seconds
+    cpu: float  # seconds, with those of the subject
 
 
 def subjects():
@@ -71,11 +87,12 @@ def subjects():
 
     yield Subject("correct/store", STORE, pause=1)
     yield Subject("correct/sqlite", "examples/known-bugs/04-sqlite-wal.toml", ('"NORMAL"', '"EXTRA", "DELETE"'))
-    yield Subject("correct/postgres", "examples/postgres/torn.toml", pause=5)
+    # After SIGTERM, it would wait for its clients to leave.
+    yield Subject("correct/postgres", "examples/postgres/torn.toml", stop_signal="SIGINT", pause=5)
 
 
-def hunt(tally, subject, seed, folder, args):
-    """The result of one hunt, in a few words."""
+def hunt(tally, subject, seed, folder, shrink):
+    """Runs one hunt in a new folder. Its result is stored unless it was cut short."""
     for part in {Path(subject.file).parent, Path("examples/drivers")}:
         shutil.copytree(ROOT / part, folder / part)
     file = folder / subject.file
@@ -83,24 +100,89 @@ def hunt(tally, subject, seed, folder, args):
     shrunk = file.with_stem(f"{file.stem}-shrunk")
 
     # A hunt uses consecutive seeds, so those of two hunts must be far apart.
-    command = [tally, "hunt", file, "--json", "--seed", str(seed * 1000), "--for", f"{args.budget or subject.budget}s"]
-    started = time.monotonic()
-    with (
-        open(folder / "hunt.json", "w") as out,
-        open(folder / "hunt.log", "w") as log,
-        subprocess.Popen(command, cwd=folder, stdout=out, stderr=log) as process,
-    ):
-        while process.poll() is None and not shrunk.exists():
-            time.sleep(0.2)
-        seconds = time.monotonic() - started
-        if not args.shrink:
-            process.send_signal(signal.SIGINT)
+    command = [tally, "hunt", file, "--json", "--seed", str(seed * 1000), "--for", f"{subject.budget}s"]
+    with open(folder / "hunt.json", "w") as out, open(folder / "hunt.log", "w") as log:
+        process = subprocess.Popen(command, cwd=folder, stdout=out, stderr=log, start_new_session=True)
+    seconds, cpu = supervise(process, shrunk, shrink)
 
-    found = json.loads((folder / "hunt.json").read_text() or "{}").get("found")
-    if not found:
-        return {0: "nothing", 3: "cannot tell"}.get(process.returncode, f"exit code {process.returncode}")
-    repeats = f" ({found['reproduced']} of {found['runs']})" if args.shrink else ""
-    return f"{found['kind']} in {seconds:.0f} s{repeats}"
+    document = json.loads((folder / "hunt.json").read_text() or "{}")
+    programs = document.get("coverage", {}).get("sites", [])
+    struck = sum(len(program["struck"]) for program in programs)
+    sites = struck + sum(len(program["not_struck"]) for program in programs)
+
+    if found := document.get("found"):
+        repeats = f" ({found['reproduced']} of {found['runs']})" if shrink else ""
+        text = f"{found['kind']} in {seconds:.0f} s{repeats}"
+    else:
+        text = {0: "nothing", 3: "cannot tell"}.get(process.returncode, f"exit code {process.returncode}")
+        text += f" ({struck} of {sites} sites)" if sites else ""
+
+    result = Result(text, seconds if found else None, cpu)
+    if (found or process.returncode in (0, 3)) and not INTERRUPTED.is_set():
+        (folder / "result.new").write_text(json.dumps(asdict(result)))
+        (folder / "result.new").rename(folder / "result.json")
+    return result
+
+
+def supervise(process, shrunk, shrink):
+    """Waits for a hunt. Returns how long it searched, and its CPU time."""
+    started = time.monotonic()
+    seconds = 0.0
+    has_found = is_stopping = False
+
+    while True:
+        time.sleep(0.2)
+        if not has_found:
+            seconds = time.monotonic() - started
+            has_found = shrunk.exists()
+
+        ended, status, usage = os.wait4(process.pid, os.WNOHANG)
+        if ended:
+            process.returncode = os.waitstatus_to_exitcode(status)
+            return seconds, usage.ru_utime + usage.ru_stime
+        if not is_stopping and (INTERRUPTED.is_set() or (has_found and not shrink)):
+            os.kill(process.pid, signal.SIGINT)
+            is_stopping = True
+
+
+def resume(tally, digest, subject, seed, args):
+    """The stored result of a hunt, or else a new one."""
+    key = hashlib.sha256(repr((subject.text(), subject.budget, args.shrink)).encode()).hexdigest()[:6]
+    folder = args.out.resolve() / subject.name / f"{digest}-{key}-{seed}"
+    if (folder / "result.json").exists():
+        return Result(**json.loads((folder / "result.json").read_text()))
+    if INTERRUPTED.is_set():
+        return None
+
+    if folder.exists():
+        shutil.rmtree(folder)
+    result = hunt(tally.resolve(), subject, seed, folder, args.shrink)
+    return None if INTERRUPTED.is_set() else result
+
+
+def total(hunts):
+    """Sums up pairs of a subject and its result. A hunt finishes its last run, so a finding can come too late."""
+    in_time = [result.found_after <= subject.budget for subject, result in hunts if result.found_after]
+    late = f", {in_time.count(False)} more too late" if not all(in_time) else ""
+    cpu = sum(result.cpu for _, result in hunts) / max(len(hunts), 1)
+    return f"findings in {sum(in_time)} of {len(hunts)} hunts{late}; {cpu:.0f} s of CPU each"
+
+
+def print_table(chosen, futures, args):
+    print("| subject |", " | ".join(map(str, args.tally)), "|\n|---|" + "---|" * len(args.tally))
+    groups: dict[str, list] = {}
+
+    for subject in chosen:
+        columns = groups.setdefault(subject.name.split("/")[0], [[] for _ in args.tally])
+        cells = []
+        for tally, column in zip(args.tally, columns, strict=True):
+            results = [futures[subject.name, tally, seed].result() for seed in args.seeds]
+            column.extend((subject, result) for result in results if result)
+            cells.append("; ".join(result.text if result else "not run" for result in results))
+        print(f"| {subject.name} |", " | ".join(cells), "|", flush=True)
+
+    for group, columns in groups.items():
+        print(f"| **{group}** |", " | ".join(map(total, columns)), "|")
 
 
 def main():
@@ -110,25 +192,39 @@ def main():
     parser.add_argument("--seeds", type=int, nargs="+", default=[1, 2, 3])
     parser.add_argument("--budget", type=int, help="seconds for each hunt, instead of 100 or 600")
     parser.add_argument("--shrink", action="store_true", help="also shrink each finding, and count how often it recurs")
-    parser.add_argument("--out", type=Path, help="a new folder for the hunts; default: a temporary one")
+    parser.add_argument("--jobs", type=int, default=1, help="hunts at once; they slow down if the CPUs are busy")
+    parser.add_argument("--out", type=Path, help="the folder for the hunts, to resume from; default: a temporary one")
     args = parser.parse_args()
 
-    out = args.out
-    if not out:
-        out = Path(tempfile.mkdtemp(prefix="tally-hunts-"))
-        out.chmod(0o755)  # some servers run as other users
-    print("| subject |", " | ".join(map(str, args.tally)), "|\n|---|" + "---|" * len(args.tally))
+    chosen = [subject for subject in subjects() if re.search(args.only, subject.name)]
+    for subject in chosen:
+        subject.budget = args.budget or subject.budget
+    digests = {tally: hashlib.sha256(tally.read_bytes()).hexdigest()[:8] for tally in args.tally}
+    if not chosen:
+        parser.error("--only matches no subject")
+    if args.jobs < 1:
+        parser.error("--jobs must be at least 1")
+    if len(set(digests.values())) < len(args.tally) or len(set(args.seeds)) < len(args.seeds):
+        parser.error("a binary or a seed is given twice")
 
-    for subject in subjects():
-        if not re.search(args.only, subject.name):
-            continue
-        cells = []
-        for column, tally in enumerate(args.tally):
-            folder = out.resolve() / subject.name
-            results = [hunt(tally.resolve(), subject, seed, folder / f"{column}-{seed}", args) for seed in args.seeds]
-            cells.append("; ".join(results))
-        print(f"| {subject.name} |", " | ".join(cells), "|", flush=True)
-    print(f"\nThe hunts are in {out}.")
+    if not args.out:
+        args.out = Path(tempfile.mkdtemp(prefix="tally-hunts-"))
+        args.out.chmod(0o755)  # some servers run as other users
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        signal.signal(number, lambda *_: INTERRUPTED.set())
+
+    # Seed by seed, so that an interrupted benchmark covers all subjects. The short hunts come last, to fill the gaps.
+    with ThreadPoolExecutor(args.jobs) as pool:
+        futures = {
+            (subject.name, tally, seed): pool.submit(resume, tally, digest, subject, seed, args)
+            for seed in args.seeds
+            for subject in reversed(chosen)
+            for tally, digest in digests.items()
+        }
+        print_table(chosen, futures, args)
+
+    print(f"\nThe hunts are in {args.out}:", ", ".join(f"{digest} is {tally}" for tally, digest in digests.items()))
+    raise SystemExit(130 if INTERRUPTED.is_set() else 0)
 
 
 if __name__ == "__main__":
