@@ -138,6 +138,8 @@ fn a_trigger_that_cannot_work_is_refused() {
     let sandbox = Sandbox::new();
     for (keys, help) in [
         ("nth = 2", "add the call"),
+        ("on = 'write'; tear = 2", "`torn` or `reordered`"),
+        ("successor_within = '1s'", "`role`"),
         ("lost_names = 2", "all names are kept"),
         ("on = 'write'; short = true", "does not belong"),
         ("on = 'write'; file = './../db'", "write a name such as"),

@@ -11,8 +11,8 @@ use crate::shards::Shards;
 pub enum Routing {
     /// A script's requests go where [`Script::client`](crate::Script::client) says; for others the node is drawn from the seed.
     Spread,
-    /// Each attempt goes to the node with the index that this returns. It must not block.
-    To(Arc<dyn Fn() -> usize + Send + Sync>),
+    /// Each attempt goes to the node with the index that this returns for the number of its client. It must not block.
+    To(Arc<dyn Fn(u64) -> usize + Send + Sync>),
 }
 
 impl fmt::Debug for Routing {

@@ -33,10 +33,16 @@ impl Fault {
     /// The start of each occurrence, counted from the start of a measure phase of length `measure`. Repetitions must end before
     /// the phase does; the first occurrence is always included.
     pub fn times(&self, measure: Duration) -> impl Iterator<Item = Duration> + use<> {
-        let (first, length, every) = (self.at, self.length, self.every);
+        let (first, length, every) = (self.at, self.span(), self.every);
         let next = move |at: &Duration| at.checked_add(every?);
         let fits = move |at: &Duration| *at == first || at.saturating_add(length) <= measure;
         std::iter::successors(Some(first), next).take_while(fits)
+    }
+
+    /// How long after it is due it ends at the latest.
+    pub(crate) fn span(&self) -> Duration {
+        self.length
+            .saturating_add(self.selector.successor_within.unwrap_or_default())
     }
 
     /// Whether the two take turns.
@@ -51,7 +57,7 @@ impl Fault {
         measure: Duration,
     ) -> (Vec<&'a Self>, impl Iterator<Item = Duration> + use<>) {
         let members: Vec<&Self> = all.iter().filter(|other| self.shares_schedule(other)).collect();
-        let longest = members.iter().max_by_key(|member| member.length);
+        let longest = members.iter().max_by_key(|member| member.span());
         let slots = longest.unwrap_or(&self).times(measure);
         (members, slots)
     }

@@ -1,9 +1,11 @@
 //! What each kind of target declares about faults: its capabilities, and how a fault selects its victims.
 
+use std::time::Duration;
+
 use tally_core::{Capability, KindInfo, Pick, Selector};
 
 use crate::diagnose::Diagnostics;
-use crate::keys::{Field, FromValue, Kind, Reader};
+use crate::keys::{Field, FromValue, HOUR, Kind, Reader};
 use crate::service::{Service, Workload, unknown_name};
 use crate::{Fault, Feature, Node, TargetKind, keys};
 
@@ -30,8 +32,9 @@ pub trait FaultTarget {
     /// Describes the victims of a selector for `tally explain`.
     fn describe(&self, selector: &Selector) -> String {
         if let Some(role) = &selector.node_role {
+            let when = selector.successor_within.map_or("", |_| " once it changes hands");
             return format!(
-                "{} of {}, by the role {role}",
+                "{} of {}, by the role {role}{when}",
                 selector.pick.name(),
                 selector.name()
             );
@@ -67,6 +70,8 @@ keys! {
         program: Vec<String> = Kind::Names;
         /// Hits a node that has this role when the fault fires: one of the `roles` of its `[[program]]` or of `[target]`.
         role: Option<Node> = Kind::Name;
+        /// With `role`: waits at most this long for a node to take up the role and for earlier faults to end, and then hits that node.
+        successor_within: Option<Duration> = Kind::duration(1, HOUR);
         /// The labels of the pods of a workload on Kubernetes that can be hit: `app=checkout`. Default: any of its pods.
         selector: Option<String>;
         /// How many victims are hit.
@@ -153,7 +158,7 @@ impl FaultTarget for Service {
 
     fn selector_keys(&self) -> (&'static [&'static str], &'static str) {
         (
-            &["program", "role", "pick"],
+            &["program", "role", "successor_within", "pick"],
             "name one of the programs with `program`, or remove it",
         )
     }
@@ -243,8 +248,10 @@ impl FaultTarget for Service {
         } else if let Some(role) = node_role.as_deref().filter(|role| !roles.contains(role)) {
             unknown_name(table, "role", ("role", role), &roles, diagnostics);
         }
+        table.only_with(&["successor_within"], "role", diagnostics);
         let mut selector = Selector {
             node_role,
+            successor_within: keys.successor_within,
             ..Selector::among(among, keys.pick)
         };
         if let [cluster] = &names[..] {

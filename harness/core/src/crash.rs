@@ -24,6 +24,9 @@ pub struct CrashState {
     /// How many of the latest of those are undone; none if the seed decides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_names: Option<u32>,
+    /// The number, from 1, of the place at which the file of the trigger's call is damaged; none if the seed decides.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tear: Option<u32>,
 }
 
 /// What a power loss keeps of the changes to a file since its last sync.

@@ -14,6 +14,7 @@ mod primitive;
 mod roles;
 mod schedule;
 mod selector;
+mod successor;
 
 pub use capability::{Built, Capabilities, Capability, Injector};
 pub use context::{Context, Silent};

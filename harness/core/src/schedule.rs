@@ -1,5 +1,6 @@
 //! The faults of a plan, and their injection: each at its time, on its own thread.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Barrier};
 use std::thread::ScopedJoinHandle;
 use std::time::{Duration, Instant};
@@ -12,8 +13,8 @@ use crate::context::Context;
 use crate::fault::FaultError;
 use crate::injection::{Injection, sleep_until};
 use crate::kind::FaultKind;
-use crate::roles;
 use crate::selector::Selector;
+use crate::{roles, successor};
 
 /// A phase of a trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -103,6 +104,8 @@ pub fn run_faults(
 ) -> Vec<FaultRecord> {
     let mut by_time: Vec<(usize, &FaultSpec)> = faults.iter().enumerate().collect();
     by_time.sort_by_key(|(_, spec)| spec.start);
+    let is_over: &Vec<_> = &faults.iter().map(|_| AtomicBool::new(false)).collect();
+
     std::thread::scope(|scope| {
         let mut begun: Vec<(usize, ScopedJoinHandle<'_, FaultRecord>)> = Vec::new();
         for moment in by_time.chunk_by(|(_, one), (_, other)| one.start == other.start) {
@@ -116,7 +119,13 @@ pub fn run_faults(
                 let allowed = spec.may_begin(active.map(|(index, _)| &faults[*index]));
                 let others = Rendezvous(Arc::clone(&barrier));
                 let run = move || {
-                    let record = run_one(spec, on, cx, allowed, others);
+                    let record = run_one(spec, on, cx, allowed, others, &|| {
+                        let mut all = faults.iter().zip(is_over);
+                        all.all(|(other, is_over)| {
+                            other.start >= spec.start || is_over.load(Ordering::Acquire)
+                        })
+                    });
+                    is_over[index].store(true, Ordering::Release);
                     on_record(&record);
                     record
                 };
@@ -133,15 +142,27 @@ fn run_one(
     spec: &FaultSpec,
     on: &Capabilities<'_>,
     cx: &dyn Context,
-    allowed: Result<(), FaultError>,
+    mut allowed: Result<(), FaultError>,
     others: Rendezvous,
+    are_earlier_over: &dyn Fn() -> bool,
 ) -> FaultRecord {
-    let nodes = on
-        .nodes
-        .as_ref()
-        .map_or_else(Vec::new, |nodes| nodes.roles(&spec.selector));
-    let victims = roles::resolve(&spec.selector, &nodes, spec.seed);
     let mut injection = spec.injection(cx);
+    let mut others = Some(others);
+    let mut nodes = Vec::new();
+    match &on.nodes {
+        Some(source) if spec.selector.successor_within.is_some() => {
+            drop(others.take());
+            allowed = allowed.and_then(|()| {
+                nodes = successor::wait(injection, &**source, are_earlier_over)?;
+                injection.planned = cx.now();
+                Ok(())
+            });
+        }
+        Some(source) => nodes = source.roles(&spec.selector),
+        None => {}
+    }
+
+    let victims = roles::resolve(&spec.selector, &nodes, spec.seed);
     let allowed = allowed.and_then(|()| {
         injection.selector = victims.as_ref().map_err(Clone::clone)?;
         Ok(())
@@ -167,7 +188,7 @@ fn run_one(
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::atomic::AtomicUsize;
 
     use tally_history::Effect;
 

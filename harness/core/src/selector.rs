@@ -1,5 +1,7 @@
 //! Which instances of a target a fault hits.
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
@@ -54,6 +56,9 @@ pub struct Selector {
     /// The role that victims have when the fault fires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_role: Option<String>,
+    /// How long the fault waits for a node to take up that role; none if it hits a present holder.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub successor_within: Option<Duration>,
     /// The fields by which a plug-in selects victims.
     #[serde(flatten)]
     pub plugin: Map<String, Value>,
@@ -69,6 +74,7 @@ impl Selector {
             program: (!among.is_empty()).then(|| among.join(", ")),
             among,
             node_role: None,
+            successor_within: None,
             plugin: stored
                 .map(|(key, value)| (key.to_owned(), value))
                 .into_iter()

@@ -41,6 +41,8 @@ keys! {
         cache: Option<Duration> = Kind::duration(1, 10_000);
         /// power-loss: what is left of the data that was not synced.
         state: State, default "synced";
+        /// power-loss at a write or sync: the number of the boundary at which a `torn` write ends, or of the only page that `reordered` loses. Default: drawn from the seed.
+        tear: Option<u32> = Kind::integer(1, 1_000_000);
         /// power-loss: what is left of the creations, renames and removals in directories that were not synced.
         names: Names, default "kept";
         /// power-loss with `names`: how many of the latest operations are undone, if that many can be. Default: drawn from the seed.

@@ -233,7 +233,12 @@ impl<'a> ServiceClient<'a> {
         }
         if let Some(role) = self.service.client.follow.clone() {
             let nodes = Arc::clone(&self.nodes);
-            options.routing = Some(Routing::To(Arc::new(move || nodes.holder(&role).unwrap_or(0))));
+            let follow_deposed = self.service.client.follow_deposed;
+            options.routing = Some(Routing::To(Arc::new(move |client| {
+                nodes
+                    .claimant(&role, if follow_deposed { client } else { 0 })
+                    .unwrap_or(0)
+            })));
         }
         options
     }
@@ -243,7 +248,7 @@ impl<'a> ServiceClient<'a> {
         let mut options = self.options();
         if let Some(role) = self.service.client.follow.clone() {
             let nodes = Arc::clone(&self.nodes);
-            options.routing = Some(Routing::To(Arc::new(move || nodes.writer(&role).unwrap_or(0))));
+            options.routing = Some(Routing::To(Arc::new(move |_| nodes.writer(&role).unwrap_or(0))));
         }
         options
     }

@@ -94,9 +94,16 @@ impl RoutingTable {
         )
     }
 
-    /// The index of the target that claimed `role` last. While nobody has the role, that is its last holder.
-    pub(crate) fn holder(&self, role: &str) -> Option<usize> {
-        self.with_claimants(role, |claimants| claimants.first().copied())
+    /// The index of the target that a client takes for the holder of `role`: for client 0, the one that claimed it last. While
+    /// nobody has the role, that is its last holder.
+    pub(crate) fn claimant(&self, role: &str, client: u64) -> Option<usize> {
+        self.with_claimants(role, |claimants| spread(claimants, client))
+    }
+
+    /// The targets that claim `role`, the newest claim first.
+    pub(crate) fn claimants(&self, role: &str) -> Vec<usize> {
+        self.with_claimants(role, |claimants| Some(claimants.to_vec()))
+            .unwrap_or_default()
     }
 
     /// The holder of `role` to read back from. A deposed primary that is restarted has the newest claim, but not the newest writes:
@@ -132,6 +139,11 @@ impl RoutingTable {
             claimants.insert(role.to_owned(), indices);
         }
     }
+}
+
+/// The one of `nodes` that the client with this number uses.
+pub(crate) fn spread(nodes: &[usize], client: u64) -> Option<usize> {
+    Some(nodes[client.checked_rem(nodes.len() as u64)? as usize])
 }
 
 /// Finds out whether the nodes of `endpoint` are a Redis Cluster.

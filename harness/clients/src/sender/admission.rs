@@ -174,11 +174,16 @@ impl Sender<'_> {
         {
             return self.pool.choose_at(self.pool.own + origin, now);
         }
-        let number = match (&self.options.routing, &self.supply) {
-            (None, _) => return self.pool.choose(now),
-            (Some(Routing::To(node)), _) => node() as u64,
-            (Some(Routing::Spread), Supply::Scripted(scripted)) => scripted.script.client(id),
-            (Some(Routing::Spread), supply) => draw(self.options.seed, supply.slot(id).sent.n),
+        let Some(routing) = &self.options.routing else {
+            return self.pool.choose(now);
+        };
+        let client = match &self.supply {
+            Supply::Scripted(scripted) => scripted.script.client(id),
+            supply @ Supply::Planned(_) => draw(self.options.seed, supply.slot(id).sent.n),
+        };
+        let number = match routing {
+            Routing::To(node) => node(client) as u64,
+            Routing::Spread => client,
         };
         let count = 1 + self.options.endpoint.others.len();
         let mut node = number as usize % count;

@@ -36,6 +36,9 @@ pub struct Client {
     pub driver: Option<Program>,
     /// The role of the node that gets all requests.
     pub follow: Option<String>,
+    /// Whether clients are spread over all nodes that claim that role.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follow_deposed: bool,
 }
 
 /// The values of libpq's `sslmode` that demand less than a verified server.
@@ -83,6 +86,7 @@ impl Service {
 
     pub(super) fn check_follow(&self, target: &Reader, diagnostics: &mut Diagnostics) {
         self.only_with_cluster(target, "follow", diagnostics);
+        target.only_with(&["follow_deposed"], "follow", diagnostics);
         let targets = self.targets();
         let (Some(role), Some(node)) = (&self.client.follow, targets.first()) else {
             return;
@@ -154,6 +158,8 @@ keys! {
         /// A role of the target's cluster: all requests go to the node that has it. Default: each client stays with a node that is
         /// [drawn from the seed](routing.md).
         follow: Option<String> = Kind::Name;
+        /// With `follow`: some clients stay with a deposed holder until it gives up the role.
+        follow_deposed: bool, default false;
     }
 }
 
@@ -184,6 +190,7 @@ impl ClientKeys {
                 .zip(url.and_then(|url| url.scheme.as_deref()))
                 .is_some_and(|(scheme, name)| scheme.secure_names.contains(&name)),
             follow: self.follow.clone(),
+            follow_deposed: self.follow_deposed,
             ..Client::default()
         };
         self.check_protocol(file.scheme, target, url, diagnostics);

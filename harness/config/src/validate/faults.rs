@@ -65,7 +65,7 @@ fn within_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnos
             )
             .label("outside of the measure phase")
             .help("`at` counts from the start of the measure phase");
-    } else if fault.at.saturating_add(fault.length) > measure {
+    } else if fault.at.saturating_add(fault.span()) > measure {
         table
             .invalid(
                 "for",
@@ -74,7 +74,12 @@ fn within_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnos
                 diagnostics,
             )
             .label("outside of the measure phase")
-            .help(format!("at most {left} are left after `at`"));
+            .help(match fault.selector.successor_within {
+                Some(_) => {
+                    format!("at most {left} are left after `at`, for `successor_within` and `for` together")
+                }
+                None => format!("at most {left} are left after `at`"),
+            });
     }
     if fault.length > longest {
         table
@@ -94,8 +99,8 @@ fn repetition(fault: &Fault, measure: Duration, table: &Reader, diagnostics: &mu
     let (name, Some(every)) = (&fault.name, fault.every) else {
         return;
     };
-    if every <= fault.length {
-        let [length, every] = [fault.length, every].map(format_duration);
+    if every <= fault.span() {
+        let [length, every] = [fault.span(), every].map(format_duration);
         table
             .invalid(
                 "every",
@@ -151,13 +156,19 @@ fn schedule(fault: &Fault, all: &[Fault], measure: Duration, table: &Reader, dia
 /// The end of the first occurrence of `other` that overlaps one of `fault`.
 fn end_of_overlap(fault: &Fault, other: &Fault, measure: Duration) -> Option<Duration> {
     let spans = |fault: &Fault| {
-        let length = fault.length;
+        let length = fault.span();
         fault
             .times(measure)
             .take(MAX_OCCURRENCES)
             .map(move |at| at..at.saturating_add(length))
     };
-    let first =
-        spans(other).find(|theirs| spans(fault).any(|own| theirs.start < own.end && own.start < theirs.end));
+    let first = spans(other).find(|theirs| {
+        spans(fault).any(|own| {
+            // A fault that waits for a successor also waits for the earlier faults.
+            let later = if own.start > theirs.start { fault } else { other };
+            let waits = own.start != theirs.start && later.selector.successor_within.is_some();
+            theirs.start < own.end && own.start < theirs.end && !waits
+        })
+    });
     first.map(|span| span.end)
 }

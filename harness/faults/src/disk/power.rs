@@ -4,8 +4,9 @@ use tally_config::{Diagnostics, FaultTable, choices};
 use tally_core::{CrashState, DataState, NameState, PowerLoss, Trigger};
 
 use super::Keys;
+use crate::trigger::Call;
 
-pub(super) const KEYS: [&str; 3] = ["state", "names", "lost_names"];
+pub(super) const KEYS: [&str; 4] = ["state", "tear", "names", "lost_names"];
 
 choices! {
     pub(super) enum State {
@@ -44,6 +45,13 @@ pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagno
         );
     }
 
+    let can_tear = matches!(keys.state, State::Torn | State::Reordered)
+        && matches!(keys.on, Some(Call::Write | Call::Sync));
+    if fault.service.is_some() && !can_tear {
+        let help = "it needs `state` to be `torn` or `reordered`, and `on` to be `write` or `sync`";
+        fault.refuse(&["tear"], help, diagnostics);
+    }
+
     let state = CrashState {
         data: match keys.state {
             State::Synced => DataState::Synced,
@@ -57,6 +65,7 @@ pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagno
             Names::Any => NameState::Any,
         },
         lost_names: keys.lost_names,
+        tear: keys.tear,
     };
     let trigger = keys.on.map(|call| Trigger {
         call: call.into(),
@@ -81,5 +90,10 @@ pub(super) fn describe(power: &PowerLoss) -> String {
         NameState::Any => ", any unsynced name may be lost",
     };
     let trigger = power.trigger.as_ref().map(|trigger| format!("at {trigger}, "));
-    format!("{}{data}{names}", trigger.unwrap_or_default())
+    let tear = power.state.tear.map(|number| format!(" (tear {number})"));
+    format!(
+        "{}{data}{}{names}",
+        trigger.unwrap_or_default(),
+        tear.unwrap_or_default()
+    )
 }

@@ -1,8 +1,7 @@
 //! What only the harness knows, and tells its agents: the results of the setup, and where each request goes now.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -22,8 +21,8 @@ enum Update {
     /// The session that each setup ended with, by the index of its load.
     Setup(Vec<(u16, Session)>),
     Routes {
-        /// The node with the role that the load follows.
-        followed: usize,
+        /// The nodes with the role that the load follows.
+        followed: Vec<usize>,
         retired: Vec<usize>,
         /// Of each node; empty if they do not change.
         addresses: Vec<SocketAddr>,
@@ -44,7 +43,10 @@ pub(crate) fn setup(loads: &BoundLoads) -> Option<Value> {
 
 pub(crate) fn routes(client: &ServiceClient<'_>, addresses: Vec<SocketAddr>) -> Option<Value> {
     let (nodes, role) = (&client.nodes, client.service.client.follow.as_ref());
-    let followed = role.and_then(|role| nodes.holder(role)).unwrap_or(0);
+    let mut followed = role.map_or_else(Vec::new, |role| nodes.claimants(role));
+    if !client.service.client.follow_deposed {
+        followed.truncate(1);
+    }
     let retired = (0..nodes.targets().len())
         .filter(|node| nodes.membership.is_retired(*node))
         .collect();
@@ -61,7 +63,7 @@ pub(crate) fn routes(client: &ServiceClient<'_>, addresses: Vec<SocketAddr>) -> 
 #[derive(Default)]
 pub(super) struct Updates {
     sessions: OnceLock<Vec<(u16, Session)>>,
-    followed: AtomicUsize,
+    followed: Mutex<Vec<usize>>,
 }
 
 impl Updates {
@@ -70,8 +72,9 @@ impl Updates {
         let updates = Arc::<Self>::default();
         if follows_role {
             let known = Arc::clone(&updates);
-            options.routing = Some(Routing::To(Arc::new(move || {
-                known.followed.load(Ordering::Relaxed)
+            options.routing = Some(Routing::To(Arc::new(move |client| {
+                let followed = known.followed.lock().unwrap_or_else(PoisonError::into_inner);
+                crate::routing::spread(&followed, client).unwrap_or(0)
             })));
         }
         let (known, endpoint) = (Arc::clone(&updates), options.endpoint.clone());
@@ -95,7 +98,7 @@ impl Updates {
                     for node in retired {
                         membership.retire(node);
                     }
-                    known.followed.store(followed, Ordering::Relaxed);
+                    *known.followed.lock().unwrap_or_else(PoisonError::into_inner) = followed;
                 }
             }
             Ok(lease)

@@ -65,7 +65,7 @@ impl Transport for Network {
             start,
             connections_max: pace.readers as usize * (1 + self.options.endpoint.others.len()),
             routing: match pace.node {
-                Some(node) => Some(Routing::To(Arc::new(move || node.into()))),
+                Some(node) => Some(Routing::To(Arc::new(move |_| node.into()))),
                 None => self.options.routing.clone(),
             },
             // What is asked of one node must not be answered by another.

@@ -7,11 +7,12 @@ use tally_history::{RolePeriod, Summary};
 pub(super) fn warning(experiment: &Experiment, summary: &Summary) -> Option<(String, String)> {
     let service = experiment
         .service()
+        .filter(|service| !service.client.follow_deposed)
         .filter(|service| service.loads.iter().any(|load| load.model.is_some()))?;
     let text = rivalry(service.client.follow.as_ref()?, &summary.cluster.as_ref()?.roles)?;
     Some((
         text,
-        "to test for stale reads from a deposed leader, remove `follow`".to_owned(),
+        "to test for stale reads from a deposed leader, set `follow_deposed = true`".to_owned(),
     ))
 }
 

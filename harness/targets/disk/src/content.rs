@@ -72,6 +72,11 @@ impl Content {
         !self.dirty.is_empty()
     }
 
+    /// How many pages the next sync writes.
+    pub(crate) fn dirty_pages(&self) -> usize {
+        self.dirty.len()
+    }
+
     /// Whether a power loss would leave it as it is.
     pub(crate) fn is_clean(&self) -> bool {
         self.length == self.synced_length

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use tally_core::{CrashState, DataState, DiskCall};
 
 use crate::ext4::BeyondExt4;
-use crate::journal::redo;
+use crate::journal::{redo, redo_with_tear};
 use crate::names::{Entry, Operation};
 use crate::tree::Tree;
 
@@ -99,7 +99,10 @@ pub(crate) fn crash(
             .max(changes.iter().map(|change| change.written() as u64).sum());
         let synced = content.length();
         let call = struck.and_then(|(call, inode, _)| (*inode == number).then_some(*call));
-        let kept = redo(&changes, content, state.data, call, &mut random)?;
+        let kept = match state.tear.filter(|_| call.is_some()) {
+            Some(tear) => redo_with_tear(&changes, content, state.data, tear)?,
+            None => redo(&changes, content, state.data, call, &mut random)?,
+        };
         content.sync()?;
         let (bytes, after) = (unsynced - kept.bytes, content.length());
 

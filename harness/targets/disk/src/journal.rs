@@ -42,6 +42,14 @@ impl Change {
         }
     }
 
+    /// In how many places [`redo_with_tear`] can tear it.
+    pub(crate) fn tears(&self) -> usize {
+        match self {
+            Self::Write { offset, bytes } => cuts(*offset, bytes.len(), PAGE).len(),
+            Self::Punch { .. } | Self::Resize(_) => 0,
+        }
+    }
+
     const fn memory(&self) -> usize {
         size_of::<Self>() + self.written()
     }
@@ -121,7 +129,10 @@ pub(crate) fn redo(
     };
     let unit = if random.random() { SECTOR } else { PAGE };
     let mut kept = match state {
-        DataState::Reordered => reorder(&changes[..reached], content, unit, random)?,
+        DataState::Reordered => {
+            let share = if random.random() { 0.5 } else { 0.125 };
+            reorder(&changes[..reached], content, unit, |_| random.random_bool(share))?
+        }
         // A trigger on a write asks for that write to be torn.
         _ if changes.len() > 1 && struck != Some(DiskCall::Write) && random.random_ratio(1, 3) => {
             keep(&changes[..random.random_range(1..changes.len())], content)?
@@ -130,6 +141,63 @@ pub(crate) fn redo(
     };
     kept.is_all &= reached == changes.len();
     Ok(kept)
+}
+
+/// Like [`redo`], but leaves the state with this `number`, from 1. Beyond the last one, counting starts over.
+pub(crate) fn redo_with_tear(
+    changes: &[Change],
+    content: &mut Content,
+    state: DataState,
+    number: u32,
+) -> io::Result<Kept> {
+    let index = number.saturating_sub(1) as usize;
+
+    if state == DataState::Reordered {
+        let mut pages = BTreeSet::new();
+        for change in changes {
+            if let Change::Write { offset, bytes } = change {
+                pages.extend(offset / PAGE..(offset + bytes.len() as u64).div_ceil(PAGE));
+            }
+        }
+        let lost = pages.iter().nth(index % pages.len().max(1));
+        return reorder(changes, content, PAGE, |page| lost == Some(&page));
+    }
+
+    let Some((last, earlier)) = changes.split_last() else {
+        return Ok(Kept::default());
+    };
+    let mut kept = keep(earlier, content)?;
+    if let Change::Write { offset, bytes } = last {
+        let cuts = cuts(*offset, bytes.len(), PAGE);
+        if !cuts.is_empty() {
+            keep_start(*offset, bytes, cuts[index % cuts.len()], content, &mut kept)?;
+        }
+    }
+    Ok(kept)
+}
+
+/// Where a write can end: at the multiples of `unit`, or between sectors if it spans none.
+fn cuts(offset: u64, length: usize, unit: u64) -> Vec<usize> {
+    let spans_unit = boundaries(offset, length, unit).next().is_some();
+    boundaries(offset, length, if spans_unit { unit } else { SECTOR }).collect()
+}
+
+/// Keeps the first `cut` bytes of a write.
+fn keep_start(
+    offset: u64,
+    bytes: &[u8],
+    cut: usize,
+    content: &mut Content,
+    kept: &mut Kept,
+) -> io::Result<()> {
+    let end = offset + cut as u64;
+    kept.has_partial_append = end > content.length() && !end.is_multiple_of(PAGE);
+    kept.bytes += cut as u64;
+    kept.detail = Some(format!(
+        "the write at offset {offset} was torn after {cut} of {} bytes",
+        bytes.len()
+    ));
+    content.write(offset, &bytes[..cut])
 }
 
 /// The multiples of `unit` strictly inside a write, counted from its start.
@@ -160,17 +228,10 @@ fn tear(changes: &[Change], content: &mut Content, unit: u64, random: &mut ChaCh
         } else {
             unit
         };
-        let cuts = [unit, SECTOR].map(|unit| boundaries(*offset, bytes.len(), unit).collect::<Vec<_>>());
-        if let Some(cuts) = cuts.iter().find(|cuts| !cuts.is_empty()) {
+        let cuts = cuts(*offset, bytes.len(), unit);
+        if !cuts.is_empty() {
             let cut = cuts[random.random_range(0..cuts.len())];
-            let end = offset + cut as u64;
-            kept.has_partial_append = end > content.length() && !end.is_multiple_of(PAGE);
-            content.write(*offset, &bytes[..cut])?;
-            kept.bytes += cut as u64;
-            kept.detail = Some(format!(
-                "the write at offset {offset} was torn after {cut} of {} bytes",
-                bytes.len()
-            ));
+            keep_start(*offset, bytes, cut, content, &mut kept)?;
             return Ok(kept);
         }
     }
@@ -183,15 +244,14 @@ fn tear(changes: &[Change], content: &mut Content, unit: u64, random: &mut ChaCh
     Ok(kept)
 }
 
-/// Keeps the length, and stops updating each block of `unit` bytes at a write of its own.
+/// Keeps the length, and stops updating each block of `unit` bytes at the first write for which it `is_lost`.
 fn reorder(
     changes: &[Change],
     content: &mut Content,
     unit: u64,
-    random: &mut ChaCha8Rng,
+    mut is_lost: impl FnMut(u64) -> bool,
 ) -> io::Result<Kept> {
     let (mut kept, mut stale) = (Kept::default(), BTreeSet::new());
-    let share = if random.random() { 0.5 } else { 0.125 };
     for change in changes {
         let Change::Write { offset, bytes } = change else {
             change.apply(content)?;
@@ -201,7 +261,7 @@ fn reorder(
         let mut merged = content.read(*offset, bytes.len() as u64)?;
         merged.resize(bytes.len(), 0);
         for block in offset / unit..end.div_ceil(unit) {
-            if stale.contains(&block) || random.random_bool(share) {
+            if stale.contains(&block) || is_lost(block) {
                 stale.insert(block);
                 kept.has_partial_append |= end.min((block + 1) * unit) > content.length();
             } else {
@@ -337,6 +397,39 @@ mod tests {
         assert_eq!(whole_pages(None), [4_096, 8_192].into());
         assert_eq!(whole_pages(Some(DiskCall::Sync)), [4_096, 8_192].into());
         assert!(whole_pages(Some(DiskCall::Write)).is_empty());
+    }
+
+    fn with_tear(changes: &[Change], state: DataState, number: u32) -> Vec<u8> {
+        let directory = tempfile::tempdir().unwrap();
+        let mut content = Content::new(Arc::new(File::open(directory.path()).unwrap()), 2);
+        redo_with_tear(changes, &mut content, state, number).unwrap();
+        content.read(0, u64::MAX).unwrap()
+    }
+
+    #[test]
+    fn numbered_tears_visit_each_boundary_and_each_page_once() {
+        for (length, tears, expected) in [
+            (16_384, 3, [4_096, 8_192, 12_288, 4_096]),
+            (1_500, 2, [512, 1_024, 512, 1_024]),
+            (100, 0, [0; 4]),
+        ] {
+            let changes = [write(0, length, 1)];
+            assert_eq!(changes[0].tears(), tears);
+            assert_eq!(
+                [1, 2, 3, 4].map(|number| with_tear(&changes, DataState::Torn, number).len()),
+                expected
+            );
+        }
+
+        let changes = [write(0, 5_000, 1), write(5_000, 7_288, 1)];
+        for page in 0..3 {
+            let mut expected = [[1; 4_096]; 3];
+            expected[page].fill(0);
+            assert_eq!(
+                with_tear(&changes, DataState::Reordered, page as u32 + 1),
+                expected.concat()
+            );
+        }
     }
 
     #[test]

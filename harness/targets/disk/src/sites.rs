@@ -36,6 +36,9 @@ pub struct SiteStats {
     pub times: Vec<u64>,
     /// The most directory operations that a journal could have lost there.
     pub pending_names: u64,
+    /// The most values of `tear` that differ there: the boundaries within a write, or the pages of a sync.
+    #[serde(default)]
+    pub tears: usize,
     /// Whether a crash or an error was aimed at it, and hit.
     pub is_struck: bool,
 }
@@ -68,7 +71,14 @@ impl Sites {
         self.moment = moment;
     }
 
-    pub(crate) fn count(&mut self, on: DiskCall, path: &str, pending_names: u64, is_struck: bool) {
+    pub(crate) fn count(
+        &mut self,
+        on: DiskCall,
+        path: &str,
+        pending_names: u64,
+        tears: usize,
+        is_struck: bool,
+    ) {
         let Some(during) = self.moment.filter(|_| !self.has_failed) else {
             return;
         };
@@ -85,6 +95,7 @@ impl Sites {
         let stats = self.table.entry(site).or_default();
         stats.calls += 1;
         stats.pending_names = stats.pending_names.max(pending_names);
+        stats.tears = stats.tears.max(tears);
         stats.is_struck |= is_struck;
 
         if let Some(origin) = self.origin.filter(|_| stats.times.len() < MAX_TIMES) {
@@ -118,7 +129,7 @@ mod tests {
         let mut sites = Sites::default();
         sites.enter(Some(Moment::Load));
         for length in (1..=MAX_SITES + 1).chain([1]) {
-            sites.count(DiskCall::Write, &"x".repeat(length), 0, false);
+            sites.count(DiskCall::Write, &"x".repeat(length), 0, 0, false);
         }
 
         let table = sites.table();

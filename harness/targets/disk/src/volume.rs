@@ -55,7 +55,7 @@ impl Volume {
     }
 
     /// Records a call, and cuts the power if the trigger waits for it.
-    fn count(&self, tree: &mut Tree, call: DiskCall, number: INodeNo, path: &str, fate: Fate) {
+    fn count(&self, tree: &mut Tree, call: DiskCall, number: INodeNo, path: &str, fate: Fate, tears: usize) {
         let mut strike = self.strike();
         if strike.struck.is_some() {
             return;
@@ -65,7 +65,8 @@ impl Volume {
             .armed
             .take_if(|armed| armed.count(call, path, tree.sites.moment));
         let pending_names = tree.names.latest - tree.names.committed;
-        tree.sites.count(call, path, pending_names, armed.is_some());
+        tree.sites
+            .count(call, path, pending_names, tears, armed.is_some());
         tree.trace.record(call, path, fate);
 
         if let Some(armed) = armed {
@@ -79,7 +80,7 @@ impl Volume {
     fn refusal(&self, call: DiskCall, path: &str) -> Option<Refusal> {
         let mut tree = self.tree();
         let refusal = self.health.refusal(call, path, tree.sites.moment)?;
-        tree.sites.count(call, path, 0, true);
+        tree.sites.count(call, path, 0, 0, true);
         tree.sites.has_failed = true;
         Some(refusal)
     }
@@ -151,7 +152,7 @@ impl Volume {
         let mut tree = self.writable()?;
         let result = operation(&mut tree)?;
         let fate = Fate::Named(tree.names.latest);
-        self.count(&mut tree, call, parent, &path, fate);
+        self.count(&mut tree, call, parent, &path, fate, 0);
         drop(tree);
 
         // It has happened, and the kernel's cache of names must agree.
@@ -171,9 +172,10 @@ impl Volume {
         let has_power = strike.struck.is_none() || strike.keeps_cache;
         drop(strike);
 
+        let tears = change.tears();
         tree.change(number, change, has_power)?;
         if let Some((call, path)) = call {
-            self.count(&mut tree, call, number, path, Fate::Unsynced(number.0));
+            self.count(&mut tree, call, number, path, Fate::Unsynced(number.0), tears);
         }
         drop(tree);
 
@@ -238,12 +240,14 @@ impl Volume {
             return Err(error);
         }
 
+        let pages = self.tree().inode(number)?.content.dirty_pages();
         self.count(
             &mut self.tree(),
             DiskCall::Sync,
             number,
             &path,
             Fate::Unsynced(number.0),
+            pages,
         );
         self.health.require_power()?;
         let changed = self.tree().sync(number)?;

@@ -68,6 +68,12 @@ pub(crate) fn rows() -> Vec<(String, String, String)> {
     for (table, key, value) in KEYS {
         add(table, key, "", &format!("{key} = {value}"));
     }
+    for (table, role, key, value) in [
+        ("fault", "role = 'leader'", "successor_within", "'2s'"),
+        ("target", "follow = 'leader'", "follow_deposed", "true"),
+    ] {
+        add(table, key, role, &format!("{role}\n{key} = {value}"));
+    }
     for (key, value) in [("user", "'u'"), ("files", "{ a = 'b' }"), ("init", "[['i']]")] {
         add("program", key, "", &format!("{key} = {value}"));
         add(

@@ -110,6 +110,7 @@ on = "write"
 at = "500ms"
 for = "100ms"
 names = 'ordered'
+state = 'torn'
 [[fault]]
 name = "cramped"
 kind = 'disk-full'
@@ -199,7 +200,8 @@ pub(crate) const KEYS: &[(&str, &str, &str)] = &[
     ("fault.signal", "kind = \"stop\"", "kind = \"stop\"\nsignal = 'SIGINT'"),
     ("fault.grace", "kind = \"stop\"", "kind = \"stop\"\ngrace = '1s'"),
     ("fault.rolling", "kind = \"stop\"", "kind = \"stop\"\nrolling = '1s'"),
-    ("fault.state", "kind = \"power-loss\"", "kind = \"power-loss\"\nstate = 'torn'"),
+    ("fault.state", "state = 'torn'", "state = 'kept'"),
+    ("fault.tear", "state = 'torn'", "state = 'torn'\ntear = 2"),
     ("fault.names", "names = 'ordered'", "names = 'any'"),
     ("fault.lost_names", "names = 'ordered'", "names = 'ordered'\nlost_names = 2"),
     ("fault.short", "short = true", "short = false"),

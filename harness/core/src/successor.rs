@@ -1,0 +1,94 @@
+//! Holds a fault back until a node takes up its role.
+
+use tally_history::Victim;
+
+use crate::fault::FaultError;
+use crate::injection::Injection;
+use crate::roles::RoleSource;
+use crate::selector::Selector;
+
+/// Follows the holders of a role from one reading to the next.
+#[derive(Default)]
+struct Succession {
+    /// Those that have held it since the first reading; none before that.
+    incumbents: Option<Vec<String>>,
+    /// The other holders, the earliest first: a deposed leader that wakes up comes after the one that replaced it.
+    successors: Vec<String>,
+}
+
+impl Succession {
+    fn observe(&mut self, holders: Vec<String>) -> Option<&String> {
+        let incumbents = self.incumbents.get_or_insert_with(|| holders.clone());
+        incumbents.retain(|node| holders.contains(node));
+        self.successors.retain(|node| holders.contains(node));
+
+        for node in holders {
+            if !incumbents.contains(&node) && !self.successors.contains(&node) {
+                self.successors.push(node);
+            }
+        }
+        self.successors.first()
+    }
+}
+
+/// Waits until a candidate has taken up the role of the fault, and the earlier faults `are_over`. Returns all nodes, of which only
+/// that one has the role.
+pub(crate) fn wait(
+    injection: Injection<'_>,
+    source: &dyn RoleSource,
+    are_over: &dyn Fn() -> bool,
+) -> Result<Vec<Victim>, FaultError> {
+    let selector = injection.selector;
+    let role = selector.node_role.as_ref().ok_or("it names no role")?;
+    let mut succession = Succession::default();
+    let mut nodes = Vec::new();
+
+    let found = injection.poll(selector.successor_within.unwrap_or_default(), || {
+        // The last known roles: a probe of its own would hang at a paused node.
+        nodes = source.roles(&Selector::default());
+        let holders = nodes
+            .iter()
+            .filter(|node| node.roles.contains(role) && selector.among.contains(&node.node));
+
+        match succession.observe(holders.map(|node| node.node.clone()).collect()) {
+            _ if injection.cx.is_cancelled() => Ok(Some(String::new())),
+            Some(successor) if are_over() => Ok(Some(successor.clone())),
+            Some(_) => Err("an earlier fault was not over".into()),
+            None => Err(FaultError(format!("no node took up the role `{role}`"))),
+        }
+    });
+    if injection.cx.is_cancelled() {
+        return Err("the trial ended while it waited for a successor".into());
+    }
+
+    let successor = found?.evidence;
+    for node in nodes.iter_mut().filter(|node| node.node != successor) {
+        node.roles.retain(|other| other != role);
+    }
+    Ok(nodes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_successor_is_the_earliest_holder_that_was_seen_without_the_role() {
+        for (readings, expected) in [
+            (&["a", "a"][..], None),
+            (&["a", "ab"], Some("b")),
+            (&["a", "", "a"], Some("a")),
+            (&["a", "", "b", "ab"], Some("b")),
+            (&["a", "ab", "a"], None),
+        ] {
+            let mut succession = Succession::default();
+            let mut successor = None;
+            for holders in readings {
+                successor = succession
+                    .observe(holders.chars().map(String::from).collect())
+                    .cloned();
+            }
+            assert_eq!(successor.as_deref(), expected, "{readings:?}");
+        }
+    }
+}
