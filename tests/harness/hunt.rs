@@ -1,10 +1,10 @@
-//! `tally hunt` aims itself at the store in `tests/hunt`. Each test waits for a result, however many runs that takes.
+//! `tally hunt` aims itself at the store and the cluster in `tests/hunt`. Each test waits for a result, however many runs that takes.
 
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::disk::can_run;
-use super::program::{Sandbox, send, service_turn};
+use super::program::{Sandbox, installed, send, service_turn};
 
 /// Hunts with these kinds of fault until it has printed `progress`. In the file's own schedule they do no harm.
 fn hunt(bug: &str, kinds: &[&str], progress: &str) -> Value {
@@ -19,12 +19,16 @@ fn hunt(bug: &str, kinds: &[&str], progress: &str) -> Value {
         text += &format!("[[fault]]\nname = '{kind}'\nkind = '{kind}'\nat = '{at}'\nfor = '10ms'\n");
     }
 
+    hunt_until(&sandbox, &text, progress)
+}
+
+fn hunt_until(sandbox: &Sandbox, text: &str, progress: &str) -> Value {
     let mut job = sandbox.start(&[
         "hunt",
         "--json",
         "--seed",
         "1",
-        &sandbox.write("store.toml", &text),
+        &sandbox.write("hunted.toml", text),
     ]);
     job.says(progress);
     // Shrinking has its own tests.
@@ -83,4 +87,41 @@ fn a_hunt_spares_the_correct_store_and_names_what_it_did_not_strike() {
             .contains(&site),
         "{coverage}"
     );
+}
+
+/// Hunts the cluster with a fault that is too short to do harm, and then its correct twin with what was found. Returns that file.
+fn hunt_cluster(bug: &str, kind: &str) -> String {
+    let _turn = service_turn();
+    let sandbox = Sandbox::new();
+    sandbox.write("cluster.py", include_str!("../hunt/cluster.py"));
+
+    let text = include_str!("../hunt/cluster.toml").replace("none", bug);
+    let text = format!("{text}[[fault]]\nname = 'f'\nkind = '{kind}'\nat = '300ms'\nfor = '10ms'\n");
+    let result = hunt_until(&sandbox, &text, ": conflicting");
+    let file = sandbox.path(result["found"]["file"].as_str().unwrap());
+    let found = std::fs::read_to_string(file).unwrap();
+
+    let twin = hunt_until(
+        &sandbox,
+        &found.replace(bug, "none"),
+        "of the successor: no violation",
+    );
+    assert_eq!(twin["found"], Value::Null);
+    assert!(twin["coverage"]["successors"][kind].as_u64() > Some(0), "{twin}");
+    found
+}
+
+#[test]
+fn a_hunt_keeps_clients_on_a_deposed_leader() {
+    if installed(&["python3"]) {
+        let found = hunt_cluster("frozen-lease", "pause");
+        assert!(found.contains("follow_deposed = true"), "{found}");
+    }
+}
+
+#[test]
+fn a_hunt_kills_a_leader_while_it_takes_over() {
+    if installed(&["python3"]) {
+        hunt_cluster("takeover-in-place", "kill");
+    }
 }

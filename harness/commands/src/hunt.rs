@@ -2,9 +2,12 @@
 
 mod aim;
 mod allowed;
+mod backoff;
 mod case;
 mod coverage;
 mod explain;
+mod failovers;
+mod progress;
 mod runner;
 mod search;
 mod shrink;
@@ -29,8 +32,10 @@ use tally_core::Capability;
 use tally_output::{Exit, Output};
 
 use self::allowed::{Allowed, STORAGE};
+use self::backoff::Backoff;
 use self::case::Case;
 use self::coverage::Coverage;
+use self::failovers::Failovers;
 use self::runner::{Finding, Runner};
 use self::search::search;
 use self::sweep::Sweep;
@@ -95,7 +100,12 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
     if experiment.expectations.iter().any(|one| !one.is_default) || experiment.compare.is_some() {
         output.note("the search looks for checker violations and crashes; [[expect]] and [compare] apply only to `tally run`");
     }
-    let mut runner = Runner::new(&service.folder, &global.runs_dir, output);
+    let mut runner = Runner::new(
+        &service.folder,
+        &global.runs_dir,
+        Backoff::new(&experiment),
+        output,
+    );
     let mut coverage = Coverage::of(&original);
     coverage.omitted = omitted(service, &experiment);
 
@@ -109,7 +119,15 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
         allowed.clear();
     }
     let mut sweep = Sweep::new(&original, &experiment, allowed);
-    let found = search(&original, args.search_for, &mut sweep, &mut runner, &mut coverage);
+    let failovers = Failovers::new(&original, &experiment);
+    let found = search(
+        &original,
+        args.search_for,
+        &mut sweep,
+        failovers,
+        &mut runner,
+        &mut coverage,
+    );
     coverage.sites = sweep.coverage();
 
     let exit = match found {
@@ -224,9 +242,10 @@ fn present(
 ) -> Result<Exit, Exit> {
     // Saved at once, so that an interruption loses nothing.
     let file = create_beside(&args.file);
+    let backoff = runner.backoff.afresh();
     let save = |case: &Case, remark: &str| {
         let file = file.as_ref().map_err(ToString::to_string)?;
-        let text = case.text().map_err(|(why, _)| why)?;
+        let text = backoff.stretched(case).text().map_err(|(why, _)| why)?;
         let text = format!("# Found by `tally hunt`. {remark}\n{}", without_secrets(&text));
         std::fs::write(file, text)
             .map(|()| file)

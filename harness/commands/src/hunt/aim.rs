@@ -1,18 +1,17 @@
-//! Builds a short run around one fault and its follow-up. Times are in milliseconds.
+//! Builds a run from faults and their follow-ups. Times are in milliseconds.
 
 use tally_core::Moment;
-use tally_disk::{Site, SiteStats};
+use tally_disk::Site;
 
-use super::allowed::{Allowed, KILL, POWER_LOSS};
+use super::allowed::{Allowed, KILL, POWER_LOSS, STOP};
 use super::case::{Case, Occurrence, end, time};
+use super::progress::Progress;
 use super::strikes;
 
 /// The load before the first fault, so that there is something to lose.
 const LEAD: u64 = 400;
-/// Time for a few more writes. Much more would let a compaction repair the damage.
-const GAP: u64 = 150;
 /// How long a lone victim stays down; its disk does not change meanwhile.
-const DOWN: u64 = 20;
+pub(super) const DOWN: u64 = 20;
 /// How long a fault is in place before the one that it waits for begins.
 const HEAD_START: u64 = 50;
 
@@ -28,12 +27,22 @@ pub(super) enum Patience {
     PastDeadline,
 }
 
+/// A fault with its cause and its follow-up.
+#[derive(Clone)]
+pub(super) struct Block {
+    pub(super) faults: Vec<Occurrence>,
+    /// When the program should have recovered from the last.
+    pub(super) recovered: u64,
+}
+
 pub(super) struct Aim<'a> {
     pub(super) original: &'a Case,
     pub(super) allowed: &'a Allowed,
     pub(super) seed: u64,
     /// How long the program was seen to need for a restart.
     pub(super) restart: u64,
+    /// Time for a few more writes. Much more would let a compaction repair the damage.
+    pub(super) gap: u64,
     /// How long errors are excused after a fault.
     pub(super) deadline: u64,
     /// The wait for a call during the first start counts against this.
@@ -43,7 +52,7 @@ pub(super) struct Aim<'a> {
 
 impl Aim<'_> {
     /// The file's whole load undisturbed, and then one restart.
-    pub(super) fn observation(&self) -> Option<Case> {
+    pub(super) fn observation(&self) -> Option<Block> {
         let mut restart = placed(self.allowed.restart()?, self.original.measure);
         // Only a trigger puts the victim of a kill on Tally's disk.
         if restart.kind() == KILL {
@@ -51,33 +60,43 @@ impl Aim<'_> {
             restart.keys.insert("within".into(), time(LEAD).into());
         }
 
-        let over = restart.end() + self.recovery();
-        Some(self.case(vec![restart], over))
+        Some(Block {
+            recovered: restart.end() + self.recovery(),
+            faults: vec![restart],
+        })
     }
 
-    /// The first fault with the others inside it, and then a restart.
-    pub(super) fn chain(&self, kinds: &[&str]) -> Option<Case> {
+    /// The first fault with the others inside it, and then a restart. It comes `after` a time, or else first in its run.
+    pub(super) fn chain(&self, kinds: &[&str], after: Option<u64>) -> Option<Block> {
         let mut faults = Vec::new();
         for kind in kinds {
-            let at = self.lead() + faults.len() as u64 * HEAD_START;
+            let at = after.unwrap_or(self.lead()) + faults.len() as u64 * HEAD_START;
             faults.push(placed(self.allowed.fault(kind, &[])?, at));
         }
 
-        // A program that ignores an error needs no time to restart, and must get none to repair the damage.
-        let is_hurried = self.patience == Patience::Brief && faults.iter().all(Occurrence::is_disk_error);
-        let at = end(&faults) + if is_hurried { GAP } else { self.recovery() };
+        let at = end(&faults) + self.pause_after(&faults);
         Some(self.followed_up(faults, at))
     }
 
-    /// `fault` at its site, and then a restart. Each `round` takes another occurrence of the site.
-    pub(super) fn strike(&self, fault: Occurrence, site: &Site, stats: &SiteStats, round: usize) -> Case {
+    /// The next fault for a site, and then a restart. None if it cannot come `after` another, because only a fresh start leads there.
+    pub(super) fn strike(&self, site: &Site, progress: &Progress, after: Option<u64>) -> Option<Block> {
+        let (fault, round, cause) = self.route(site, progress)?;
         let (at, wait) = match site.during {
-            Moment::Load => self.window(&stats.times, round),
+            _ if after.is_some() && progress.is_elusive() => return None,
+            Moment::Startup if after.is_some() => return None,
             Moment::Startup => (0, (2 * self.recovery()).min(self.ready_timeout / 2)),
-            // Later rounds find the program with more data.
-            Moment::Recovery | Moment::Shutdown => {
-                let at = self.lead().max(self.original.measure * (round as u64 % 3) / 2);
-                (at, HEAD_START + self.recovery())
+            Moment::Load if fault.get("during") == Some("load") => {
+                self.under_load(&fault, progress, round, after)?
+            }
+            Moment::Load | Moment::Recovery | Moment::Shutdown => {
+                // Later rounds find the program with more data.
+                let halves = if progress.is_elusive() {
+                    progress.misses
+                } else {
+                    round
+                } % 3;
+                let first = self.lead().max(self.original.measure * halves as u64 / 2);
+                (after.unwrap_or(first), HEAD_START + self.recovery())
             }
         };
 
@@ -89,17 +108,73 @@ impl Aim<'_> {
             fault.keys.insert("within".into(), time(wait).into());
             over = if fault.is_at_startup() { 0 } else { over } + 2 * fault.length;
         }
-        if site.during == Moment::Load {
+        if fault.get("during") == Some("load") {
             fault.keys.remove("during");
         }
 
-        let needs_cause = fault.is_disk_error() || site.during == Moment::Shutdown;
         let mut faults = vec![fault];
-        if needs_cause && let Some(cause) = strikes::cause(site.during, self.allowed) {
-            faults.push(placed(cause, at + HEAD_START));
+        faults.extend(cause.map(|cause| placed(cause, at + HEAD_START)));
+        let pause = if round.is_multiple_of(2) {
+            self.pause_after(&faults)
+        } else {
+            self.recovery()
+        };
+        let recovered = over.max(end(&faults)) + pause;
+        Some(self.followed_up(faults, recovered))
+    }
+
+    /// The next fault for a site, its round, and the fault that leads the program there.
+    fn route(&self, site: &Site, progress: &Progress) -> Option<(Occurrence, usize, Option<Occurrence>)> {
+        let armed = |during| {
+            let (fault, round) = progress.next_fault(
+                &Site {
+                    during,
+                    ..site.clone()
+                },
+                self.allowed,
+            )?;
+            let needs_cause = fault.is_disk_error() || during == Moment::Shutdown;
+            Some((
+                fault,
+                round,
+                strikes::cause(during, self.allowed).filter(|_| needs_cause),
+            ))
+        };
+
+        let detour = match site.during {
+            // The start after a clean shutdown. A trigger stays armed through it.
+            Moment::Recovery if progress.takes_detour => armed(Moment::Load)
+                .zip(self.allowed.fault(STOP, &[]))
+                .map(|((fault, round, _), stop)| (fault, round, Some(stop))),
+            // It was only seen after a restart, so it may be recovery that goes on once the program is ready.
+            Moment::Load if progress.stats.times.is_empty() && !progress.takes_detour => {
+                armed(Moment::Recovery)
+            }
+            _ => None,
+        };
+        detour.or_else(|| armed(site.during))
+    }
+
+    /// When to begin waiting for a site under load, and for how long.
+    fn under_load(
+        &self,
+        fault: &Occurrence,
+        progress: &Progress,
+        round: usize,
+        after: Option<u64>,
+    ) -> Option<(u64, u64)> {
+        let period = progress.period();
+        if let Some(period) = period.filter(|period| *period <= 2 * self.gap && !progress.is_elusive()) {
+            return Some((after.unwrap_or(self.lead()), period + self.gap));
         }
-        let recovered = over.max(end(&faults)) + self.recovery();
-        self.followed_up(faults, recovered)
+
+        let (at, wait) = self.window(&progress.stats.times, round);
+        match after {
+            None => Some((at, wait)),
+            // After a restart its time is unknown. The follow-up of an error could come too late, once the damage is repaired.
+            Some(_) if fault.is_disk_error() || progress.misses > 0 => None,
+            Some(after) => Some((after.max(at), period? + self.gap)),
+        }
     }
 
     /// When to begin waiting for a site that was seen at `times`, and for how long.
@@ -118,14 +193,20 @@ impl Aim<'_> {
         let at = previous.midpoint(times[index]);
 
         match self.patience {
-            Patience::Brief => (at, times[index] - at + GAP + times[index] / 20),
+            Patience::Brief => (at, times[index] - at + self.gap + times[index] / 20),
             Patience::Ample | Patience::PastDeadline => (at, measure),
         }
     }
 
+    /// A program that ignores an error needs no time to restart, and must get none to repair the damage.
+    fn pause_after(&self, faults: &[Occurrence]) -> u64 {
+        let is_hurried = self.patience == Patience::Brief && faults.iter().all(Occurrence::is_disk_error);
+        if is_hurried { self.gap } else { self.recovery() }
+    }
+
     fn lead(&self) -> u64 {
         match self.patience {
-            Patience::Brief => LEAD,
+            Patience::Brief => LEAD.max(2 * self.gap),
             Patience::Ample | Patience::PastDeadline => self.original.measure,
         }
     }
@@ -133,13 +214,13 @@ impl Aim<'_> {
     /// Time to restart and to acknowledge a few writes.
     const fn recovery(&self) -> u64 {
         match self.patience {
-            Patience::Brief => self.restart + GAP,
-            Patience::Ample | Patience::PastDeadline => 3 * (self.restart + GAP),
+            Patience::Brief => self.restart + self.gap,
+            Patience::Ample | Patience::PastDeadline => 3 * (self.restart + self.gap),
         }
     }
 
     /// Once the program has `recovered` from `faults`, adds the restart that shows what they have left on the disk.
-    fn followed_up(&self, mut faults: Vec<Occurrence>, mut recovered: u64) -> Case {
+    fn followed_up(&self, mut faults: Vec<Occurrence>, mut recovered: u64) -> Block {
         let names = [
             ("names", "ordered".into()),
             ("lost_names", strikes::ALL_NAMES.into()),
@@ -152,15 +233,19 @@ impl Aim<'_> {
             faults.push(placed(restart, recovered));
             recovered = end(&faults) + self.recovery();
         }
-        self.case(faults, recovered)
+        Block { faults, recovered }
     }
 
-    fn case(&self, mut faults: Vec<Occurrence>, recovered: u64) -> Case {
+    pub(super) fn case(&self, blocks: &[Block]) -> Case {
+        let recovered = blocks.last().map_or(0, |block| block.recovered);
+        let mut faults: Vec<_> = blocks.iter().flat_map(|block| block.faults.clone()).collect();
+
         let mut case = self.original.clone();
         case.seed = self.seed;
         case.is_aimed = true;
         case.measure = match self.patience {
-            Patience::Brief if !case.has_shaped_load() => recovered + GAP,
+            // A slow restart at the end would have the whole run repeated.
+            Patience::Brief if !case.has_shaped_load() => recovered + self.recovery(),
             Patience::Brief | Patience::Ample => case.measure.max(recovered + self.recovery()),
             Patience::PastDeadline => case.measure.max(recovered + self.deadline * 3 / 2),
         };
@@ -172,8 +257,7 @@ impl Aim<'_> {
         case.faults.append(&mut faults);
         case.faults.sort_by_key(|fault| fault.at);
 
-        for (index, fault) in case.faults.iter_mut().enumerate() {
-            fault.number(index + 1);
+        for fault in &mut case.faults {
             self.allowed.pin(fault, self.seed);
         }
         case

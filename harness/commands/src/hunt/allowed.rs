@@ -22,7 +22,7 @@ pub(super) struct Allowed {
 }
 
 impl Allowed {
-    /// One for each program that has such a fault. A fault with `on` is aimed already.
+    /// One for each program that has such a fault. A fault with a trigger is aimed already.
     pub(super) fn of(original: &Case, experiment: &Experiment) -> Vec<Self> {
         let programs = experiment.service().map_or(&[][..], |service| &service.programs);
         let all = programs
@@ -33,7 +33,7 @@ impl Allowed {
                     let occurrence = original.faults.iter().find(|one| one.origin() == fault.name)?;
                     let is_open = STORAGE.contains(&occurrence.kind())
                         && !fault.kind.is_one_way()
-                        && occurrence.get("on").is_none();
+                        && !occurrence.has_trigger();
                     let can_hit = fault.selector.among.iter().any(|node| nodes.contains(node));
                     (is_open && can_hit).then(|| (occurrence.clone(), fault.selector.clone()))
                 });
@@ -60,6 +60,9 @@ impl Allowed {
         }
         if fault.get("names") == Some("kept") {
             fault.keys.remove("lost_names");
+        }
+        if matches!(fault.get("state"), Some("synced" | "kept")) {
+            fault.keys.remove("tear");
         }
         Some(fault)
     }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use tally_config::{Experiment, Plan};
+use tally_config::{Experiment, Plan, parse_duration};
 use tally_history::FaultRecord;
 use toml::{Table, Value};
 
@@ -18,8 +18,10 @@ pub(super) struct Case {
     pub(super) loads: Vec<Value>,
     /// In the order in which they begin.
     pub(super) faults: Vec<Occurrence>,
-    /// Whether its times were chosen to meet the service at a site.
+    /// Whether its times were chosen to meet the service at a site or a failover.
     pub(super) is_aimed: bool,
+    /// If it strikes several times: cases with one strike each.
+    pub(super) parts: Vec<Self>,
 }
 
 /// One occurrence of a fault.
@@ -59,8 +61,25 @@ impl Occurrence {
         self.get("name").unwrap_or_default()
     }
 
-    pub(super) const fn end(&self) -> u64 {
-        self.at + self.length
+    /// Whether it holds its victim up, with its memory intact.
+    pub(super) fn is_stall(&self) -> bool {
+        matches!(self.kind(), "pause" | "partition" | "blackhole")
+    }
+
+    pub(super) fn has_trigger(&self) -> bool {
+        self.get("on").is_some() || self.successor_within().is_some()
+    }
+
+    pub(super) fn successor_within(&self) -> Option<u64> {
+        Some(parse_duration(self.get("successor_within")?)?.as_millis() as u64)
+    }
+
+    pub(super) fn wait_for_successor(&mut self, within: u64) {
+        self.keys.insert("successor_within".into(), time(within).into());
+    }
+
+    pub(super) fn end(&self) -> u64 {
+        self.at + self.successor_within().unwrap_or(0) + self.length
     }
 
     /// Whether it strikes before the load, and so cannot be moved or repeated.
@@ -126,6 +145,7 @@ impl Case {
             faults: faults.collect(),
             file,
             is_aimed: false,
+            parts: Vec::new(),
         })
     }
 
@@ -135,6 +155,32 @@ impl Case {
             let pattern = load.get("pattern").and_then(Value::as_str);
             load.get("stages").is_some() || !matches!(pattern, None | Some("constant" | "poisson" | "closed"))
         })
+    }
+
+    /// The longest `lease` of its models.
+    pub(super) fn lease(&self) -> Option<u64> {
+        let leases = self
+            .loads
+            .iter()
+            .filter_map(|load| parse_duration(load.get("lease")?.as_str()?));
+        leases.max().map(|lease| lease.as_millis() as u64)
+    }
+
+    /// Keeps some clients on a deposed leader, unless the file decides that. Without `follow`, they stay anyway.
+    pub(super) fn follow_deposed(&mut self) {
+        if let Some(Value::Table(target)) = self.file.get_mut("target")
+            && target.contains_key("follow")
+        {
+            target.entry("follow_deposed").or_insert(true.into());
+        }
+    }
+
+    pub(super) fn follows_deposed(&self) -> bool {
+        let value = self
+            .file
+            .get("target")
+            .and_then(|target| target.get("follow_deposed"));
+        value == Some(&Value::Boolean(true))
     }
 
     /// Its faults several times in a row, for a bug that depends on chance.
@@ -242,14 +288,30 @@ impl fmt::Display for Case {
             }
         }
 
+        if self.follows_deposed() {
+            f.write_str(", follow_deposed")?;
+        }
+        if let Some(fault) = self
+            .faults
+            .iter()
+            .find(|fault| fault.successor_within().is_some())
+        {
+            write!(f, ", {} of the successor", fault.kind())?;
+        }
+
+        let mut strikes = self.faults.iter().filter(|fault| fault.get("file").is_some());
         if self.is_aimed
-            && let Some(fault) = self.faults.iter().find(|fault| fault.get("file").is_some())
+            && let Some(fault) = strikes.next()
         {
             let aim: Vec<_> = ["on", "file", "during"]
                 .iter()
                 .filter_map(|key| fault.get(key))
                 .collect();
-            write!(f, ", {} at {}", fault.kind(), aim.join(" "))?;
+            match strikes.count() {
+                0 => f.write_str(", ")?,
+                others => write!(f, ", {} sites, first ", others + 1)?,
+            }
+            write!(f, "{} at {}", fault.kind(), aim.join(" "))?;
         }
         Ok(())
     }

@@ -28,6 +28,8 @@ pub(super) struct Coverage {
     /// The faults of the file that took effect in no checked run, each with the last reason.
     pub(super) untested: BTreeMap<String, String>,
     victims: Counts,
+    /// The faults that hit a node which had just taken up its role.
+    successors: Counts,
     crash_states: Counts,
     /// Operations, by checker.
     examined: Counts,
@@ -90,6 +92,9 @@ impl Coverage {
             };
             let kind = fault.kind();
             add(&mut self.faults, kind, 1);
+            if fault.successor_within().is_some() {
+                add(&mut self.successors, kind, 1);
+            }
             for victim in record
                 .target
                 .split(", ")
@@ -115,6 +120,7 @@ impl fmt::Display for Coverage {
         let rows = [
             ("faults", &self.faults),
             ("victims", &self.victims),
+            ("on a new leader", &self.successors),
             ("crash states", &self.crash_states),
             ("operations checked", &self.examined),
         ];

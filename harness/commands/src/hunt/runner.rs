@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use tally_config::Experiment;
 use tally_disk::{Site, SiteTable};
@@ -10,6 +11,7 @@ use tally_output::{Exit, Output, Progress};
 use tally_reports::{Claim, Reason, TrialReport};
 use tally_runner::run::{Interrupt, Settings, execute, worst};
 
+use super::backoff::Backoff;
 use super::case::Case;
 use super::explain::explain;
 use crate::validate::{format_in, with_contents};
@@ -75,6 +77,8 @@ pub(super) struct Runner<'a> {
     pub(super) kept: Vec<(PathBuf, String)>,
     /// Unset for a run that is repeated if in doubt, and once a violation is being shrunk.
     pub(super) keeps_doubts: bool,
+    pub(super) backoff: Backoff,
+    started: Instant,
     /// How many runs were kept although their schedule tested nothing.
     untested: usize,
     folder: &'a Path,
@@ -88,13 +92,15 @@ pub(super) struct Runner<'a> {
 
 impl<'a> Runner<'a> {
     /// `folder` is what the experiment's paths are relative to.
-    pub(super) fn new(folder: &'a Path, runs_dir: &Path, output: &Output) -> Self {
+    pub(super) fn new(folder: &'a Path, runs_dir: &Path, backoff: Backoff, output: &Output) -> Self {
         Self {
             status: String::new(),
             set_aside: 0,
             untested: 0,
             kept: Vec::new(),
             keeps_doubts: true,
+            backoff,
+            started: Instant::now(),
             folder,
             settings: Settings::new(&runs_dir.join(tally_history::HUNTS)),
             interrupt: Interrupt::listen(),
@@ -109,6 +115,7 @@ impl<'a> Runner<'a> {
         if let Some(exit) = self.stopped.or(self.interrupt.exit()) {
             return Err(exit);
         }
+        let case = &self.backoff.stretched(case);
         let text = case.text().unwrap_or_default();
         let mut experiment = match tally_config::parse(&text, &format_in(self.folder)) {
             Ok(experiment) => experiment,
@@ -133,6 +140,9 @@ impl<'a> Runner<'a> {
             return Err(exit);
         }
         let trial = report.trials.pop().ok_or(exit)?;
+        self.backoff
+            .observe(&trial.faults, self.started.elapsed().as_millis() as u64);
+
         let shown = if matches!(exit, Exit::Fail | Exit::Unsafe) {
             Shown::Finding(Finding {
                 exit,
@@ -202,7 +212,17 @@ impl<'a> Runner<'a> {
                 .progress
                 .failed(&format!("{label}: {}", finding.kinds.join(", "))),
             (_, Some(doubt)) => self.progress.event(&format!("{label}: cannot tell: {doubt}")),
-            (None, None) => self.progress.step(&format!("{label}: no violation")),
+            (None, None) => match trial
+                .faults
+                .iter()
+                .filter(|fault| fault.effective.is_none())
+                .count()
+            {
+                0 => self.progress.step(&format!("{label}: no violation")),
+                missed => self
+                    .progress
+                    .step(&format!("{label}: {missed} without effect, no violation")),
+            },
         }
         (finding, doubt)
     }

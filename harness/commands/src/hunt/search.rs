@@ -7,6 +7,7 @@ use tally_output::Exit;
 use super::allowed::STORAGE;
 use super::case::Case;
 use super::coverage::Coverage;
+use super::failovers::Failovers;
 use super::runner::{Finding, Runner};
 use super::sweep::{Attempt, Sweep};
 use super::vary::vary;
@@ -20,6 +21,7 @@ pub(super) fn search(
     original: &Case,
     limit: Duration,
     sweep: &mut Sweep<'_>,
+    mut failovers: Failovers<'_>,
     runner: &mut Runner<'_>,
     coverage: &mut Coverage,
 ) -> Result<Option<(Case, Finding)>, Exit> {
@@ -35,19 +37,34 @@ pub(super) fn search(
     let weight = if is_storage_only { 3 } else { 1 };
     let mut credit: i64 = 0;
     let mut variations = 0;
+    let mut is_failover_due = false;
 
     while coverage.drawn == 0 || (started.elapsed() < limit && invalid < MAX_INVALID) {
         let seed = tally_runner::run::seed(original.seed, coverage.drawn);
-        let may_aim = coverage.drawn > 0 && (credit > 0 || sweep.is_urgent());
+        let is_urgent = sweep.is_urgent();
+        let may_aim = coverage.drawn > 0 && (credit > 0 || is_urgent);
         let (aimed, attempt) = may_aim.then(|| sweep.next(seed)).flatten().unzip();
         let case = aimed.unwrap_or_else(|| {
+            // Failovers take turns with the random runs.
+            if std::mem::take(&mut is_failover_due)
+                && let Some(case) = failovers.next(seed)
+            {
+                return case;
+            }
+            is_failover_due = true;
             variations += 1;
             match variations - 1 {
                 0 => original.clone(),
                 number => vary(original, tally_runner::run::seed(original.seed, number)),
             }
         });
-        credit += (case.warmup + case.measure) as i64 * if case.is_aimed { -1 } else { weight };
+        let case = runner.backoff.thinned(case);
+        credit += (case.warmup + case.measure) as i64
+            * match attempt {
+                Some(_) if is_urgent => 0,
+                Some(_) => -1,
+                None => weight,
+            };
         coverage.drawn += 1;
 
         let label = format!("run {} (seed {})", coverage.runs + 1, case.seed);
@@ -61,7 +78,10 @@ pub(super) fn search(
 
         let run = result.as_ref().ok().and_then(Option::as_ref);
         if let Some(run) = run {
-            sweep.observe(run);
+            sweep.observe(&case, run);
+            if let Some(cluster) = &run.trial.summary.cluster {
+                failovers.observe(&case, cluster, &run.trial.faults);
+            }
         }
         if let Some(attempt) = attempt {
             sweep.conclude(attempt, case.seed, run);

@@ -35,9 +35,15 @@ pub(super) fn shrink(mut case: Case, suspects: &[String], test: Test<'_>) -> Cas
             .filter(|case| !case.faults.is_empty());
         cases.map(|case| with_pauses(&case, |_| MIN_PAUSE)).collect()
     };
+    let parts = |case: &Case| {
+        let mut parts = case.parts.clone();
+        parts.sort_by_key(|part| !part.faults.iter().any(|fault| suspects.contains(&fault.name)));
+        parts
+    };
     // An aimed case is short already, and other times or rates would miss its site.
     let passes: &[(&dyn Fn(&Case) -> Vec<Case>, Needs)] = if case.is_aimed {
         &[
+            (&parts, Needs::Both),
             (&fewer_faults, Needs::Both),
             (&simpler_states, Needs::Both),
             (&fewer_loads, Needs::Both),
@@ -131,9 +137,9 @@ fn simpler_faults(case: &Case) -> Vec<Case> {
     for (index, fault) in case.faults.iter().enumerate() {
         if fault.get("kind") == Some("power-loss") {
             for keys in [
-                &["on", "nth", "file", "during", "within"][..],
+                &["on", "nth", "file", "during", "within", "tear"][..],
                 &["names", "lost_names"],
-                &["state"],
+                &["state", "tear"],
             ] {
                 all.push(changed(case, |case| {
                     case.faults[index].keys.retain(|key, _| !keys.contains(&key));
@@ -155,7 +161,7 @@ fn simpler_faults(case: &Case) -> Vec<Case> {
 fn simpler_states(case: &Case) -> Vec<Case> {
     let mut all = Vec::new();
     for index in 0..case.faults.len() {
-        for keys in [&["names", "lost_names"][..], &["state"]] {
+        for keys in [&["names", "lost_names"][..], &["state", "tear"]] {
             all.push(changed(case, |case| {
                 case.faults[index].keys.retain(|key, _| !keys.contains(&key));
             }));

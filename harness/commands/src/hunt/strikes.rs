@@ -9,6 +9,8 @@ use super::case::Occurrence;
 
 /// Of a longer series of unsynced names, only this many suffixes are undone, and the whole.
 const MAX_SUFFIXES: u64 = 3;
+/// Of more tears, only this many are tried, evenly spaced.
+const MAX_TEARS: usize = 8;
 /// The value of `lost_names` that undoes all that can be.
 pub(super) const ALL_NAMES: i64 = 4096;
 
@@ -16,6 +18,8 @@ pub(super) const ALL_NAMES: i64 = 4096;
 enum Strike {
     /// A power loss with this `state`.
     Crash(&'static str),
+    /// The same with this `tear`.
+    Tear(&'static str, usize),
     /// A power loss that undoes this many directory operations.
     LoseNames(i64),
     Kill,
@@ -26,7 +30,7 @@ enum Strike {
 
 /// The faults that the file allows at a site, the most promising first.
 pub(super) fn at(site: &Site, stats: &SiteStats, allowed: &Allowed) -> Vec<Occurrence> {
-    use Strike::{Crash, Fail, Full, Kill, LoseNames, ShortWrite};
+    use Strike::{Crash, Fail, Full, Kill, LoseNames, ShortWrite, Tear};
 
     let mut strikes = match site.on {
         DiskCall::Write => vec![Crash("torn"), ShortWrite, Full, Crash("kept"), Fail],
@@ -37,6 +41,16 @@ pub(super) fn at(site: &Site, stats: &SiteStats, allowed: &Allowed) -> Vec<Occur
     };
     if stats.pending_names > 0 {
         strikes.insert(2, LoseNames(ALL_NAMES));
+    }
+
+    // The drawn state makes way for the numbered ones, which alternate with the other strikes. It comes last, for its mixtures.
+    if let Crash(state) = strikes[0]
+        && stats.tears > 1
+    {
+        strikes.rotate_left(1);
+        for (index, number) in tears(stats.tears).into_iter().enumerate() {
+            strikes.insert((2 * index).min(strikes.len() - 1), Tear(state, number));
+        }
     }
     strikes.push(Kill);
     strikes.extend((1..stats.pending_names.min(MAX_SUFFIXES + 1)).map(|count| LoseNames(count as i64)));
@@ -53,9 +67,23 @@ pub(super) fn at(site: &Site, stats: &SiteStats, allowed: &Allowed) -> Vec<Occur
     faults
 }
 
+/// The numbers of `count` tears, from the middle on: a tear near an end is most like a write that is whole or missing.
+fn tears(count: usize) -> Vec<usize> {
+    let tried = count.min(MAX_TEARS);
+    let mut numbers: Vec<_> = (0..tried)
+        .map(|index| 1 + index * (count - 1) / (tried - 1))
+        .collect();
+    numbers.rotate_left(tried / 2);
+    numbers
+}
+
 fn fault(strike: Strike, site: &Site, allowed: &Allowed) -> Option<Occurrence> {
     let (kind, mut keys): (_, Vec<(&str, Value)>) = match strike {
         Strike::Crash(state) => (POWER_LOSS, vec![("state", state.into())]),
+        Strike::Tear(state, number) => (
+            POWER_LOSS,
+            vec![("state", state.into()), ("tear", (number as i64).into())],
+        ),
         Strike::LoseNames(count) => (
             POWER_LOSS,
             vec![("names", "ordered".into()), ("lost_names", count.into())],

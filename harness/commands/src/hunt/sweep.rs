@@ -3,39 +3,52 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use tally_config::Experiment;
-use tally_core::{DiskCall, Moment};
-use tally_disk::{MAX_SITES, Site, SiteStats};
+use tally_disk::{MAX_SITES, Site};
 use tally_history::FaultRecord;
 
-use super::aim::{Aim, Patience};
+use super::aim::{Aim, Block, Patience};
 use super::allowed::{Allowed, FAIL, FULL, KILL, STOP};
 use super::case::Case;
+use super::progress::Progress;
 use super::runner::Run;
 use super::sites::SiteCoverage;
 use super::strikes;
 
-/// Faults that need no site; a second one happens inside the first.
-const CHAINS: [&[&str]; 5] = [&[STOP], &[FULL], &[FAIL], &[FULL, STOP], &[KILL]];
+/// The runs before the first site. An error comes first in its run, long before a compaction could repair its damage.
+const OPENING: [&[Goal]; 4] = [
+    &[Goal::Observe],
+    &[Goal::Chain(&[STOP])],
+    &[Goal::Chain(&[FAIL]), Goal::Chain(&[KILL])],
+    &[Goal::Chain(&[FULL]), Goal::Chain(&[FULL, STOP])],
+];
 /// The milliseconds for a restart, until one has been seen.
 const DEFAULT_RESTART: u64 = 1000;
 /// The time for a restart is the median of this many of the latest.
 const RESTARTS: usize = 9;
 /// The least time for which the verdict excuses errors, in milliseconds.
 const MIN_DEADLINE: u64 = 10_000;
+/// Between two faults, the load gets time for this many requests.
+const GAP_REQUESTS: u64 = 3;
+/// The limits of that time, in milliseconds.
+const MIN_GAP: u64 = 150;
+const MAX_GAP: u64 = 3000;
+/// The most sites that one run strikes.
+const MAX_GOALS: usize = 16;
 
 #[derive(Clone, Debug)]
 enum Goal {
     Observe,
+    /// Faults that need no site; a second one happens inside the first.
     Chain(&'static [&'static str]),
-    /// A site, and how many strikes it has had.
-    Strike(Site, usize),
+    Strike(Site),
 }
 
 /// One run of the sweep.
 #[derive(Clone, Debug)]
 pub(super) struct Attempt {
     program: usize,
-    goal: Goal,
+    /// In the order of their faults.
+    goals: Vec<Goal>,
     patience: Patience,
     /// Set for a repetition, so that it draws the same crash state.
     seed: Option<u64>,
@@ -45,41 +58,6 @@ impl Attempt {
     /// Whether it is repeated with more time if it cannot be checked.
     pub(super) fn is_provisional(&self) -> bool {
         self.patience == Patience::Brief
-    }
-}
-
-#[derive(Default)]
-struct Progress {
-    stats: SiteStats,
-    strikes: usize,
-    /// The attempts since the last one that hit.
-    misses: usize,
-    /// Whether a run with nothing but restarts has reached it. Other sites may need damage that does not recur.
-    is_routine: bool,
-}
-
-impl Progress {
-    /// The site with the lowest rank is next. Those under load get twice the turns, and one that is hard to reach ever fewer.
-    fn rank(&self, site: &Site) -> (usize, bool, u32, u8) {
-        let is_under_load = site.during == Moment::Load && !self.stats.times.is_empty();
-        // Among equally rare calls, those that destroy data come first.
-        let order = match site.on {
-            DiskCall::Truncate => 0,
-            DiskCall::Remove => 1,
-            DiskCall::Rename => 2,
-            DiskCall::Create => 3,
-            DiskCall::Sync => 4,
-            DiskCall::Write => 5,
-        };
-        let turn = if is_under_load {
-            self.strikes
-        } else {
-            2 * self.strikes + usize::from(matches!(site.on, DiskCall::Sync | DiskCall::Write))
-        };
-
-        let magnitude = self.stats.calls.max(1).ilog10();
-        let delay = self.misses.pow(2) + if self.is_routine { 0 } else { 2 };
-        (turn + delay, !is_under_load, magnitude, order)
     }
 }
 
@@ -94,6 +72,8 @@ pub(super) struct Sweep<'a> {
     original: &'a Case,
     deadline: u64,
     ready_timeout: u64,
+    /// The shortest that a run has called for.
+    gap: Option<u64>,
     programs: Vec<Program>,
     /// What comes before the next site.
     queue: VecDeque<Attempt>,
@@ -102,10 +82,10 @@ pub(super) struct Sweep<'a> {
 impl<'a> Sweep<'a> {
     pub(super) fn new(original: &'a Case, experiment: &Experiment, allowed: Vec<Allowed>) -> Self {
         let mut queue = VecDeque::new();
-        for goal in [Goal::Observe].into_iter().chain(CHAINS.map(Goal::Chain)) {
+        for goals in OPENING {
             queue.extend((0..allowed.len()).map(|program| Attempt {
                 program,
-                goal: goal.clone(),
+                goals: goals.to_vec(),
                 patience: Patience::Brief,
                 seed: None,
             }));
@@ -123,6 +103,7 @@ impl<'a> Sweep<'a> {
             ready_timeout: experiment
                 .service()
                 .map_or(0, |service| service.ready_timeout.as_millis() as u64),
+            gap: None,
             programs: programs.collect(),
             queue,
         }
@@ -141,71 +122,114 @@ impl<'a> Sweep<'a> {
             }
         }
 
-        let attempt = self.next_site()?;
+        let attempt = self.next_sites()?;
         Some((self.case(&attempt, seed)?, attempt))
     }
 
-    fn next_site(&self) -> Option<Attempt> {
-        let sites = self.programs.iter().enumerate().flat_map(|(index, program)| {
-            let sites = program.sites.iter();
-            sites
-                .filter(|(site, progress)| !strikes::at(site, &progress.stats, &program.allowed).is_empty())
-                .map(move |(site, progress)| (index, site, progress))
-        });
-        let (program, site, progress) = sites.min_by_key(|(_, site, progress)| progress.rank(site))?;
+    /// The sites that are due, as many as fit into the length of the file's own run. They share the cost of a start.
+    fn next_sites(&self) -> Option<Attempt> {
+        let mut due = Vec::new();
+        for (index, Program { sites, allowed, .. }) in self.programs.iter().enumerate() {
+            for (site, progress) in sites {
+                due.extend(
+                    progress
+                        .rank(site, allowed)
+                        .map(|rank| (rank, index, site, progress)),
+                );
+            }
+        }
+        due.sort_by_key(|(rank, ..)| *rank);
+        let &(best, program, ..) = due.first()?;
+        due.retain(|(rank, index, ..)| *index == program && rank.turn <= best.turn + 1);
 
-        Some(Attempt {
+        // Only one site of a run can have the fresh start.
+        let aim = self.aim(program, Patience::Brief, 0);
+        let first = due
+            .iter()
+            .position(|(_, _, site, progress)| aim.strike(site, progress, Some(0)).is_none());
+        let (_, _, site, progress) = due.remove(first.unwrap_or(0));
+        let mut attempt = Attempt {
             program,
-            goal: Goal::Strike(site.clone(), progress.strikes),
-            patience: if progress.misses == 0 {
-                Patience::Brief
-            } else {
-                Patience::Ample
-            },
+            goals: vec![Goal::Strike(site.clone())],
+            patience: Patience::Brief,
             seed: None,
-        })
+        };
+        if progress.is_elusive() && progress.misses % 2 == 1 {
+            attempt.patience = Patience::Ample;
+            return Some(attempt);
+        }
+
+        let mut recovered = aim.strike(site, progress, None)?.recovered;
+        for (_, _, site, progress) in due {
+            if let Some(block) = aim.strike(site, progress, Some(recovered)) {
+                attempt.goals.push(Goal::Strike(site.clone()));
+                recovered = block.recovered;
+                if recovered >= self.original.measure || attempt.goals.len() == MAX_GOALS {
+                    break;
+                }
+            }
+        }
+        Some(attempt)
     }
 
-    fn case(&self, attempt: &Attempt, seed: u64) -> Option<Case> {
-        let program = &self.programs[attempt.program];
+    fn aim(&self, program: usize, patience: Patience, seed: u64) -> Aim<'_> {
+        let program = &self.programs[program];
         let mut restarts = Vec::from(program.restarts.clone());
         restarts.sort_unstable();
-        let aim = Aim {
+
+        Aim {
             original: self.original,
             allowed: &program.allowed,
-            seed: attempt.seed.unwrap_or(seed),
+            seed,
             restart: restarts
                 .get(restarts.len() / 2)
                 .copied()
                 .unwrap_or(DEFAULT_RESTART),
+            gap: self.gap.unwrap_or(MIN_GAP),
             deadline: self.deadline,
             ready_timeout: self.ready_timeout,
-            patience: attempt.patience,
-        };
-
-        match &attempt.goal {
-            Goal::Observe => aim.observation(),
-            Goal::Chain(kinds) => aim.chain(kinds),
-            Goal::Strike(site, turn) => {
-                let stats = &program.sites.get(site)?.stats;
-                let mut faults = strikes::at(site, stats, &program.allowed);
-                let round = turn.checked_div(faults.len())?;
-                let mut fault = faults.swap_remove(turn % faults.len());
-
-                // Later rounds go deeper into a series of equal calls, and fail only one of them.
-                if round > 0 {
-                    let series = stats.calls.div_ceil(stats.times.len().max(1) as u64);
-                    fault
-                        .keys
-                        .insert("nth".into(), (1 + (round as u64 % series.max(1)) as i64).into());
-                }
-                Some(aim.strike(fault, site, stats, round))
-            }
+            patience,
         }
     }
 
+    fn case(&self, attempt: &Attempt, seed: u64) -> Option<Case> {
+        let program = &self.programs[attempt.program];
+        let aim = self.aim(attempt.program, attempt.patience, attempt.seed.unwrap_or(seed));
+        let mut blocks: Vec<Block> = Vec::new();
+        let mut parts = Vec::new();
+
+        for goal in &attempt.goals {
+            let earlier = blocks.iter().map(|block| block.faults.len()).sum();
+            let after = blocks.last().map(|block| block.recovered);
+            let Some(block) = program.block(&aim, goal, after, earlier) else {
+                continue;
+            };
+
+            // Alone, it may still need the data that the load has written by then.
+            let early = program.block(&aim, goal, None, earlier);
+            parts.extend(
+                early
+                    .into_iter()
+                    .chain([block.clone()])
+                    .map(|alone| aim.case(&[alone])),
+            );
+            blocks.push(block);
+        }
+
+        let mut case = aim.case(&blocks);
+        if blocks.len() > 1 {
+            case.parts = parts;
+        }
+        (!blocks.is_empty()).then_some(case)
+    }
+
     /// Takes in the sites and restarts of any run, aimed or not.
-    pub(super) fn observe(&mut self, run: &Run) {
+    pub(super) fn observe(&mut self, case: &Case, run: &Run) {
+        let accepted = run.trial.correctness.as_ref().map_or(0, |found| found.accepted);
+        if let Some(gap) = (GAP_REQUESTS * (case.warmup + case.measure)).checked_div(accepted) {
+            self.gap = Some(gap.clamp(MIN_GAP, self.gap.unwrap_or(MAX_GAP)));
+        }
+
         for program in &mut self.programs {
             program.add_sites(run);
             program.add_restarts(&run.trial.faults);
@@ -214,7 +238,7 @@ impl<'a> Sweep<'a> {
 
     /// Notes how an attempt with this seed went; `run` is none if it had no result.
     pub(super) fn conclude(&mut self, attempt: Attempt, seed: u64, run: Option<&Run>) {
-        if let (Goal::Observe | Goal::Chain([STOP]), Some(run)) = (&attempt.goal, run) {
+        if let ([Goal::Observe | Goal::Chain([STOP])], Some(run)) = (&attempt.goals[..], run) {
             let sites = &mut self.programs[attempt.program].sites;
             for (site, _) in run.sites.values().flat_map(|table| &table.sites) {
                 if let Some(progress) = sites.get_mut(site) {
@@ -224,6 +248,7 @@ impl<'a> Sweep<'a> {
         }
 
         let longer = run.and_then(|run| match attempt.patience {
+            _ if run.trial.faults.iter().all(|fault| fault.effective.is_none()) => None,
             Patience::Brief if run.doubt.is_some() || run.ends_failing() => Some(Patience::Ample),
             Patience::Ample if run.ends_failing() => Some(Patience::PastDeadline),
             _ => None,
@@ -236,14 +261,11 @@ impl<'a> Sweep<'a> {
             });
         }
 
-        if let Goal::Strike(site, _) = &attempt.goal
-            && let Some(progress) = self.programs[attempt.program].sites.get_mut(site)
-        {
-            if run.is_some_and(|run| run.has_struck(site)) {
-                progress.strikes += 1;
-                progress.misses = 0;
-            } else {
-                progress.misses += 1;
+        for goal in &attempt.goals {
+            if let Goal::Strike(site) = goal
+                && let Some(progress) = self.programs[attempt.program].sites.get_mut(site)
+            {
+                progress.note(run.is_some_and(|run| run.has_struck(site)));
             }
         }
     }
@@ -255,6 +277,20 @@ impl<'a> Sweep<'a> {
 }
 
 impl Program {
+    /// The faults for a goal, numbered after the `earlier` ones of their run.
+    fn block(&self, aim: &Aim<'_>, goal: &Goal, after: Option<u64>, earlier: usize) -> Option<Block> {
+        let mut block = match goal {
+            Goal::Observe => aim.observation(),
+            Goal::Chain(kinds) => aim.chain(kinds, after),
+            Goal::Strike(site) => aim.strike(site, self.sites.get(site)?, after),
+        }?;
+
+        for (index, fault) in block.faults.iter_mut().enumerate() {
+            fault.number(earlier + index + 1);
+        }
+        Some(block)
+    }
+
     fn add_sites(&mut self, run: &Run) {
         for table in self.allowed.nodes.iter().filter_map(|node| run.sites.get(node)) {
             self.is_truncated |= table.is_truncated;
@@ -271,6 +307,7 @@ impl Program {
                 if *strikes == 0 {
                     stats.calls = stats.calls.max(seen.calls);
                     stats.pending_names = stats.pending_names.max(seen.pending_names);
+                    stats.tears = stats.tears.max(seen.tears);
                 }
                 if seen.times.len() > stats.times.len() {
                     stats.times.clone_from(&seen.times);
@@ -288,10 +325,12 @@ impl Program {
                     .iter()
                     .any(|node| self.allowed.nodes.contains(node))
             {
-                let serves = fault
-                    .recovered
-                    .as_ref()
-                    .map_or(0, |recovered| recovered.at)
+                // Outages that follow closely merge into one, which ends only after the last of them.
+                let begins = faults.iter().filter_map(|other| other.requested);
+                let recovered = fault.recovered.as_ref().map_or(0, |recovered| recovered.at);
+                let serves = begins
+                    .filter(|at| *at > healed.at)
+                    .fold(recovered, u64::min)
                     .max(healed.at);
                 self.restarts
                     .push_front(serves.saturating_sub(effective.at + fault.duration) / 1_000_000);

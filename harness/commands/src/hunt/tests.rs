@@ -1,5 +1,7 @@
 //! Varying and shrinking, without running anything.
 
+mod clusters;
+
 use std::collections::BTreeSet;
 
 use tally_core::{DiskCall, Moment};
@@ -9,6 +11,7 @@ use tally_history::{Effect, FaultRecord, Victim};
 use super::aim::{Aim, Patience};
 use super::allowed::{Allowed, STORAGE};
 use super::case::{Case, end};
+use super::progress::Progress;
 use super::shrink::shrink;
 use super::sites::SiteCoverage;
 use super::strikes;
@@ -167,6 +170,7 @@ fn aimed(kinds: &[&str], keys: &str) -> Vec<Case> {
         allowed,
         seed: 1,
         restart: 100,
+        gap: 150,
         deadline: 10_000,
         ready_timeout: 10_000,
         patience: Patience::Brief,
@@ -185,8 +189,23 @@ fn aimed(kinds: &[&str], keys: &str) -> Vec<Case> {
                 on,
                 file: "./db".into(),
             };
-            for fault in strikes::at(&site, &stats, allowed) {
-                cases.push(parse(&aim.strike(fault, &site, &stats, 0).text().unwrap()));
+            let mut progress = Progress {
+                stats: stats.clone(),
+                ..Progress::default()
+            };
+            progress.stats.tears = match on {
+                Write => 3,
+                Sync => 15,
+                _ => 0,
+            };
+
+            for _ in strikes::at(&site, &progress.stats, allowed) {
+                let mut block = aim.strike(&site, &progress, None).unwrap();
+                for (index, fault) in block.faults.iter_mut().enumerate() {
+                    fault.number(index);
+                }
+                cases.push(parse(&aim.case(&[block]).text().unwrap()));
+                progress.note(true);
             }
         }
     }
@@ -290,4 +309,36 @@ fn a_power_loss_follows_the_last_disk_error_of_every_variation() {
         let last = case.faults.iter().rfind(|fault| fault.kind() != "kill");
         assert!(last.is_none_or(|fault| fault.kind() == "power-loss"), "{case}");
     }
+}
+
+#[test]
+fn few_tears_are_all_tried_and_many_evenly() {
+    let cases = aimed(&["power-loss"], "during = 'load'");
+    for (state, expected) in [
+        ("torn", &[2, 3, 1][..]),
+        ("reordered", &[9, 11, 13, 15, 1, 3, 5, 7]),
+    ] {
+        let faults = cases
+            .iter()
+            .map(|case| &case.faults[0])
+            .filter(|fault| fault.get("state") == Some(state));
+        let tears: Vec<_> = faults
+            .filter_map(|fault| fault.keys.get("tear")?.as_integer())
+            .collect();
+        assert_eq!(tears, expected);
+    }
+}
+
+#[test]
+fn a_run_with_several_strikes_shrinks_to_the_blamed_one_first() {
+    let parts = aimed(&["power-loss"], "");
+    let mut case = parse(FILE);
+    case.is_aimed = true;
+    case.parts = parts[..3].to_vec();
+    case.parts[2].faults[0].name = "blamed".into();
+
+    let shrunk = shrink(case.clone(), &["blamed".into()], &mut |tried| {
+        Some(case.parts.contains(tried))
+    });
+    assert_eq!(shrunk, case.parts[2]);
 }

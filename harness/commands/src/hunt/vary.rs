@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tally_config::parse_duration;
 use tally_workloads::Stream;
 use toml::Value;
 
@@ -52,7 +51,7 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
             vary_power_loss(fault, &mut random);
         }
     }
-    if let Some(lease) = lease(original) {
+    if let Some(lease) = original.lease() {
         outlast(lease, &mut faults, &mut random);
     }
 
@@ -79,22 +78,13 @@ fn follow_up(original: &Case, faults: &[Occurrence], pause: u64) -> Option<Occur
     })
 }
 
-/// The longest `lease` of the models, in milliseconds.
-fn lease(case: &Case) -> Option<u64> {
-    let leases = case
-        .loads
-        .iter()
-        .filter_map(|load| parse_duration(load.get("lease")?.as_str()?));
-    leases.max().map(|lease| lease.as_millis() as u64)
-}
-
 /// Holds one stall that overlaps no other fault for one to three leases, and delays the later faults.
 fn outlast(lease: u64, faults: &mut [Occurrence], random: &mut Stream) {
     let stalls = (0..faults.len()).filter(|&index| {
         let fault = &faults[index];
         let is_alone = end(&faults[..index]) < fault.at
             && faults.get(index + 1).is_none_or(|next| fault.end() < next.at);
-        is_alone && matches!(fault.kind(), "pause" | "partition" | "blackhole")
+        is_alone && fault.is_stall()
     });
     let stalls: Vec<usize> = stalls.collect();
     if stalls.is_empty() || random.below(3) == 0 {

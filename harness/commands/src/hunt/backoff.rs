@@ -1,0 +1,142 @@
+//! Leaves room in a schedule for the kubelet, which waits ever longer before it restarts a container. Pods outlive a run, and so
+//! does their back-off. Times are in milliseconds; the constants are the kubelet's defaults ("Pod Lifecycle", KEP-4603).
+
+use std::collections::BTreeMap;
+
+use tally_config::{Environment, Experiment};
+use tally_history::FaultRecord;
+
+use super::allowed::{KILL, STOP};
+use super::case::{Case, Occurrence, moved};
+
+/// The wait before the second restart; the first has none.
+const INITIAL: u64 = 10_000;
+const MAX: u64 = 300_000;
+/// A container that has run for this long starts afresh.
+const RESET: u64 = 600_000;
+/// The search leaves out a fault that may cost a longer wait.
+const AFFORDABLE: u64 = 40_000;
+
+/// It changes no case unless the target is on Kubernetes.
+#[derive(Clone, Default)]
+pub(super) struct Backoff {
+    /// The possible victims of each fault of the file that ends a container.
+    candidates: BTreeMap<String, Vec<String>>,
+    /// By node.
+    waits: BTreeMap<String, Wait>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Wait {
+    /// Before the next restart.
+    length: u64,
+    /// When the last restart was over.
+    since: u64,
+}
+
+impl Backoff {
+    /// For pods that have not restarted yet.
+    pub(super) fn new(experiment: &Experiment) -> Self {
+        let has_kubelet = experiment
+            .service()
+            .is_some_and(|service| service.kind().environment == Environment::Kubernetes);
+        let faults = experiment
+            .faults
+            .iter()
+            .filter(|fault| has_kubelet && [KILL, STOP].contains(&fault.kind.name()));
+
+        Self {
+            candidates: faults
+                .map(|fault| (fault.name.clone(), fault.selector.among.clone()))
+                .collect(),
+            waits: BTreeMap::new(),
+        }
+    }
+
+    /// The same for new pods.
+    pub(super) fn afresh(&self) -> Self {
+        Self {
+            candidates: self.candidates.clone(),
+            waits: BTreeMap::new(),
+        }
+    }
+
+    /// Takes in the faults of a run that has ended `now`.
+    pub(super) fn observe(&mut self, log: &[FaultRecord], now: u64) {
+        for fault in log.iter().filter(|fault| fault.effective.is_some()) {
+            for victim in &fault.scope.victims {
+                match fault.kind.as_str() {
+                    KILL | STOP => _ = self.restart(&victim.node, now),
+                    "pod-delete" | "evict" => _ = self.waits.remove(&victim.node),
+                    _ => {}
+                }
+            }
+        }
+        self.waits.retain(|_, wait| now - wait.since <= RESET);
+    }
+
+    /// Without the faults that may cost a long wait. One episode stays in any case.
+    pub(super) fn thinned(&self, mut case: Case) -> Case {
+        let episodes = case.episodes();
+        let mut state = self.clone();
+        let mut faults = Vec::new();
+
+        for episode in &episodes {
+            let mut next = state.clone();
+            if episode.iter().all(|fault| next.worst_wait(fault) <= AFFORDABLE) {
+                faults.extend_from_slice(episode);
+                state = next;
+            }
+        }
+        if let (true, Some(first)) = (faults.is_empty(), episodes.first()) {
+            faults.extend_from_slice(first);
+        }
+
+        case.faults = faults;
+        case
+    }
+
+    /// With each wait added to the pause that follows it.
+    pub(super) fn stretched(&self, case: &Case) -> Case {
+        let mut state = self.clone();
+        let mut faults = Vec::new();
+        let mut delay = 0;
+
+        for episode in case.episodes() {
+            let mut waited = 0;
+            for mut fault in moved(episode, episode[0].at + delay) {
+                if let Some(within) = fault.successor_within() {
+                    fault.wait_for_successor(within + waited);
+                }
+                waited += state.worst_wait(&fault);
+                faults.push(fault);
+            }
+            delay += waited;
+        }
+
+        let mut case = case.clone();
+        case.faults = faults;
+        case.measure += delay;
+        case
+    }
+
+    /// Victims are chosen when a fault fires, so this counts a restart of each candidate.
+    fn worst_wait(&mut self, fault: &Occurrence) -> u64 {
+        let nodes = self.candidates.get(fault.origin()).cloned().unwrap_or_default();
+        let waits = nodes.iter().map(|node| self.restart(node, 0));
+        if fault.keys.contains_key("rolling") {
+            waits.sum()
+        } else {
+            waits.max().unwrap_or(0)
+        }
+    }
+
+    /// Returns how long this restart waits.
+    fn restart(&mut self, node: &str, now: u64) -> u64 {
+        let wait = self.waits.entry(node.to_owned()).or_default();
+        let length = wait.length;
+        wait.length = (2 * length).clamp(INITIAL, MAX);
+        wait.since = now;
+        length
+    }
+}

@@ -1,0 +1,173 @@
+//! Builds runs that depose the leader of a cluster, and then strike its successor. Times are in milliseconds.
+
+use tally_config::Experiment;
+use tally_core::Pick;
+use tally_history::{ClusterSummary, FaultRecord};
+
+use super::aim::DOWN;
+use super::allowed::{KILL, POWER_LOSS, STOP};
+use super::case::{Case, Occurrence, end};
+
+/// The kinds that take a leader away, besides stalls.
+const OUTAGES: [&str; 6] = [KILL, POWER_LOSS, STOP, "reset", "pod-delete", "evict"];
+/// The least load before the first fault, and the least time for a failover.
+const MIN_TIME: u64 = 500;
+/// A long stall outlasts the 2 s for which a probe of a frozen leader hides its successor.
+const LONG_STALL: u64 = 3000;
+/// While a fault brings no successor, its times are doubled, at most this often.
+const MAX_DOUBLINGS: u32 = 4;
+
+/// A fault of the file that may hit a leader.
+struct Candidate {
+    fault: Occurrence,
+    among: Vec<String>,
+    /// The role of the leader, once a run has shown one.
+    role: Option<String>,
+    /// How long the last failover after it took.
+    failover: Option<u64>,
+    doublings: u32,
+}
+
+pub(super) struct Failovers<'a> {
+    original: &'a Case,
+    max_fault: u64,
+    candidates: Vec<Candidate>,
+    turn: usize,
+}
+
+impl<'a> Failovers<'a> {
+    pub(super) fn new(original: &'a Case, experiment: &Experiment) -> Self {
+        let candidates = experiment.faults.iter().filter_map(|planned| {
+            let fault = original.faults.iter().find(|one| one.origin() == planned.name)?;
+            let selector = &planned.selector;
+            let has_choice =
+                selector.among.len() > 1 && selector.pick != Pick::All && !fault.keys.contains_key("sets");
+            let is_open = has_choice && !fault.has_trigger() && !planned.kind.is_one_way();
+
+            (is_open && (fault.is_stall() || OUTAGES.contains(&fault.kind()))).then(|| Candidate {
+                fault: fault.clone(),
+                among: selector.among.clone(),
+                role: None,
+                failover: None,
+                doublings: 0,
+            })
+        });
+
+        Self {
+            original,
+            max_fault: experiment.safety.max_fault.as_millis() as u64,
+            candidates: candidates.collect(),
+            turn: 0,
+        }
+    }
+
+    /// Takes in the roles and failovers of any run.
+    pub(super) fn observe(&mut self, case: &Case, cluster: &ClusterSummary, log: &[FaultRecord]) {
+        for candidate in &mut self.candidates {
+            candidate.observe(case, cluster, log);
+        }
+    }
+
+    /// The next pair of faults; none if the file has none for a leader.
+    pub(super) fn next(&mut self, seed: u64) -> Option<Case> {
+        let causes: Vec<_> = self.candidates.iter().filter(|one| one.role.is_some()).collect();
+        let round = self.turn.checked_div(causes.len())?;
+        let cause = causes[self.turn % causes.len()];
+        let strikes: Vec<_> = causes.iter().filter(|other| other.among == cause.among).collect();
+        let strike = strikes[(self.turn % causes.len() + round / 2) % strikes.len()];
+
+        // A long stall tests the old leader, and a short outage the new one. Every other round has it the other way.
+        let is_long = cause.fault.is_stall() == round.is_multiple_of(2);
+        let case = self.case(cause, strike, is_long, seed);
+        self.turn += 1;
+        Some(case)
+    }
+
+    fn case(&self, cause: &Candidate, strike: &Candidate, is_long: bool, seed: u64) -> Case {
+        let original = self.original;
+        let failover = cause.time_for_failover();
+        let mut first = cause.at_leader(original.faults[0].at.max(MIN_TIME), 1);
+        let length = match (first.is_stall(), is_long) {
+            (true, true) => first
+                .length
+                .max(2 * failover)
+                .max(LONG_STALL)
+                .max(original.lease().unwrap_or(0) * 3 / 2),
+            (true, false) => failover,
+            (false, true) => first.length,
+            // The old leader is back before the election ends, so nothing delays the strike.
+            (false, false) => first.length.min(DOWN),
+        };
+        first.length = length.min(self.max_fault);
+
+        let mut second = strike.at_leader(first.at + 1, 2);
+        second.wait_for_successor(first.length + 2 * failover);
+
+        let mut case = original.clone();
+        let tail = original.measure.saturating_sub(end(&original.faults));
+        case.measure = second.end() + tail.max(2 * failover);
+        if case.has_shaped_load() {
+            case.measure = case.measure.max(original.measure);
+        }
+        if first.is_stall() {
+            case.follow_deposed();
+        }
+        case.seed = seed;
+        case.is_aimed = true;
+        case.faults = vec![first, second];
+        case
+    }
+}
+
+impl Candidate {
+    fn observe(&mut self, case: &Case, cluster: &ClusterSummary, log: &[FaultRecord]) {
+        for period in cluster.roles.iter().filter(|period| period.is_leader) {
+            let is_allowed = self.fault.get("role").is_none_or(|role| role == period.seen.role);
+            if is_allowed && period.seen.holders.iter().any(|node| self.among.contains(node)) {
+                self.role.get_or_insert_with(|| period.seen.role.clone());
+            }
+        }
+
+        for fault in case
+            .faults
+            .iter()
+            .filter(|fault| fault.origin() == self.fault.origin())
+        {
+            let failover = cluster
+                .failovers
+                .iter()
+                .find(|failover| failover.fault == fault.name);
+            if let Some(nanos) = failover.and_then(|failover| failover.time_to_new_leader) {
+                self.failover = Some(nanos / 1_000_000);
+            }
+        }
+
+        if let [first, second] = &case.faults[..]
+            && first.origin() == self.fault.origin()
+            && second.successor_within().is_some()
+        {
+            let has_struck = log
+                .iter()
+                .any(|record| record.name == second.name && record.effective.is_some());
+            self.doublings = if has_struck && self.failover.is_some() {
+                0
+            } else {
+                MAX_DOUBLINGS.min(self.doublings + 1)
+            };
+        }
+    }
+
+    fn time_for_failover(&self) -> u64 {
+        self.failover.unwrap_or(self.fault.length).max(MIN_TIME) << self.doublings
+    }
+
+    fn at_leader(&self, at: u64, number: usize) -> Occurrence {
+        let mut fault = self.fault.clone();
+        fault.at = at;
+        fault.number(number);
+        fault
+            .keys
+            .extend(self.role.clone().map(|role| ("role".to_owned(), role.into())));
+        fault
+    }
+}
