@@ -2,9 +2,9 @@
 """Counts the bugs that `tally hunt` finds from files that name no call, path, order or moment.
 
 Prints a Markdown table with a column for each binary. The faults of each subject are replaced by one schedule, whose
-order the seed draws. Real systems need `examples/known-bugs/install`, with and without --findings, and both of its
-`bin` folders on the PATH. A finding need not be the bug that the subject is known for, so read the output in --out.
-A hunt that has its result there already, for the same binary, file, seed and budget, is not repeated.
+order the seed draws. Real systems need `examples/known-bugs/install`, with and without --findings, and the first
+one's `bin` on the PATH. A finding without the symptom of the subject's known bug is counted apart.
+A hunt that has its result in --out already, for the same binary, file, seed and budget, is not repeated.
 """
 
 import argparse
@@ -26,6 +26,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 STORE = "tests/hunt/store.toml"
 STORAGE = ("power-loss", "kill", "stop", "disk-full", "disk-fail")
+LOST = r"\Alost"
 INTERRUPTED = threading.Event()
 
 
@@ -37,6 +38,7 @@ class Subject:
     kinds: tuple[str, ...] = STORAGE  # those that it promises to survive
     keys: str = ""
     stop_signal: str = ""
+    symptom: str = ""  # a pattern for the kind of its finding, the sentence and the fault log
     pause: int = 3  # seconds from one fault to the next
     budget: int = 600  # seconds
 
@@ -57,6 +59,7 @@ class Subject:
 class Result:
     text: str
     found_after: float | None  # seconds
+    is_other_bug: bool
     cpu: float  # seconds, with those of the subject
 
 
@@ -67,19 +70,28 @@ def subjects():
     snapshots = '[[load]]\nname = "checkpoint"\nrate = "2/s"\nrequest = "box.snapshot"\n\n[[check]]'
     findings = {
         "beanstalkd/write-error": {"kinds": ("kill", "stop", "disk-full")},
-        "duckdb/corrupt-row": {"kinds": ("power-loss", "kill")},
+        "duckdb/corrupt-row": {"kinds": ("power-loss", "kill"), "symptom": "intact"},
         "mosquitto/failed-save": {"kinds": ("stop", "disk-full")},
         "pysyncobj/compaction": {"kinds": ("kill",), "keys": 'pick = "all"'},
         "tarantool/clean-restart": {},
         # Without `stop`, which would show the other bug first.
-        "tarantool/failed-snapshot": {"edit": ("[[check]]", snapshots), "kinds": ("power-loss", "kill", "disk-fail")},
+        "tarantool/failed-snapshot": {
+            "edit": ("[[check]]", snapshots),
+            "kinds": ("power-loss", "kill", "disk-fail"),
+            "symptom": "can't initialize storage",
+        },
         "zodb/pack": {},
         "zodb/blob": {},
     }
     for name, options in findings.items():
-        yield Subject(f"real/{name}", f"examples/findings/{name}.toml", **options)
+        yield Subject(f"real/{name}", f"examples/findings/{name}.toml", **{"symptom": LOST} | options)
     for name in ["01-etcd-power-loss", "02-redis-acl", "03-nats-jetstream", "04-sqlite-wal", "11-etcd-torn-db"]:
-        yield Subject(f"real/{name}", f"examples/known-bugs/{name}.toml", kinds=("power-loss", "kill", "stop"))
+        symptom = "mvcc/backend" if name == "11-etcd-torn-db" else LOST
+        yield Subject(f"real/{name}", f"examples/known-bugs/{name}.toml", kinds=STORAGE[:3], symptom=symptom)
+
+    # These do not survive a crash during their first start either, which ends a hunt early. So this group names a moment.
+    for name in ["duckdb/corrupt-row", "tarantool/failed-snapshot"]:
+        yield Subject(f"under-load/{name}", f"examples/findings/{name}.toml", keys='during = "load"', **findings[name])
 
     for name in ["lmdb", "leveldb", "unqlite", "tinydb"]:
         driver = ('"-S", "store.py", "{{ folder }}", "none"', '"libraries.py", "{{ folder }}", ' + f'"{name}"')
@@ -89,6 +101,15 @@ def subjects():
     yield Subject("correct/sqlite", "examples/known-bugs/04-sqlite-wal.toml", ('"NORMAL"', '"EXTRA", "DELETE"'))
     # After SIGTERM, it would wait for its clients to leave.
     yield Subject("correct/postgres", "examples/postgres/torn.toml", stop_signal="SIGINT", pause=5)
+
+
+def environment(subject):
+    """The findings have their own Python, in a subfolder of that of the known bugs."""
+    path = os.get_exec_path()
+    if subject.file.startswith("examples/findings"):
+        folders = [Path(entry).parent / "findings/bin" for entry in path]
+        path = [str(folder) for folder in folders if folder.is_dir()] + path
+    return os.environ | {"PATH": os.pathsep.join(path)}
 
 
 def hunt(tally, subject, seed, folder, shrink):
@@ -102,7 +123,9 @@ def hunt(tally, subject, seed, folder, shrink):
     # A hunt uses consecutive seeds, so those of two hunts must be far apart.
     command = [tally, "hunt", file, "--json", "--seed", str(seed * 1000), "--for", f"{subject.budget}s"]
     with open(folder / "hunt.json", "w") as out, open(folder / "hunt.log", "w") as log:
-        process = subprocess.Popen(command, cwd=folder, stdout=out, stderr=log, start_new_session=True)
+        process = subprocess.Popen(
+            command, cwd=folder, env=environment(subject), stdout=out, stderr=log, start_new_session=True
+        )
     seconds, cpu = supervise(process, shrunk, shrink)
 
     document = json.loads((folder / "hunt.json").read_text() or "{}")
@@ -110,14 +133,17 @@ def hunt(tally, subject, seed, folder, shrink):
     struck = sum(len(program["struck"]) for program in programs)
     sites = struck + sum(len(program["not_struck"]) for program in programs)
 
+    is_other_bug = False
     if found := document.get("found"):
+        faults = (folder / found["first_run"] / "trials/0001/faults.jsonl").read_text()
+        is_other_bug = not re.search(subject.symptom, f"{found['kind']} {found['sentence']} {faults}")
         repeats = f" ({found['reproduced']} of {found['runs']})" if shrink else ""
-        text = f"{found['kind']} in {seconds:.0f} s{repeats}"
+        text = f"{found['kind']} in {seconds:.0f} s{repeats}" + (", another symptom" if is_other_bug else "")
     else:
         text = {0: "nothing", 3: "cannot tell"}.get(process.returncode, f"exit code {process.returncode}")
         text += f" ({struck} of {sites} sites)" if sites else ""
 
-    result = Result(text, seconds if found else None, cpu)
+    result = Result(text, seconds if found else None, is_other_bug, cpu)
     if (found or process.returncode in (0, 3)) and not INTERRUPTED.is_set():
         (folder / "result.new").write_text(json.dumps(asdict(result)))
         (folder / "result.new").rename(folder / "result.json")
@@ -162,10 +188,12 @@ def resume(tally, digest, subject, seed, args):
 
 def total(hunts):
     """Sums up pairs of a subject and its result. A hunt finishes its last run, so a finding can come too late."""
-    in_time = [result.found_after <= subject.budget for subject, result in hunts if result.found_after]
+    known = [(subject, result) for subject, result in hunts if not result.is_other_bug]
+    in_time = [result.found_after <= subject.budget for subject, result in known if result.found_after]
+    others = f", {len(hunts) - len(known)} more with another symptom" if known != hunts else ""
     late = f", {in_time.count(False)} more too late" if not all(in_time) else ""
     cpu = sum(result.cpu for _, result in hunts) / max(len(hunts), 1)
-    return f"findings in {sum(in_time)} of {len(hunts)} hunts{late}; {cpu:.0f} s of CPU each"
+    return f"findings in {sum(in_time)} of {len(hunts)} hunts{late}{others}; {cpu:.0f} s of CPU each"
 
 
 def print_table(chosen, futures, args):
