@@ -102,6 +102,7 @@ const FLAGS: &[(&str, &str, Proof)] = &[
     ("run", "in-cluster", Refused(&["run", "small.toml", "--in-cluster"])),
     ("run", "in-cluster", Refused(&["run", "small.toml", "--in-cluster", "--target", "sim"])),
     ("run", "keep-data", Shown("data_is_kept_unless_the_trial_passes")),
+    ("run", "metrics", Refused(&["run", "small.toml", "--dry-run", "--metrics", "0"])),
     ("run", "fail-fast", Shown("several_experiments_close_with_a_table")),
     ("run", "junit", Shown("verdicts_are_written_for_ci")),
     ("run", "junit", Refused(&["run", "small.toml", "--junit", "x.xml", "--dry-run"])),

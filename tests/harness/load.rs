@@ -104,10 +104,15 @@ fn responses_are_decoded() {
         let reported = load(&sandbox, &url(path), &is_ann).expect(code);
         assert!(reported.out.contains(reason), "{path}: {}", reported.out);
     }
-    let reported = load(&sandbox, &url("/long"), &[]).expect(3);
+    let reported = load(&sandbox, &url("/long"), &["--check", "body != ''"]).expect(3);
     assert!(reported.out.contains("max_response"), "{}", reported.out);
     let file = sandbox.path("long.toml").display().to_string();
-    load(&sandbox, &url("/long"), &["--save", &file]).expect(0);
+    load(
+        &sandbox,
+        &url("/long"),
+        &["--check", "body != ''", "--save", &file],
+    )
+    .expect(0);
     let longer = "target.max_answer=\"4MiB\"";
     sandbox.tally(&["run", &file, "--set", longer]).expect_of_run(0);
 }

@@ -105,7 +105,7 @@ fn the_path_of_a_url_from_the_environment_precedes_requests_unless_they_repeat_i
         let server = MockServer::on("127.0.0.1:0", |_| reply(200, ""));
         let origin = format!("http://{}", server.address);
         let text = format!(
-            "version = 1\nname = 'x'\nphases.measure = '1m'\ntarget.url = '{{{{ env.BASE_URL }}}}'\n\
+            "version = 1\nname = 'x'\nphases.measure = '1m'\ntarget.url = '{{{{ env.BASE_URL | default(\"http://127.0.0.1:1\") }}}}'\n\
             [[load]]\nname = 'l'\niterations = 1\nsteps = [{{ request = 'GET {first}' }}, {{ request = 'GET {second}' }}]"
         );
 
@@ -195,11 +195,11 @@ fn filters_cut_text_format_dates_and_take_fields() {
     let load = r#"iterations = 1
 set = { word = "gr\u00fc\u00dfe", day = 86400, ids = [4, 5] }
 request = "PUT /a"
-body = "x {{ word | slice(1, 3) }} {{ word | slice(-2) }} {{ day | times(31) | date('%F') }} {{ ids | without(ids.0) }}""#;
+body = "x {{ word | slice(1, 3) }} {{ word | slice(-2) }} {{ day | times(31) | date('%F') }} {{ ids | without(ids.0) }} {{ env.TALLY_UNSET | default(9) | div(2) }}""#;
     run(&Sandbox::new(), &server, load, UNHURRIED).expect_of_run(0);
     assert_eq!(
         parts(server.requests().last().unwrap()).2,
-        "x r\u{fc} \u{df}e 1970-02-01 [5]"
+        "x r\u{fc} \u{df}e 1970-02-01 [5] 4"
     );
 }
 
@@ -235,4 +235,29 @@ fn a_timeout_has_a_duration_and_the_status_0() {
         &[UNHURRIED, &["--set", "target.timeout=2s"]].concat(),
     )
     .expect_of_run(0);
+}
+
+#[test]
+fn a_sample_that_is_no_number_changes_neither_the_load_nor_other_metrics() {
+    let server = MockServer::on("127.0.0.1:0", |_| reply(200, r#"{"word": "a"}"#));
+    let load = r#"iterations = 2
+metric = { bad = "json('$.word')", checks = ["status == 200", "json('$.missing')"] }
+steps = [{ request = "/a" }, { request = "/b" }]"#;
+    says(
+        &run(&Sandbox::new(), &server, load, UNHURRIED).expect(3),
+        "metric.checks: count 8, avg 0.5",
+    );
+    assert_eq!(targets(&server, "/b").len(), 2);
+}
+
+#[test]
+fn errors_in_the_drain_are_mentioned() {
+    let server = MockServer::on("127.0.0.1:0", |request| {
+        reply(if parts(request).1 == "/2" { 503 } else { 200 }, "")
+    });
+    let load = "iterations = 1\nsteps = [{ each.k = '1..2', request = '/{{ k }}', think = '1s' }]";
+    says(
+        &run(&Sandbox::new(), &server, load, &[]),
+        "1 more did not, in the warm-up or the drain",
+    );
 }

@@ -191,10 +191,16 @@ pub(crate) fn environment(service: &Service) -> Result<BTreeMap<String, String>,
         .flat_map(Request::templates)
         .chain(service.headers.iter().map(|(_, value)| value))
         .chain(service.programs.iter().flat_map(Program::words));
-    let missing = templates.flat_map(Template::names).filter_map(|name| match name {
-        Name::Environment(name) if !environment.contains_key(name) => Some(name.escape_debug().to_string()),
-        _ => None,
-    });
+    // A single one, and those beside a default, are reported when their template is bound.
+    let missing = templates
+        .filter(|template| !template.has_default())
+        .flat_map(Template::names)
+        .filter_map(|name| match name {
+            Name::Environment(name) if !environment.contains_key(name) => {
+                Some(name.escape_debug().to_string())
+            }
+            _ => None,
+        });
     let missing = Vec::from_iter(missing.collect::<BTreeSet<_>>());
     if missing.len() > 1 {
         return Err(TrialError::input(

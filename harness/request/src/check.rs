@@ -150,6 +150,11 @@ impl Check {
         self.root.any(&mut |node| matches!(node, Node::Took))
     }
 
+    /// Whether it is true or false, and not a value.
+    pub const fn is_condition(&self) -> bool {
+        self.root.is_condition()
+    }
+
     /// Whether its value is the duration of the response.
     pub const fn is_duration(&self) -> bool {
         matches!(self.root, Node::Took)

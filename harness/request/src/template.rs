@@ -194,6 +194,13 @@ impl Template {
         self.located_names().map(|(name, _)| name)
     }
 
+    /// Whether one of its placeholders has a default.
+    pub fn has_default(&self) -> bool {
+        self.parts
+            .iter()
+            .any(|part| matches!(part, Part::Value { filters, .. } if has_default(filters)))
+    }
+
     /// Its names, also those in the arguments of filters, each with its position.
     pub fn located_names(&self) -> impl Iterator<Item = (&Name, usize)> {
         let values = self.parts.iter().filter_map(|part| match part {
@@ -286,7 +293,12 @@ impl Template {
                     start,
                     end,
                 } => {
-                    let value = name.bind(scope, *start, *end)?;
+                    let value = match name.bind(scope, *start, *end) {
+                        Err(_) if matches!(name, Name::Environment(_)) && has_default(filters) => {
+                            Bound::Text(String::new())
+                        }
+                        bound => bound?,
+                    };
                     let place = Slot {
                         value,
                         filters: filters
@@ -328,6 +340,12 @@ impl From<Template> for String {
             _ => template.text,
         }
     }
+}
+
+fn has_default(filters: &[Filter]) -> bool {
+    filters
+        .iter()
+        .any(|filter| filter.operation == Operation::Default)
 }
 
 /// Tracks whether the next value is inside a JSON string or a CDATA section.
@@ -411,6 +429,17 @@ fn value(inner: &str, start: usize) -> Result<Part, ParseError> {
             place + word.len(),
             format!("`{word}` has to stay whole"),
             "use a variable, `uuid` or `text(8)`",
+        ));
+    }
+
+    if has_default(&filters)
+        && matches!(&name, Name::Environment(own) if tally_secrets::is_credential_header(own))
+    {
+        return Err(ParseError::new(
+            place,
+            place + word.len(),
+            "the default of a credential would be stored with the run",
+            "remove it, and set the variable",
         ));
     }
 

@@ -66,9 +66,17 @@ fn decode(text: &str) -> Result<String, Problem> {
 
 /// Fills in the variables of `written`. Those in the login and in parameters are percent-encoded, so they may hold any text.
 pub(crate) fn expand(written: &str, environment: &dyn Fn(&str) -> Option<String>) -> Result<String, Problem> {
-    let (before, query) = written.split_at(written.find('?').unwrap_or(written.len()));
-    let login = before.find("://").map_or(0, |scheme| scheme + 3);
-    let host = before.rfind('@').filter(|host| *host >= login).unwrap_or(login);
+    // The default of a variable may be a URL itself.
+    let pieces = written.split_inclusive("}}").map(|piece| {
+        let literal = piece.split("{{").next().unwrap_or_default();
+        literal.to_owned() + &" ".repeat(piece.len() - literal.len())
+    });
+    let outline: String = pieces.collect();
+    let (before, query) = written.split_at(outline.find('?').unwrap_or(written.len()));
+    let outline = &outline[..before.len()];
+    let login = outline.find("://").map_or(0, |scheme| scheme + 3);
+    let host = outline.rfind('@').filter(|host| *host >= login).unwrap_or(login);
+
     let mut text = String::new();
     for (part, within) in [
         (&before[..login], Within::Text),

@@ -76,7 +76,7 @@ struct Stored<'a> {
     /// The iteration that ended with it: its `user`, when it `began`, how long it `took`, and its `ending` unless it completed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     iteration: Option<crate::iteration::Iteration>,
-    /// The samples of custom metrics, as pairs of name and value.
+    /// The samples of custom metrics and of a stream (`stream.events`, `stream.first_event`, `stream.event_gap`), as pairs of name and value.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     samples: Cow<'a, [(String, serde_json::Number)]>,
     /// It went to another origin than the target.

@@ -253,7 +253,7 @@ impl<'a> Steps<'a> {
         }
         done.elsewhere = step.origin.is_some();
         if !step.metrics.is_empty() {
-            is_complete &= self.sample(index, session, exchange, &mut done);
+            self.sample(index, session, exchange, &mut done);
         }
         if let Some((trace, entry)) = traced {
             trace.add((&self.scenario.name, index), entry.0.ended(&done), entry.1);
@@ -277,10 +277,11 @@ impl<'a> Steps<'a> {
             && self.scenario.spec.logs_in_again()
     }
 
-    /// Takes the samples of step `index`. Returns false if one cannot be evaluated, which leaves the step undecided.
-    fn sample(self, index: usize, session: &Session, exchange: &Exchange, done: &mut Completion) -> bool {
+    /// Takes the samples of step `index`. One that cannot be evaluated leaves the step undecided, but changes neither the
+    /// other samples nor what the user does next.
+    fn sample(self, index: usize, session: &Session, exchange: &Exchange, done: &mut Completion) {
         if !has_samples(done) {
-            return true;
+            return;
         }
         let (step, has_failed) = (&self.scenario.steps[index], done.outcome != Outcome::Ok);
         let spec = &self.scenario.spec.steps[index];
@@ -292,6 +293,7 @@ impl<'a> Steps<'a> {
         let take = || {
             self.with_response(session, Some((index, exchange)), |view, values| {
                 let mut samples = Vec::new();
+                let mut problem = None;
                 for ((name, from), metric) in step.metrics.iter().zip(&spec.metrics) {
                     // A failed step has captured nothing, so its variables may be those of an earlier iteration.
                     let is_stale = has_failed && metric.from.names().iter().any(is_own);
@@ -306,25 +308,20 @@ impl<'a> Steps<'a> {
                             let number = value.and_then(serde_json::Number::from_f64);
                             samples.extend(number.map(|number| (name.clone(), number)));
                         }
-                        Err(_) if has_failed => {}
-                        Err(why) => return Err(format!("`metric.{name}`: {why}")),
+                        Err(why) => problem = problem.or(Some(format!("`metric.{name}`: {why}"))),
                     }
                 }
-                Ok(samples)
+                (samples, problem)
             })
-            .flatten()
+            .unwrap_or_else(|why| (Vec::new(), Some(why)))
         };
-        match take() {
-            Ok(samples) => done.samples.extend(samples),
-            Err(_) if has_failed => {}
-            Err(_) => {
-                (done.outcome, done.cause, done.unconfirmed) =
-                    (Outcome::Unknown, Some(Cause::Undecided), false);
-                done.reason = with_issued(self.secrets(index, session, &[]), take).err();
-                return false;
-            }
+
+        let (samples, problem) = take();
+        done.samples.extend(samples);
+        if problem.is_some() && !has_failed {
+            (done.outcome, done.cause, done.unconfirmed) = (Outcome::Unknown, Some(Cause::Undecided), false);
+            done.reason = with_issued(self.secrets(index, session, &[]), take).1;
         }
-        true
     }
 
     /// Takes a sample between two requests. Fails if it cannot be evaluated although the `latest` request succeeded.

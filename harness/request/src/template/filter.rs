@@ -31,11 +31,15 @@ pub(super) enum Operation {
     /// From one character up to another; a negative position counts from the end.
     Slice(i64, i64),
     Date,
+    Div,
+    Default,
     /// Written as `item.id`.
     Field,
 }
 
-const NAMES: [(&str, Operation); 14] = [
+const NAMES: [(&str, Operation); 16] = [
+    ("div", Operation::Div),
+    ("default", Operation::Default),
     ("slice", Operation::Slice(0, 0)),
     ("date", Operation::Date),
     ("base64", Operation::Base64),
@@ -81,7 +85,7 @@ impl Filter {
 
     /// Reads the `word` at `start` of a template.
     pub(super) fn parse(word: &str, start: usize) -> Result<Self, ParseError> {
-        use Operation::{Append, Mod, Plus, Times, Without};
+        use Operation::{Append, Div, Mod, Plus, Times, Without};
         let invalid = |what: &str, help: String| {
             ParseError::new(
                 start,
@@ -106,14 +110,24 @@ impl Filter {
                 operation = parse_slice(argument)
                     .ok_or_else(|| invalid("needs one or two positions", "write `slice(0, 7)`".into()))?;
             }
+            Operation::Default => {
+                let text = super::quoted(argument)
+                    .or_else(|| crate::number::is_number(argument).then_some(argument));
+                argument = text.ok_or_else(|| {
+                    invalid(
+                        "needs a number or a quoted text",
+                        "write `default('blue')`".into(),
+                    )
+                })?;
+            }
             Operation::Date => {
                 let format = super::quoted(argument).filter(|format| date(0, format).is_some());
                 argument = format.ok_or_else(|| {
                     invalid("needs a format of strftime", "write `date('%Y-%m-%d')`".into())
                 })?;
             }
-            Plus | Times | Mod | Append | Without if argument.parse::<i64>().is_ok() => {}
-            Plus | Times | Mod | Append | Without => {
+            Plus | Times | Div | Mod | Append | Without if argument.parse::<i64>().is_ok() => {}
+            Plus | Times | Div | Mod | Append | Without => {
                 if !argument.starts_with(char::is_alphabetic) {
                     return Err(invalid(
                         "needs an integer or a variable",
@@ -195,6 +209,8 @@ impl BoundFilter {
                 .and_then(|seconds| plain(date(seconds, argument.text())?)),
             Operation::Plus => calculate(i128::checked_add),
             Operation::Times => calculate(i128::checked_mul),
+            Operation::Div => calculate(i128::checked_div_euclid),
+            Operation::Default => Some(if text.is_empty() { argument } else { value.clone() }),
             Operation::Mod => calculate(i128::checked_rem_euclid),
             Operation::Field => Json::parse(text).map(|json| Cell::of_json(json.field(argument.text()))),
             Operation::Pick => Json::parse(text)

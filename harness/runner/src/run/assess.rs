@@ -32,6 +32,12 @@ impl Judgement {
     pub(super) fn exit(&self) -> Exit {
         verdict(&self.claims)
     }
+
+    pub(super) fn ran_to_end(&self) -> bool {
+        self.claims
+            .iter()
+            .all(|claim| claim.state != Unknown(Reason::Stopped))
+    }
 }
 
 /// The result of trial `number`, from its files. Writes its promises and interval logs beside them, unless it was killed.

@@ -161,8 +161,18 @@ fn requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
         0 => String::new(),
         count => format!(", {count} did not{}", causes(trials)),
     };
+
+    let all_errors = sum(trials, |check| check.refused + check.unknown);
+    let outside = match all_errors.saturating_sub(offered.saturating_sub(answered)) {
+        count @ 1..
+            if matches!(exit, Exit::Pass | Exit::Fail) && trials.iter().all(Judgement::ran_to_end) =>
+        {
+            format!(" {count} more did not, in the warm-up or the drain.")
+        }
+        _ => String::new(),
+    };
     Some(format!(
-        "{answered} of {offered} requests succeeded{errors}{found}."
+        "{answered} of {offered} requests succeeded{errors}{found}.{outside}"
     ))
 }
 

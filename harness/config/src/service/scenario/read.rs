@@ -256,7 +256,22 @@ impl Builder<'_> {
                 from: self.expression(text, is_grpc, table)?,
             })
         };
-        keys.metric.iter().filter_map(read).collect()
+        let mut samples: Vec<Capture> = keys.metric.iter().filter_map(read).collect();
+
+        // In a list of conditions a bare value is one too, as in a check.
+        for list in samples.chunk_by_mut(|a, b| a.name == b.name) {
+            if list.iter().any(|sample| sample.from.is_condition()) {
+                for sample in list
+                    .iter_mut()
+                    .filter(|sample| !sample.from.is_condition() && !sample.from.is_duration())
+                {
+                    if let Ok(condition) = Check::try_from(format!("!(!({}))", sample.from.text())) {
+                        sample.from = condition;
+                    }
+                }
+            }
+        }
+        samples
     }
 
     /// A step with the checks and metrics of `keys`.
