@@ -78,6 +78,9 @@ fn once_shows_what_had_arrived_by_the_timeout() {
 
 #[test]
 fn a_stream_without_events_has_waited_for_one() {
-    let keys = "request = '/empty'\nstream.for = '200ms'\n[[expect]]\nthat = 'min(event_gap) >= 200ms && min(first_event) >= 200ms'";
-    load(keys, &[]).expect_of_run(0);
+    let keys = "request = '/empty'\nstream.for = '200ms'\n[[expect]]\nthat = 'min(event_gap) >= 100ms'";
+    says(
+        &load(keys, &[]).expect(3),
+        "2 streams with 0 events; first event p95",
+    );
 }
