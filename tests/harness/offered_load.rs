@@ -251,13 +251,13 @@ steps = [{ request = "/a" }, { request = "/b" }]"#;
 }
 
 #[test]
-fn errors_in_the_drain_are_mentioned() {
+fn errors_outside_the_measure_phase_are_mentioned() {
     let server = MockServer::on("127.0.0.1:0", |request| {
-        reply(if parts(request).1 == "/2" { 503 } else { 200 }, "")
+        reply(if parts(request).1 == "/1" { 503 } else { 200 }, "")
     });
-    let load = "iterations = 1\nsteps = [{ each.k = '1..2', request = '/{{ k }}', think = '1s' }]";
+    let load = "rate = '20/s'\nrequest = 'GET /{{ n }}'";
     says(
-        &run(&Sandbox::new(), &server, load, &[]),
+        &run(&Sandbox::new(), &server, load, &["--set", "phases.warmup=1s"]),
         "1 more did not, in the warm-up or the drain",
     );
 }
