@@ -487,10 +487,9 @@ impl BoundLoads {
     ) -> Result<Self, TrialError> {
         let loads = experiment.loads.iter().zip(inputs).enumerate();
         let loads = loads.map(|(index, (load, input))| {
-            let (bound, spec) = (
-                BoundLoad::bind(index, load, input, service, plan, scope, authority)?,
-                &service.loads[index],
-            );
+            let bound = BoundLoad::bind(index, load, input, service, plan, scope, authority)?;
+            let spec = &service.loads[index];
+
             let records_iterations = spec.model.is_none()
                 && (spec.scenario.is_some()
                     || !spec.iterations.is_default()
@@ -499,10 +498,16 @@ impl BoundLoads {
                         .expectations
                         .iter()
                         .any(tally_config::Expectation::counts_iterations));
-            // Users keep cookies, and those that think start one after another.
-let needs_users = matches!(load.pattern, Pattern::Closed { think, .. } if !think.is_zero() || service.syntax().is_none() && !service.is_grpc());
 
-Ok(BoundLoad { name: load.name.clone(),
+            // Users keep cookies, and those that think start one after another.
+            let has_cookies = service.syntax().is_none() && !service.is_grpc();
+            let needs_users = match load.pattern {
+                Pattern::Closed { think, .. } => has_cookies || !think.is_zero(),
+                _ => false,
+            };
+
+            Ok(BoundLoad {
+                name: load.name.clone(),
                 iterations: spec.iterations,
                 records_iterations,
                 has_users: bound.has_users || records_iterations || needs_users,
