@@ -50,6 +50,7 @@ pub fn run_experiment(source: &str, runs_dir: &Path) -> Result<Finished, Vec<Dia
         progress: ProgressForm::None,
     };
     static PROCESS: OnceLock<(Output, Interrupt)> = OnceLock::new();
+
     crate::install();
     let experiment = tally_config::parse_with(source, &[], &tally_runner::registry().format)?;
     let (output, interrupt) = PROCESS.get_or_init(|| (Output::new(SILENT), Interrupt::listen()));
