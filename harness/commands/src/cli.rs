@@ -147,11 +147,13 @@ fn dispatch(
         output.error(&format!("cannot work in {}: {error}", dir.display()), None);
         return Ok(Exit::BadInput);
     }
+
     if let Some(plugin) = plugin
         && let Some(exit) = plugin.run(matches, global, output)?
     {
         return Ok(exit);
     }
+
     Ok(match Command::from_arg_matches(matches)? {
         Command::Load(args) => load::run(&args, global, output),
         Command::Run(args) => run::run(&args, None, global, output),

@@ -52,17 +52,20 @@ fn printable(mut table: Value) -> Result<String, toml::ser::Error> {
     while plain.contains(&marker) {
         marker.push('n');
     }
-    let (mut open, mut hidden) = (vec![&mut table], Vec::new());
-    while let Some(value) = open.pop() {
+
+    let mut unvisited = vec![&mut table];
+    let mut hidden = Vec::new();
+    while let Some(value) = unvisited.pop() {
         match value {
-            Value::Table(table) => open.extend(table.iter_mut().map(|(_, value)| value)),
-            Value::Array(list) => open.extend(list),
+            Value::Table(table) => unvisited.extend(table.iter_mut().map(|(_, value)| value)),
+            Value::Array(list) => unvisited.extend(list),
             Value::String(text) if sanitize(text, false) != *text => {
                 hidden.push(std::mem::replace(text, format!("{marker}{}", hidden.len())));
             }
             _ => {}
         }
     }
+
     let escaped = |c: char| match c {
         '"' | '\\' | '\n' | '\r' | '\t' => c.escape_default().to_string(),
         _ if sanitize(&c.to_string(), false).starts_with('\\') => format!("\\u{:04X}", u32::from(c)),

@@ -236,21 +236,21 @@ fn read(
             Err(worse) => exit = exit.worse(worse),
         }
     }
-    let mut refusals: Vec<Refusal> = agents
-        .and_then(|agents| refuse_agents(agents, &experiments))
-        .into_iter()
-        .collect();
-    for (_, experiment) in &experiments {
-        refusals.extend(
-            plugin
-                .into_iter()
-                .flat_map(|plugin| plugin.refusals(experiment, agents, output)),
-        );
+
+    let mut refusals: Vec<Refusal> = Vec::new();
+    if let Some(agents) = agents {
+        refusals.extend(refuse_agents(agents, &experiments));
+    }
+    if let Some(plugin) = plugin {
+        for (_, experiment) in &experiments {
+            refusals.extend(plugin.refusals(experiment, agents, output));
+        }
     }
     let compares = compares(args, &experiments).unwrap_or_else(|(problem, help)| {
         refusals.push((problem.to_owned(), help.to_owned()));
         false
     });
+
     refusals.dedup();
     for (problem, help) in &refusals {
         output.error(problem, Some(help));
@@ -259,9 +259,14 @@ fn read(
     if exit != Exit::Pass {
         return Err(exit);
     }
-    let files = args.files.iter().filter(|_| compares);
-    let comparisons = files.map(|file| against::plan(file, args, overrides, plugin, output));
-    Ok((experiments, comparisons.collect::<Result<_, _>>()?))
+
+    let mut comparisons = Vec::new();
+    if compares {
+        for file in &args.files {
+            comparisons.push(against::plan(file, args, overrides, plugin, output)?);
+        }
+    }
+    Ok((experiments, comparisons))
 }
 
 /// Why these agents cannot send the load.
@@ -322,21 +327,25 @@ pub fn run_all(
             seconds: started.elapsed().as_secs_f64(),
             finished,
         };
+
         if output.is_quiet() {
             output.line(&entry.line());
         } else {
             show(&entry.finished, output);
         }
+
         let stop = interrupt.is_set() || (fail_fast && entry.finished.exit != Exit::Pass);
         entries.push(entry);
         if stop {
             break;
         }
     }
+
     table(&entries, output);
     if let Some(file) = junit {
         exit = exit.worse(write_junit(file, &entries, output));
     }
+
     let documents: Vec<_> = entries
         .iter()
         .map(|Entry { finished, .. }| {

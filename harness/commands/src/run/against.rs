@@ -17,7 +17,8 @@ use tally_runner::run::{Interrupt, Settings, seed};
 /// Runs every file on every arm.
 pub(super) fn run(plans: &[ComparisonPlan], settings: &Settings, args: &Run, output: &Output) -> Exit {
     let interrupt = Interrupt::listen();
-    let (mut exit, mut compared) = (Exit::Pass, Vec::new());
+    let mut exit = Exit::Pass;
+    let mut compared = Vec::new();
     for plan in plans {
         let of_file = plan
             .first()
@@ -135,7 +136,9 @@ pub(super) fn plan(
         Some(plugin) => plugin.arms(names, is_complete, &own, output),
         None => Arm::parse_all(names, &own, &|text| Arm::of_service(text, &own)).map(|mut arms| {
             // Two named programs are compared with each other; a single one with the program of the file.
-            arms.extend((arms.len() < 2).then(|| Arm::own("file".to_owned())));
+            if arms.len() < 2 {
+                arms.push(Arm::own("file".to_owned()));
+            }
             (arms, false)
         }),
     };

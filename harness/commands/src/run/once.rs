@@ -22,7 +22,8 @@ pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settin
         );
         return Exit::BadInput;
     };
-    // It is no result, so it must not become the latest run.
+
+    // This run is not a result, so it must not become the latest run.
     let runs_dir = settings.runs_dir.join(format!(".once-{}", std::process::id()));
     let settings = &Settings {
         runs_dir,
@@ -35,6 +36,7 @@ pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settin
         Interrupt::listen(),
         &output.without_steps(),
     );
+
     let mut entries = read(&settings.runs_dir).unwrap_or_default();
     entries.sort_by_key(|entry| {
         once.loads
@@ -42,9 +44,12 @@ pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settin
             .position(|load| load.name == entry.load)
             .unwrap_or(usize::MAX)
     });
-    for entry in entries.iter().filter(|_| !output.is_quiet()) {
-        output.line(&describe(entry, &once));
+    if !output.is_quiet() {
+        for entry in &entries {
+            output.line(&describe(entry, &once));
+        }
     }
+
     let requests = entries.iter().filter(|entry| !entry.exchanges.is_empty()).count();
     let failed = entries
         .iter()
@@ -54,6 +59,7 @@ pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settin
         Exit::Pass | Exit::Inconclusive if failed > 0 => Exit::Fail,
         exit => exit,
     };
+
     if let Some(report) = &finished.report
         && !report.trials.is_empty()
     {
@@ -68,6 +74,7 @@ pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settin
             exit.word().to_uppercase()
         ));
     }
+
     let has_logs = once
         .service()
         .is_some_and(|service| service.kind().has(tally_config::Feature::FreshStart) || service.has_driver());
@@ -77,6 +84,7 @@ pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settin
         }
         _ => drop(std::fs::remove_dir_all(&settings.runs_dir)),
     }
+
     output.document(&json!({ "exit_code": exit.code(), "verdict": exit.word(), "trace": entries }));
     exit
 }
@@ -95,14 +103,17 @@ fn reduce(experiment: &Experiment, output: &Output) -> Option<Experiment> {
         compare: None,
         ..experiment.clone()
     };
-    let (service, mut loads) = (once.service_mut()?, Vec::new());
+    let service = once.service_mut()?;
+    let mut loads = Vec::new();
     let mut time = experiment.phases.warmup + experiment.phases.measure;
+
     if service.checks.iter().any(|check| check.after.is_some())
         || service.loads.iter().any(|spec| spec.model.is_some())
     {
         output.note("--once leaves out read-backs and models");
     }
     service.checks.retain(|check| check.after.is_none());
+
     for (mut load, mut spec) in experiment
         .loads
         .iter()
@@ -112,6 +123,7 @@ fn reduce(experiment: &Experiment, output: &Output) -> Option<Experiment> {
         if spec.model.is_some() {
             continue;
         }
+
         if let Pattern::Closed { think, .. } = load.pattern {
             spec.think.get_or_insert(Think::fixed(think));
         }
@@ -119,6 +131,7 @@ fn reduce(experiment: &Experiment, output: &Output) -> Option<Experiment> {
             users: 1,
             think: Duration::ZERO,
         };
+
         let mut count = spec.requests.len().max(1) as u32;
         match &mut spec.scenario {
             Some(scenario) => {
@@ -138,11 +151,16 @@ fn reduce(experiment: &Experiment, output: &Output) -> Option<Experiment> {
             total: Some(count),
             ..Iterations::default()
         };
-        (spec.is_traced, spec.register) = (true, None);
+        spec.is_traced = true;
+        spec.register = None;
+
         service.loads.push(spec);
         loads.push(load);
     }
-    (once.phases.warmup, once.phases.measure, once.loads) = (Duration::ZERO, time, loads);
+
+    once.phases.warmup = Duration::ZERO;
+    once.phases.measure = time;
+    once.loads = loads;
     (!once.loads.is_empty()).then_some(once)
 }
 
@@ -159,6 +177,7 @@ fn describe(entry: &Entry, experiment: &Experiment) -> String {
             if entry.succeeded == Some(true) { '-' } else { mark }
         );
     }
+
     let step = entry
         .step
         .as_ref()
@@ -173,16 +192,14 @@ fn describe(entry: &Entry, experiment: &Experiment) -> String {
         lines.extend(message('>', request));
         lines.extend(response.iter().flat_map(|response| message('<', response)));
     }
+
     lines.extend(entry.checks.iter().map(|(condition, why)| match why {
         None => format!("  check \u{2713} {condition}"),
         Some(why) => format!("  check \u{2717} {condition}: {why}"),
     }));
-    lines.extend(
-        entry
-            .captures
-            .iter()
-            .map(|(name, value)| format!("  capture {name} = {}", value.replace('\n', "\\n"))),
-    );
+    for (name, value) in &entry.captures {
+        lines.push(format!("  capture {name} = {}", value.replace('\n', "\\n")));
+    }
     for (name, value) in &entry.samples {
         let mut samples = experiment
             .service()
@@ -192,15 +209,14 @@ fn describe(entry: &Entry, experiment: &Experiment) -> String {
         let value = value.as_f64().unwrap_or_default();
         let is_duration = tally_history::STREAM_SAMPLES.contains(&(name, true))
             || samples.any(|sample| sample.name == *name && sample.from.is_duration());
-        lines.push(format!(
-            "  metric {name} = {}",
-            if is_duration {
-                unit::nanos(value as u64)
-            } else {
-                value.to_string()
-            }
-        ));
+        let shown = if is_duration {
+            unit::nanos(value as u64)
+        } else {
+            value.to_string()
+        };
+        lines.push(format!("  metric {name} = {shown}"));
     }
+
     if entry.succeeded != Some(true) {
         lines.push(format!(
             "  {}: {remark}",
@@ -220,7 +236,9 @@ fn message(arrow: char, message: &Message) -> impl Iterator<Item = String> {
             .map(|(name, value)| format!("{name}: {value}")),
     );
     let mut body = message.body.lines().filter(|line| !line.trim().is_empty());
-    lines.extend((!message.headers.is_empty() && !message.body.is_empty()).then(String::new));
+    if !message.headers.is_empty() && !message.body.is_empty() {
+        lines.push(String::new());
+    }
     lines.extend(body.by_ref().take(BODY_LINES).map(str::to_owned));
     lines.extend(body.next().map(|_| "...".to_owned()));
     lines
