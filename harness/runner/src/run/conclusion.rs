@@ -36,8 +36,9 @@ pub(super) fn conclude(
     settings: &Settings,
     output: &Output,
 ) -> Finished {
-    let exit = results.exit;
+    let mut exit = results.exit;
     let directory = run.directory().to_owned();
+
     let checks: Vec<&CheckReport> = results
         .judgements
         .iter()
@@ -46,6 +47,7 @@ pub(super) fn conclude(
     let written = run.write_json(Document::Check, &checks);
     let target = settings.launcher(experiment).location(experiment);
     let report = masked(assemble(experiment, plan, &run.id(), &directory, results, target));
+
     let text = tally_reports::text(&report, crate::registry().report_options());
     let page = tally_reports::html(&report, crate::registry().report_options());
     let written = written
@@ -58,6 +60,7 @@ pub(super) fn conclude(
             written
         }
     };
+
     let status = if matches!(exit, Exit::Interrupted | Exit::Terminated) {
         RunStatus::Interrupted
     } else {
@@ -69,12 +72,9 @@ pub(super) fn conclude(
             &format!("the run was not fully recorded: {error}"),
             Some("is the disk full?"),
         );
-        return Finished {
-            exit: exit.worse(Exit::Environment),
-            directory: Some(directory),
-            report: Some(report),
-        };
+        exit = exit.worse(Exit::Environment);
     }
+
     Finished {
         exit,
         directory: Some(directory),
@@ -93,7 +93,8 @@ fn masked(report: RunReport) -> RunReport {
     };
     // These are not serialised, and were read from masked files.
     for (trial, original) in masked.trials.iter_mut().zip(report.trials) {
-        (trial.samples, trial.attachment) = (original.samples, original.attachment);
+        trial.samples = original.samples;
+        trial.attachment = original.attachment;
     }
     masked
 }
@@ -108,6 +109,7 @@ pub(super) fn assemble(
     target: &str,
 ) -> RunReport {
     let exit = results.exit;
+
     let problem = |(number, problem): &(u32, String)| Warning {
         code: "not-played".into(),
         kind: Reason::Stopped,
@@ -117,6 +119,7 @@ pub(super) fn assemble(
     let mut warnings: Vec<Warning> = results.problems.iter().map(problem).collect();
     let mut expectations: Vec<tally_reports::ExpectationLine> = Vec::new();
     let mut claims = Vec::new();
+
     for judgement in &results.judgements {
         let trial = judgement.report.number;
         claims.extend(judgement.claims.iter().map(|claim| Claim {
@@ -140,12 +143,21 @@ pub(super) fn assemble(
     if results.judgements.is_empty() {
         expectations = experiment.expectations.iter().map(not_run).collect();
     }
+
     // Added last, because this warning never explains the verdict.
-    let mut synchronous = results.judgements.iter().filter(|one| !one.check.is_asynchronous);
-    warnings.extend(synchronous.find_map(|one| held_back(one.report.summary.window("steady")?)));
+    let mut synchronous = results
+        .judgements
+        .iter()
+        .filter(|judgement| !judgement.check.is_asynchronous);
+    warnings.extend(synchronous.find_map(|judgement| held_back(judgement.report.summary.window("steady")?)));
     let problem = results.problems.first().map(|(_, problem)| problem.as_str());
     let sentence = sentence(exit, &results.judgements, problem);
-    let trials: Vec<TrialReport> = results.judgements.into_iter().map(|one| one.report).collect();
+    let trials: Vec<TrialReport> = results
+        .judgements
+        .into_iter()
+        .map(|judgement| judgement.report)
+        .collect();
+
     let directory = place.display().to_string();
     let environment = RunReader::open(place, &directory)
         .ok()
@@ -153,7 +165,10 @@ pub(super) fn assemble(
         .map_or_else(Vec::new, |environment| environment_lines(&environment));
     let mut next = vec![format!("open {directory}/report.html")];
     // A run without trials has nothing to check.
-    next.extend((!trials.is_empty()).then(|| format!("tally check {id}")));
+    if !trials.is_empty() {
+        next.push(format!("tally check {id}"));
+    }
+
     RunReport {
         schema_version: SCHEMA_VERSION,
         name: experiment.name.clone(),

@@ -133,14 +133,15 @@ impl Evaluator<'_> {
         if *when == When::Always {
             return self.analysis.window("whole".into(), vec![Window::ALWAYS]);
         }
+
         let name = match when {
             When::Measure | When::Always => "always".to_owned(),
             other => other.to_string(),
         };
         // If the first fault comes at the start of the measure phase, only the warm-up is before it.
         let first = plan.faults.iter().map(|fault| fault.start).min();
-        let warm = *when == When::Before && first.is_some_and(|first| first <= plan.measure_start());
-        match self.summary.window(&name).filter(|_| !warm) {
+        let is_warmup = *when == When::Before && first.is_some_and(|first| first <= plan.measure_start());
+        match self.summary.window(&name).filter(|_| !is_warmup) {
             Some(window) => window.clone(),
             None => {
                 let spans = plan.windows(when);
@@ -166,6 +167,7 @@ impl Evaluator<'_> {
                 return self.validity.counts().then(ratio).flatten();
             }
         };
+
         // Losses are already known for a service that was read back after a fault.
         let is_known = what == Metric::Lost
             && self
@@ -174,6 +176,7 @@ impl Evaluator<'_> {
         if self.so_far && what.needs_finished_trial() && !is_known {
             return None;
         }
+
         if what.is_safety() {
             let count = self.check?.count(what)?;
             // A count of zero proves nothing if no requests were due, or its checker could not test them.
@@ -189,6 +192,7 @@ impl Evaluator<'_> {
             };
             return share_or_count(function, count, offered).filter(|_| !vacuous);
         }
+
         let vacuous = window.counts.offered == 0 && what.is_of_requests() && what != Metric::Offered;
         if vacuous || !self.knows(what) {
             return None;

@@ -28,6 +28,7 @@ pub fn execute(
         output.error(&problem, None);
         return Finished::nothing(Exit::BadInput);
     }
+
     let typed = tally_load::register_secrets(experiment, &settings.runs_dir);
     if !typed.is_empty() {
         output.note_once(&format!(
@@ -35,14 +36,16 @@ pub fn execute(
             typed.join(" and ")
         ));
     }
+
     let plan = Arc::new(Plan::expand(experiment, &crate::registry().format));
-    // What the machine lacks is left to the trial, which records it.
+    // If the machine lacks something, the trial finds out and records it.
     if let Err(problem) = check_inputs(experiment, &plan)
         && exit_of(&problem) == Exit::BadInput
     {
         output.error(&problem.to_string(), None);
         return Finished::nothing(Exit::BadInput);
     }
+
     let mut progress = output.progress();
     progress.step(&format!(
         "{}: seed {}, plan {}, {}, {} fault(s)",
@@ -59,17 +62,20 @@ pub fn execute(
             return Finished::nothing(Exit::Environment);
         }
     };
-    let (mut judgements, mut problems, mut data) = (Vec::new(), Vec::new(), Vec::new());
+
+    let mut judgements = Vec::new();
+    let mut problems = Vec::new();
+    let mut data = Vec::new();
     let mut exit = Exit::Pass;
     for number in 1..=experiment.trials.max(1) {
-        let own = of_trial(experiment, number);
+        let trial_experiment = of_trial(experiment, number);
         let plan = if number == 1 {
             Arc::clone(&plan)
         } else {
-            Arc::new(Plan::expand(&own, &crate::registry().format))
+            Arc::new(Plan::expand(&trial_experiment, &crate::registry().format))
         };
         let trial_run = TrialRun {
-            experiment: &own,
+            experiment: &trial_experiment,
             plan: &plan,
             run: &run,
             settings,
@@ -87,6 +93,7 @@ pub fn execute(
                 problems.push((number, problem));
             }
         }
+
         for kept in keep_data(&run.data_directory(number)) {
             progress.event(&format!("data kept in {}", kept.display()));
             data.push(kept.display().to_string());
@@ -97,6 +104,7 @@ pub fn execute(
         }
     }
     drop(progress);
+
     let results = Trials {
         judgements,
         problems,
@@ -125,6 +133,7 @@ fn create(
         "release"
     };
     let environment = Environment::observe(profile);
+
     let run = RunWriter::create(
         &settings.runs_dir,
         &experiment.name,
@@ -144,6 +153,7 @@ fn create(
         Ok(run)
     });
     let run = written.map_err(|error| error.to_string())?;
+
     if let Some(service) = experiment.service() {
         let copies = run.directory().join(COPIES);
         tally_load::keep_imports(service, &copies)

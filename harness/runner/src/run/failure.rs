@@ -33,7 +33,8 @@ pub(super) const fn exit_of(problem: &TrialError) -> Exit {
 
 /// The exit code, together with what was recorded in `trial` until then: a proven violation still counts.
 pub(super) fn with_record(problem: &TrialError, trial: &Path, plan: &Plan) -> Failure {
-    let (exit, text) = (exit_of(problem), problem.to_string());
+    let exit = exit_of(problem);
+    let text = problem.to_string();
     match crate::registry()
         .history
         .check(&TrialReader::at(trial), &check_options(plan))

@@ -43,12 +43,14 @@ impl Generator {
         let crowded = reports.iter().any(|lane| lane.open && lane.report.is_crowded());
         let latency_p99 = Duration::from_nanos(if crowded { 0 } else { latency_p99 });
         let bound = lag_bound(latency_p99);
+
         // A closed load has more planned requests than it can send; the unsent ones were not due.
         let dropped: u64 = reports
             .iter()
-            .filter(|sent| sent.open && !ended)
-            .map(|sent| sent.report.dropped)
+            .filter(|lane| lane.open && !ended)
+            .map(|lane| lane.report.dropped)
             .sum();
+
         let facts = GeneratorFacts {
             lag_p50: at(0.5),
             lag_p99: at(0.99),
@@ -56,10 +58,10 @@ impl Generator {
             lag_max: at(1.0),
             bound: bound.as_nanos() as u64,
             valid: dropped == 0 && is_valid(lag, latency_p99),
-            realtime: !reports.is_empty() && reports.iter().all(|sent| sent.report.realtime),
+            realtime: !reports.is_empty() && reports.iter().all(|lane| lane.report.realtime),
             crowded,
-            relieved: reports.iter().map(|sent| sent.report.relieved).sum(),
-            cpu_seconds: reports.iter().map(|sent| sent.report.cpu_seconds).sum(),
+            relieved: reports.iter().map(|lane| lane.report.relieved).sum(),
+            cpu_seconds: reports.iter().map(|lane| lane.report.cpu_seconds).sum(),
             agents: agents(reports),
         };
         Self {

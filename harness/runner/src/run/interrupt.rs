@@ -59,19 +59,20 @@ impl Interrupt {
                 let mut hangup = (!ignores_hangup())
                     .then(|| signal(SignalKind::hangup()).ok())
                     .flatten();
+
                 let mut first = None;
                 loop {
                     let code = tokio::select! {
-                        _ = interrupt.recv() => Exit::Interrupted.code(),
-                        _ = terminate.recv() => Exit::Terminated.code(),
-                        Some(()) = async { hangup.as_mut()?.recv().await } => {
-                            // A closing terminal sends two, one from the shell and one from the kernel: neither asks for haste.
-                            if SHARED.code.load(Ordering::Acquire) != 0 {
-                                continue;
-                            }
-                            Exit::Terminated.code()
-                        }
-                    };
+                                            _ = interrupt.recv() => Exit::Interrupted.code(),
+                                            _ = terminate.recv() => Exit::Terminated.code(),
+                                            Some(()) = async { hangup.as_mut()?.recv().await } => {
+                    // A closing terminal sends two hangups, from the shell and the kernel. Neither forces an exit.
+                                                if SHARED.code.load(Ordering::Acquire) != 0 {
+                                                    continue;
+                                                }
+                                                Exit::Terminated.code()
+                                            }
+                                        };
                     if is_duplicate(&mut first, Instant::now()) {
                         continue;
                     }
@@ -138,13 +139,14 @@ fn ignores_hangup() -> bool {
 /// The platform is ended before its folder is removed: a process that is still starting would create it again.
 fn leave(code: u8) -> ! {
     if SHARED.code.load(Ordering::Acquire) != 0 {
-        let word = "interrupted twice: stopped at once, without a verdict; `tally check latest` checks what was recorded, \
+        let message = "interrupted twice: stopped at once, without a verdict; `tally check latest` checks what was recorded, \
                     and `tally down EXPERIMENT` puts a workload back";
         // If standard error is closed, the failure cannot be reported.
-        let _ = writeln!(std::io::stderr(), "{word}");
+        let _ = writeln!(std::io::stderr(), "{message}");
     }
+
     SHARED.leaving.store(true, Ordering::Release);
-    let until = Instant::now() + REMOVE;
+    let deadline = Instant::now() + REMOVE;
     // The supervisors of programs go on: once this process is gone, each unmounts its disk, leaves the data in place and exits.
     let is_supervisor =
         |process: &Pid| tally_supervisor::is_supervisor(process.as_raw_nonzero().get() as u32);
@@ -155,16 +157,17 @@ fn leave(code: u8) -> ! {
     for supervisor in supervisors {
         let _ = kill_process(supervisor, Signal::CONT);
     }
-    while family.iter().any(|process| is_alive(*process)) && Instant::now() < until {
+    while family.iter().any(|process| is_alive(*process)) && Instant::now() < deadline {
         std::thread::sleep(POLL_INTERVAL);
     }
+
     for path in SHARED
         .owned
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .drain(..)
     {
-        while remove(&path).is_err() && Instant::now() < until {
+        while remove(&path).is_err() && Instant::now() < deadline {
             std::thread::sleep(POLL_INTERVAL);
         }
     }
@@ -202,7 +205,8 @@ fn stopped_family() -> Vec<Pid> {
 
 /// The child processes of a thread. Some kernels do not list them; those processes end with this one all the same.
 fn children(of: Pid, thread: Pid) -> Vec<Pid> {
-    let (of, thread) = (of.as_raw_nonzero(), thread.as_raw_nonzero());
+    let of = of.as_raw_nonzero();
+    let thread = thread.as_raw_nonzero();
     let listed = std::fs::read_to_string(format!("/proc/{of}/task/{thread}/children")).unwrap_or_default();
     let numbers = listed.split_whitespace().filter_map(|number| number.parse().ok());
     numbers.filter_map(Pid::from_raw).collect()

@@ -11,7 +11,8 @@ const ENOUGH: u64 = 20;
 
 /// A warning if half of the responses start at once but end only after a delayed ACK.
 pub(super) fn held_back(window: &WindowSummary) -> Option<Warning> {
-    let (begun, ended) = (window.first_byte.p50, window.service.p50);
+    let begun = window.first_byte.p50;
+    let ended = window.service.p50;
     let rest = ended.saturating_sub(begun);
     let is_held = window.service.count >= ENOUGH && begun < DELAY.start && DELAY.contains(&rest);
     is_held.then(|| Warning {

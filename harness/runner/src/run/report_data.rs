@@ -48,17 +48,18 @@ pub(super) fn violation_counts<'a>(checks: impl IntoIterator<Item = &'a CheckRep
         let common = common
             .into_iter()
             .map(|(phrase, finding)| (phrase, finding.count));
-        let own = check
+        let anomalies = check
             .anomalies
             .iter()
             .map(|anomaly| (anomaly.phrase.as_str(), anomaly.count()));
-        for (phrase, count) in common.chain(own) {
+        for (phrase, count) in common.chain(anomalies) {
             match counts.iter_mut().find(|(known, _)| *known == phrase) {
                 Some((_, sum)) => *sum += count,
                 None => counts.push((phrase, count)),
             }
         }
     }
+
     counts.retain(|(_, count)| *count > 0);
     let mut found: Vec<String> = counts
         .iter()
@@ -67,12 +68,11 @@ pub(super) fn violation_counts<'a>(checks: impl IntoIterator<Item = &'a CheckRep
     if found.is_empty() {
         let results = checks.clone().into_iter().flat_map(|check| &check.checkers);
         let mut violated = results.filter(|result| result.validity == Validity::Violated);
-        found.extend(
-            violated
-                .next()
-                .map(|result| format!("`{}` does not hold", result.checker)),
-        );
+        if let Some(result) = violated.next() {
+            found.push(format!("`{}` does not hold", result.checker));
+        }
     }
+
     let results = checks.into_iter().flat_map(|check| &check.checkers);
     let mut kinds: Vec<_> = results
         .flat_map(|result| result.anomalies.keys())
@@ -103,6 +103,7 @@ pub fn violations(check: &CheckReport) -> Vec<Violation> {
         .into_iter()
         .chain(own.map(|(name, finding)| (name.as_str(), finding)))
         .collect();
+
     // Round-robin over the kinds, so that the first few examples show every kind.
     let turns = (0..SHOWN).flat_map(|turn| {
         kinds
@@ -128,6 +129,7 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
     let mut violations = violations(check);
     let mut examples: Vec<String> = violations.iter().map(ToString::to_string).collect();
     violations.retain(|violation| !violation.evidence.is_empty());
+
     if !check.is_asynchronous {
         // None of these is a violation, but the user should see one reason for each.
         let kinds = [
@@ -140,6 +142,7 @@ pub(super) fn report_correctness(check: &CheckReport) -> Correctness {
             Some(format!("{name}: request {}: {}", first.n, first.detail))
         }));
     }
+
     Correctness {
         accepted: check.accepted,
         answered: check.answered,

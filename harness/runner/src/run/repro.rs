@@ -25,14 +25,14 @@ pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &S
     flags.extend(launcher.flags(experiment));
     flags.extend(["--seed".to_owned(), experiment.seed.to_string()]);
     flags.extend(["--trials".to_owned(), experiment.trials.max(1).to_string()]);
-    flags.extend(experiment.compare.is_some().then(|| "--no-compare".to_owned()));
-    flags.extend(
-        experiment
-            .service()
-            .iter()
-            .flat_map(|service| sets(&places(service))),
-    );
+    if experiment.compare.is_some() {
+        flags.push("--no-compare".to_owned());
+    }
+    if let Some(service) = experiment.service() {
+        flags.extend(sets(&places(service)));
+    }
     flags.extend(settings.agents.into_iter().flat_map(Agents::flags));
+
     // Masked before they are quoted, because a placeholder has spaces.
     let flags: Vec<String> = flags
         .iter()
@@ -68,6 +68,7 @@ fn places(service: &Service) -> Vec<(String, String)> {
             let folder = program.folder.as_ref();
             (key, folder.map_or_else(|| here.clone(), |own| here.join(own)))
         });
+
     let files = service
         .files_in_place()
         .map(|(key, file)| (format!("target.{key}"), here.join(file)));

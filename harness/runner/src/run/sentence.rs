@@ -211,30 +211,37 @@ fn failed_endpoints(trials: &[Judgement]) -> Option<String> {
         })
         .find(|failed| !failed.is_empty())?;
     failed.sort_by_key(|group| std::cmp::Reverse(group.counts.sent));
-    let describe = |group: &&Group| {
-        let cause = group
-            .failures
-            .first()
-            .map(FailureCount::label)
-            .unwrap_or_default();
-        let mostly = if group.failures.len() > 1 { "mostly " } else { "" };
-        let request: String = group.request.chars().take(60).collect();
-        let request = if request.is_empty() {
-            request
-        } else {
-            format!(", {request}")
-        };
-        format!(
-            "`{}`{request} ({} sent, {mostly}{cause})",
-            group.name, group.counts.sent
-        )
-    };
-    let mut names: Vec<String> = failed.iter().take(2).map(describe).collect();
-    names.extend((failed.len() > 2).then(|| format!("{} more", failed.len() - 2)));
+
+    let mut names: Vec<String> = failed
+        .iter()
+        .copied()
+        .take(2)
+        .map(describe_failed_group)
+        .collect();
+    if failed.len() > 2 {
+        names.push(format!("{} more", failed.len() - 2));
+    }
     Some(format!(
         "No request succeeded for {}.",
         tally_reports::unit::list(&names)
     ))
+}
+
+fn describe_failed_group(group: &Group) -> String {
+    let cause = group
+        .failures
+        .first()
+        .map(FailureCount::label)
+        .unwrap_or_default();
+    let mostly = if group.failures.len() > 1 { "mostly " } else { "" };
+    let mut request: String = group.request.chars().take(60).collect();
+    if !request.is_empty() {
+        request.insert_str(0, ", ");
+    }
+    format!(
+        "`{}`{request} ({} sent, {mostly}{cause})",
+        group.name, group.counts.sent
+    )
 }
 
 /// Redirects count as successes, but the page that was meant to be measured may never have been reached.
@@ -254,7 +261,9 @@ fn failover(trials: &[Judgement]) -> Option<String> {
     let slowest = failovers.max_by_key(|failover| {
         [failover.time_to_first_write, failover.time_to_new_leader].map(|time| time.unwrap_or(u64::MAX))
     })?;
-    let (old, time) = (&slowest.old_leader, |nanos: u64| readable(nanos as f64));
+
+    let old = &slowest.old_leader;
+    let time = |nanos: u64| readable(nanos as f64);
     let writes = slowest.time_to_first_write.map(|nanos| {
         format!(
             "; the first write without {old} was acknowledged after {}",
@@ -298,7 +307,7 @@ fn faults(trials: &[Judgement]) -> Option<String> {
     let only_run = all
         .filter(|fault| fault.effective.is_some() && fault.aftermath.unproven)
         .count();
-    let were = match (count, unproven.count()) {
+    let injected = match (count, unproven.count()) {
         (0, _) => return None,
         (1, 0) if only_run > 0 => "One step ran, without proof of its effect".to_owned(),
         (more, 0) if only_run > 0 => {
@@ -316,6 +325,7 @@ fn faults(trials: &[Judgement]) -> Option<String> {
             ));
         }
     };
+
     let due: u64 = windows(trials, "during")
         .map(|window| window.counts.offered)
         .sum();
@@ -326,14 +336,14 @@ fn faults(trials: &[Judgement]) -> Option<String> {
         .iter()
         .filter_map(|trial| trial.report.correctness.as_ref());
     Some(match (due, answered) {
-        (0, _) => format!("{were}."),
+        (0, _) => format!("{injected}."),
         _ if answered == due && checked.any(|found| found.wrong > 0) => {
-            format!("{were}; all {due} requests in the impact window were answered.")
+            format!("{injected}; all {due} requests in the impact window were answered.")
         }
         _ if answered == due => {
-            format!("{were}; all {due} requests in the impact window succeeded.")
+            format!("{injected}; all {due} requests in the impact window succeeded.")
         }
-        _ => format!("{were}; {answered} of {due} requests in the impact window succeeded."),
+        _ => format!("{injected}; {answered} of {due} requests in the impact window succeeded."),
     })
 }
 

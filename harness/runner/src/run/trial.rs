@@ -49,23 +49,23 @@ impl TrialRun<'_> {
         let target = self.settings.launcher(self.experiment).target(launch);
         let agents = self.settings.agents;
         let trial = Trial::new(self.number, self.experiment, self.plan, self.run, agents, &hooks);
-        let Ended {
-            result,
-            cleanup: mut left,
-        } = target.run(&trial);
+
+        let Ended { result, mut cleanup } = target.run(&trial);
         if let Some(stop) = watch.stop() {
             trial.event(&stop.sentence());
         }
+
         let mut judgement = match self.assess(&directory, result, &watch) {
             Ok(judgement) => judgement,
-            Err(failure) => return Err(with_cleanup(failure, left)),
+            Err(failure) => return Err(with_cleanup(failure, cleanup)),
         };
+
         // A trial that was cut short has not passed.
         let passed = judgement.exit() == Exit::Pass && !self.interrupt.is_set();
-        if left.is_ok() && passed && !self.settings.keep_data {
-            left = remove_data(&self.run.data_directory(self.number)).map_err(|error| error.to_string());
+        if cleanup.is_ok() && passed && !self.settings.keep_data {
+            cleanup = remove_data(&self.run.data_directory(self.number)).map_err(|error| error.to_string());
         }
-        if let Err(error) = left {
+        if let Err(error) = cleanup {
             judgement.warnings.push(warning(
                 Reason::Cleanup,
                 &error,
@@ -77,6 +77,7 @@ impl TrialRun<'_> {
                 error,
             ));
         }
+
         let trials = self.experiment.trials.max(1);
         let text = format!("trial {} of {trials}: {}", self.number, judgement.exit().word());
         hooks.with_progress(&mut |progress| match judgement.exit() {
@@ -102,6 +103,7 @@ impl TrialRun<'_> {
             }
             Err(problem) => return Err((exit_of(&problem), problem.to_string())),
         };
+
         let interrupted = self.interrupt.is_set();
         let stop = watch.stop().cloned();
         assess(

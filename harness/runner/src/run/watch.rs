@@ -50,7 +50,9 @@ impl Stop {
 
     /// Says when the trial was stopped, by which expectation, and by how much that was missed.
     pub(super) fn sentence(&self) -> String {
-        let (that, when, shown) = (&self.that, &self.when, &self.shown);
+        let that = &self.that;
+        let when = &self.when;
+        let shown = &self.shown;
         let at = self.at as f64 / 1e9;
         match self.failed_for {
             None => format!(
@@ -193,10 +195,14 @@ impl<'a> Watch<'a> {
     /// Judges the chosen expectations on the record so far; returns them with their indices.
     fn judge(&self, now: u64, chosen: fn(&Expectation) -> bool) -> Result<Vec<(usize, ExpectationLine)>> {
         let expectations = self.experiment.expectations.iter().enumerate();
-        let chosen: Vec<_> = expectations.filter(|(_, one)| chosen(one)).collect();
+        let chosen: Vec<_> = expectations
+            .filter(|(_, expectation)| chosen(expectation))
+            .collect();
         let reader = TrialReader::at(&self.directory);
-        let mut metrics = chosen.iter().flat_map(|(_, one)| one.metrics());
-        let (checkers, faults) = (&crate::registry().history, self.fault_log_at(now));
+        let mut metrics = chosen.iter().flat_map(|(_, expectation)| expectation.metrics());
+
+        let checkers = &crate::registry().history;
+        let faults = self.fault_log_at(now);
         let (mut analysis, check) = if metrics.any(|metric| metric.is_safety()) {
             let options = Options {
                 threads: 1,
@@ -215,6 +221,7 @@ impl<'a> Watch<'a> {
         };
         analysis.set_load_end(now.min(self.plan.measure_end()));
         let summary = analysis.summary(measure(self.plan));
+
         // While the generator is late, latencies do not stop the trial.
         let latency = summary.window("always").map_or(0, |window| window.latency.p99);
         let late = !is_valid(&analysis.lags(), Duration::from_nanos(latency));
@@ -226,7 +233,8 @@ impl<'a> Watch<'a> {
             validity: &TrialValidity::with(late.then_some(InvalidReason::GeneratorLate)),
             disturbances: &[],
         };
-        let judge = |(index, one)| (index, evaluator.judge_one(one, self.plan));
+
+        let judge = |(index, expectation)| (index, evaluator.judge_one(expectation, self.plan));
         let judged = chosen.into_iter().map(judge).collect();
         analysis.verify().map(|()| judged)
     }
@@ -290,7 +298,8 @@ fn report(checked: Result<()>) {
 
 /// The record of a fault that has not ended.
 fn in_effect_since_due(fault: &FaultSpec) -> FaultRecord {
-    let (kind, role) = (fault.kind.name(), fault.selector.name());
+    let kind = fault.kind.name();
+    let role = fault.selector.name();
     FaultRecord {
         requested: Some(fault.start),
         ..FaultRecord::planned(&fault.name, kind, role, fault.start, u64::MAX - fault.start)
