@@ -81,7 +81,9 @@ impl Reading {
     /// look quieter.
     fn add_to(&self, load: &mut HostLoad, earlier: &Self) {
         let since = |of: fn(&CpuTimes) -> u64| of(&self.machine).saturating_sub(of(&earlier.machine));
-        let (processes, idle, steal) = (since(|t| t.processes), since(|t| t.idle), since(|t| t.steal));
+        let processes = since(|t| t.processes);
+        let idle = since(|t| t.idle);
+        let steal = since(|t| t.steal);
         let capacity = processes + since(|t| t.interrupts) + idle + steal;
         let own = self.own.iter();
         let own = own.map(|(id, time)| time.saturating_sub(earlier.own.get(id).copied().unwrap_or(0)));

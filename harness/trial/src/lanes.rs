@@ -43,7 +43,8 @@ pub fn run_lanes<S: Sync>(
     let results: Vec<_> = std::thread::scope(|scope| {
         let threads: Vec<_> = lanes.iter().map(|lane| scope.spawn(move || run(lane))).collect();
         while threads.iter().any(|thread| !thread.is_finished()) {
-            let (is_cancelled, is_measured) = (cx.is_cancelled(), cx.now() >= measure_end);
+            let is_cancelled = cx.is_cancelled();
+            let is_measured = cx.now() >= measure_end;
             for lane in lanes {
                 if is_cancelled {
                     lane.control.stop();
@@ -55,6 +56,7 @@ pub fn run_lanes<S: Sync>(
         }
         threads.into_iter().map(|thread| thread.join()).collect()
     });
+
     let reports = lanes.iter().zip(results).map(|(lane, result)| {
         Ok(LaneReport {
             agent: None,

@@ -39,7 +39,8 @@ pub trait System {
 
 impl<T: Target> System for T {
     fn run(&self, trial: &Trial<'_>) -> Ended {
-        let (mut deployment, mut agents) = (None, None);
+        let mut deployment = None;
+        let mut agents = None;
         let result = catch_unwind(AssertUnwindSafe(|| {
             let deployment = deployment.insert(self.start(trial)?);
             deployment.wait_until_ready()?;
@@ -67,6 +68,7 @@ fn run_load(
     if let Some(agents) = trial.agents {
         start_agents(agents, trial, deployment, load.as_ref(), group)?;
     }
+
     let agents = group.as_ref();
     load.prepare(agents.map(AgentGroup::clock_uncertainty))?;
     let start = match agents {
@@ -79,6 +81,7 @@ fn run_load(
     };
     trial.start.get_or_init(|| start);
     deployment.on_start()?;
+
     let running = Running {
         trial,
         deployment,
@@ -160,25 +163,30 @@ impl Running<'_> {
         std::thread::scope(|scope| {
             let finish = SetOnDrop(&finished);
             let sampling = scope.spawn(|| self.sample(&finished));
+
             let mut faults = Vec::new();
             let (end_observation, observed) = sync_channel::<()>(0);
             let observing = scope.spawn(move || host::observe(self.deployment.is_descendant(), &observed));
             let lanes = self.send_and_drain(&mut faults);
             drop(end_observation);
+
             let lost = self.agents.map_or_else(Vec::new, AgentGroup::lost);
             if !lost.is_empty() {
                 self.load.on_agent_lost();
                 self.trial.write(|writer| writer.document(LOST_AGENTS, &lost));
             }
+
             self.load.complete(&mut faults);
             for fault in &faults {
                 self.trial.write(|writer| writer.fault(fault));
             }
+
             self.check_addresses()?;
             let stayed_down = self.deployment.check_recovery(&faults);
             let read = self.load.read_back(&faults);
             drop(finish);
             let memory = join(sampling, "the sampling thread")?;
+
             self.check_addresses()?;
             self.deployment.check_path()?;
             let mut crashes = self.deployment.crashes(&faults);
@@ -213,9 +221,11 @@ impl Running<'_> {
     /// Runs the load, the faults and the runner's watch side by side, and then the drain. Fills `faults` even if the load fails.
     fn send_and_drain(&self, faults: &mut Vec<FaultRecord>) -> Result<Vec<LaneReport>, TrialError> {
         let Self { trial, load, .. } = *self;
-        let (sent, drained) = (&AtomicBool::new(false), &AtomicBool::new(false));
+        let sent = &AtomicBool::new(false);
+        let drained = &AtomicBool::new(false);
         std::thread::scope(|scope| {
-            let (end_load, end_drain) = (SetOnDrop(sent), SetOnDrop(drained));
+            let end_load = SetOnDrop(sent);
+            let end_drain = SetOnDrop(drained);
             let (on_fault, ended_faults) = sync_channel(trial.plan.faults.len().max(1));
             let (end_watch, watched) = sync_channel::<()>(0);
             let listening = scope.spawn(|| load.listen(drained));
@@ -313,7 +323,8 @@ impl Running<'_> {
         if trial.is_cancelled() {
             return Vec::new();
         }
-        let (faults, capabilities) = (&trial.plan.faults, self.deployment.capabilities());
+        let faults = &trial.plan.faults;
+        let capabilities = self.deployment.capabilities();
         tally_core::run_faults(faults, &capabilities, trial.start().start, trial, &|fault| {
             trial.runner.fault_ended(fault);
             trial.write(|writer| writer.ended_fault(fault));
@@ -336,7 +347,8 @@ impl Running<'_> {
 
     /// Samples until `finished` is set, and once more then.
     fn sample(&self, finished: &AtomicBool) -> Memory {
-        let (mut peaks, mut own_peak) = (Memory::default(), 0);
+        let mut peaks = Memory::default();
+        let mut own_peak = 0;
         loop {
             let is_last = finished.load(Ordering::Acquire);
             if let Some(why) = self.deployment.lost() {
