@@ -54,7 +54,9 @@ impl Cluster {
             .iter()
             .map(bind)
             .collect::<Result<_, _>>()?;
-        let (programs, nodes) = (Programs::default(), Arc::from(nodes));
+
+        let programs = Programs::default();
+        let nodes = Arc::from(nodes);
         let processes = Processes {
             nodes: Arc::clone(&nodes),
             phases: programs.phases(),
@@ -92,12 +94,14 @@ impl Cluster {
                 self.set_up(last, client, routes)?;
             }
         }
+
         for program in nodes
             .chunk_by(same_program)
             .filter(|nodes| !nodes[0].spec.is_awaited && !nodes[0].spec.setup.is_empty())
         {
             self.set_up(program, client, routes)?;
         }
+
         if nodes.iter().any(|node| !node.spec.setup.is_empty()) {
             client.trial.status("waiting for the target's probe");
         }
@@ -129,7 +133,8 @@ impl Cluster {
         client: &ServiceClient<'_>,
         routes: &ProxiedRoutes,
     ) -> Result<(), TrialError> {
-        let (first, trial) = (&nodes[0], client.trial);
+        let first = &nodes[0];
+        let trial = client.trial;
         trial.status(&format!("waiting for `{}`", first.spec.group()));
         self.until(client, &|state| {
             let node = nodes.iter().find(|node| node.spec.name == state.program);
@@ -209,7 +214,8 @@ impl Cluster {
     /// Stops the programs in reverse order, because one may need an earlier one to shut down. The nodes of a program stop together.
     pub(crate) fn stop(mut self) -> Result<(), String> {
         drop(self.observer);
-        let (begun, mut first) = (Instant::now(), self.nodes.len());
+        let begun = Instant::now();
+        let mut first = self.nodes.len();
         for program in self
             .nodes
             .chunk_by(|one, next| one.spec.group() == next.spec.group())

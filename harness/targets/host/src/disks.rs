@@ -19,7 +19,8 @@ pub(crate) fn must_be_possible(experiment: &Experiment) -> Result<(), TrialError
         return Ok(());
     };
     tally_disk::probe().map_err(|error| {
-        let (kind, needs) = (kind.name(), tally_disk::NEEDS);
+        let kind = kind.name();
+        let needs = tally_disk::NEEDS;
         TrialError::Environment(format!(
             "fault `{name}` ({kind}) needs FUSE, which does not work here ({error}): {needs}"
         ))

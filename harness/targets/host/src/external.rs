@@ -33,7 +33,8 @@ struct External<'a> {
 
 impl<'a> External<'a> {
     fn at(trial: &'a Trial<'a>, service: &Service, url: Url) -> Result<Self, TrialError> {
-        let (scope, addresses) = (scope::of_trial(service)?, address::addresses(service, &url)?);
+        let scope = scope::of_trial(service)?;
+        let addresses = address::addresses(service, &url)?;
         let service = LocalService::new(trial, service, url, addresses, scope)?;
         Ok(Self {
             observer: OnceLock::new(),

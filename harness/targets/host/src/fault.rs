@@ -158,7 +158,7 @@ pub(crate) fn commands(
     scope: &Scope,
     scratch: &Path,
 ) -> Result<Vec<Prepared>, TrialError> {
-    let mut all = Vec::new();
+    let mut prepared = Vec::new();
     for fault in &plan.faults {
         let Some(Primitive::Command(commands)) = fault.kind.primitive() else {
             continue;
@@ -181,14 +181,14 @@ pub(crate) fn commands(
                 environment: Vec::new(),
                 folder: (!service.folder.as_os_str().is_empty()).then(|| service.folder.clone()),
             };
-            all.push(Prepared {
+            prepared.push(Prepared {
                 fault: fault.name.clone(),
                 victim: victim.clone(),
                 commands,
             });
         }
     }
-    Ok(all)
+    Ok(prepared)
 }
 
 /// Refuses commands whose programs are not there.

@@ -52,12 +52,14 @@ impl<'a> LocalService<'a> {
                 mount.display()
             ));
         }
+
         let listed = listed::addresses(service)?;
         let routes = ProxiedRoutes::open(service, trial.plan, &addresses, &listed, &scope)?;
         let addresses = routes
             .entry(service.asked())
             .map_or(addresses, |entry| vec![entry]);
         let mut client = ServiceClient::new(trial, service, url, &addresses, scope)?;
+
         let routed = service.routed_nodes();
         let targets = service.nodes().filter(|node| routed.contains(&node.name));
         let targets = targets.filter_map(|node| {
@@ -71,6 +73,7 @@ impl<'a> LocalService<'a> {
             })
         });
         client.nodes = RoutingTable::new(targets.collect()).into();
+
         let data = trial.run.data_directory(trial.number);
         let commands = fault::commands(service, trial.plan, &client.scope, &data)?;
         fault::must_be_there(&commands)?;

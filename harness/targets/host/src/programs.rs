@@ -40,7 +40,8 @@ impl ProgramsTarget<'_> {
         trial: &'a Trial<'a>,
         faults: &[FaultSpec],
     ) -> Result<Box<RunningPrograms<'a>>, TrialError> {
-        let (service, data) = (self.0, trial.run.data_directory(trial.number));
+        let service = self.0;
+        let data = trial.run.data_directory(trial.number);
         let access = GuardedAccess::new(DataAccess::open(&data)?)
             .map_err(|error| TrialError::Setup(format!("cannot start a supervisor: {error}")))?;
         disks::must_be_possible(trial.experiment)?;
@@ -222,6 +223,7 @@ fn must_be_free(service: &Service, addresses: &[SocketAddr]) -> Result<(), Trial
             }
         }
     }
+
     for address in addresses.iter().filter(|address| address.ip().is_loopback()) {
         let port = address.port().to_string();
         let mut words = service

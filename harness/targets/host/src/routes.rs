@@ -60,6 +60,7 @@ impl ProxiedRoutes {
                 _ => None,
             });
         let faults: Vec<_> = faults.collect();
+
         let mut opened = Self {
             network: switched::create(service, &faults, scope)?,
             all: service.declared_links(),
@@ -78,6 +79,7 @@ impl ProxiedRoutes {
                 link.can_redirect && may_be_hit(link)
             }
         });
+
         let failed = |error: io::Error| {
             TrialError::Setup(format!("cannot relay the connections between programs: {error}"))
         };
@@ -87,27 +89,29 @@ impl ProxiedRoutes {
         };
         let network =
             |name: &str| Some(Arc::new(NodeNetwork(Arc::clone(namespace(name)?))) as Arc<dyn Network>);
-        let (mut routes, mut control) = (Vec::new(), Vec::new());
+
+        let mut routes = Vec::new();
+        let mut control = Vec::new();
         for link in &opened.all {
-            let own = scope::port(scope, &link.port.key);
+            let local_port = scope::port(scope, &link.port.key);
             let addresses = listed.get(&link.to).map_or(addresses, std::slice::from_ref);
-            let mut to = own.map_or_else(|| addresses.to_vec(), address::own);
-            if to
+            let mut to = local_port.map_or_else(|| addresses.to_vec(), address::local_port);
+            let same_family = to
                 .iter()
                 .filter(|address| address.is_ipv4() == to[0].is_ipv4())
-                .count()
-                > 1
-            {
+                .count();
+            if same_family > 1 {
                 tracing::warn!(
                     "network faults need a proxy, which sends all load to the first of {to:?} that accepts it"
                 );
             }
+
             let connect_in = network(&link.to);
             if let (Some(namespace), Some(port)) = (namespace(&link.to), switched::number(&link.port, scope))
             {
                 to = namespace.addresses(port).into();
             }
-            let port = own
+            let port = local_port
                 .filter(|_| is_isolated)
                 .map_or_else(reserve_port, Ok)
                 .map_err(failed)?;
@@ -127,6 +131,7 @@ impl ProxiedRoutes {
             routes.push(route);
         }
         routes.extend(control);
+
         if !routes.is_empty() || !faults.is_empty() {
             // A relayed connection of the load has three sockets in this process.
             tally_clients::reserve_files(

@@ -21,6 +21,7 @@ pub(crate) fn create(
     if service.programs.is_empty() {
         return Ok(None);
     }
+
     let needed_by = match (service.separate_host(), service.topology.links) {
         (Some(node), _) => Some(format!(
             "for `{{{{ host }}}}` or its fixed ports, the program `{}`",
@@ -36,10 +37,12 @@ pub(crate) fn create(
             ))
         }),
     };
-    let is_better = !faults.is_empty() && service.has_cluster() || separates_peers(service, faults);
-    if needed_by.is_none() && !is_better {
+
+    let is_preferred = !faults.is_empty() && service.has_cluster() || separates_peers(service, faults);
+    if needed_by.is_none() && !is_preferred {
         return Ok(None);
     }
+
     tally_clients::reserve_files(service.programs.len() * FILES_PER_NODE);
     match (Network::create(layout(service, scope)), needed_by) {
         (Ok(network), _) => Ok(Some(network)),
@@ -113,23 +116,26 @@ pub(crate) fn warnings(service: &Service, network: &Network, dropped: u64) -> Ve
             "close other programs, lower the load, or allow larger buffers: `sudo sysctl net.core.rmem_max=33554432`".to_owned(),
         ));
     }
+
     let indices: Vec<usize> = (0..nodes.len()).collect();
     for cluster in indices.chunk_by(|one, next| nodes[*one].group() == nodes[*next].group()) {
-        let (mut reached, mut pending) = (BTreeSet::from([cluster[0]]), vec![cluster[0]]);
+        let mut reached = BTreeSet::from([cluster[0]]);
+        let mut pending = vec![cluster[0]];
         while let Some(node) = pending.pop() {
             pending.extend(
                 (0..nodes.len())
                     .filter(|other| network.exchanged(node, *other) > 0 && reached.insert(*other)),
             );
         }
-        let strangers: Vec<&str> = cluster
+
+        let unreached: Vec<&str> = cluster
             .iter()
             .filter(|node| !reached.contains(node))
             .map(|node| nodes[*node].name.as_str())
             .collect();
-        if !strangers.is_empty() {
+        if !unreached.is_empty() {
             warnings.push((
-                format!("{} never exchanged a packet with {}, so they may not have formed a cluster", nodes[cluster[0]].name, strangers.join(", ")),
+                format!("{} never exchanged a packet with {}, so they may not have formed a cluster", nodes[cluster[0]].name, unreached.join(", ")),
                 "if they should talk, read their logs; servers that find each other through a fixed port need `{{ host }}` as their address".to_owned(),
             ));
         }

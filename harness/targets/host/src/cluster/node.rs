@@ -49,6 +49,7 @@ impl Node {
             .folder
             .as_ref()
             .map_or_else(|| service.folder.clone(), |own| service.folder.join(own));
+
         // Like environment variables, the user has to exist only for a run.
         let user = spec
             .user
@@ -61,6 +62,7 @@ impl Node {
                 "name an existing user, such as `nobody`",
             )
         })?;
+
         let environment = spec
             .environment
             .iter()
@@ -81,6 +83,7 @@ impl Node {
             },
         };
         tally_load::driver::host(&mut program)?;
+
         let is_target = service.targets().iter().any(|target| target.name == *name);
         let loaded = service.topology.port.as_deref().filter(|_| is_target);
         let address = |port: Option<&str>| routes.unaffected(spec.port_key(port.or(loaded)), &scope);
@@ -122,20 +125,21 @@ impl Node {
         let Some(data) = &self.program.data else {
             return Ok(());
         };
-        let own = |path: &Path| {
+        let chown = |path: &Path| {
             self.program
                 .sandbox
                 .user
                 .as_ref()
                 .map_or(Ok(()), |user| user.own(path))
         };
-        own(data)?;
+        chown(data)?;
+
         for (name, text) in &self.files {
             let mut path = data.clone();
             for directory in name.parent().into_iter().flatten() {
                 path.push(directory);
                 std::fs::create_dir_all(&path)?;
-                own(&path)?;
+                chown(&path)?;
             }
             let path = data.join(name);
             File::options()
@@ -144,7 +148,7 @@ impl Node {
                 .mode(0o600)
                 .open(&path)?
                 .write_all(text.as_bytes())?;
-            own(&path)?;
+            chown(&path)?;
         }
         Ok(())
     }

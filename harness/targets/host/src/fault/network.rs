@@ -224,13 +224,16 @@ impl Fault for LinkFault<'_> {
         victims.shuffle(&mut ChaCha8Rng::seed_from_u64(self.injection.seed));
         victims.truncate(self.injection.selector.pick.of(among.len()));
         let is_hit = |name: &str| victims.iter().any(|victim| *victim == name);
+
         let links = self.service.routes.all.iter().enumerate();
         let links = links.filter(|(_, link)| self.network.links.has_port(&link.port.name));
         let hit = links.filter_map(|(index, link)| {
             Some((index, self.network.direction_on(&link.from, &link.to, is_hit)?))
         });
         self.hit = hit.collect();
-        let (service, scope) = (&self.service.client.service, &self.service.client.scope);
+
+        let service = &self.service.client.service;
+        let scope = &self.service.client.scope;
         let switch = self.service.peers;
         let mut loaded = Vec::new();
         if switch.is_some_and(PeerNetwork::has_clients) {
@@ -243,6 +246,7 @@ impl Fault for LinkFault<'_> {
         }
         self.packets = switch
             .and_then(|switch| PacketFault::new(switch, &self.network, service, scope, is_hit, &loaded));
+
         if self.hit.is_empty() && self.packets.is_none() {
             let victims: Vec<&str> = victims.iter().map(|victim| victim.as_str()).collect();
             return Err(FaultError(format!(
@@ -250,26 +254,20 @@ impl Fault for LinkFault<'_> {
                 victims.join(", ")
             )));
         }
+
         if !self.network.links.sets.is_empty() {
-            let set = |set: &Vec<String>| {
-                set.iter()
-                    .map(|name| node_name(name))
-                    .collect::<Vec<_>>()
-                    .join(" ")
+            let describe_set = |set: &Vec<String>| {
+                let names: Vec<_> = set.iter().map(|name| node_name(name)).collect();
+                names.join(" ")
             };
-            return Ok(self
-                .network
-                .links
-                .sets
-                .iter()
-                .map(set)
-                .collect::<Vec<_>>()
-                .join(" | "));
+            let sets: Vec<_> = self.network.links.sets.iter().map(describe_set).collect();
+            return Ok(sets.join(" | "));
         }
         self.victims = among.iter().filter(|name| is_hit(name)).cloned().collect();
         if self.is_in_cluster() {
             return Ok(self.victims.join(", "));
         }
+
         let relayed = self.links().map(|(_, link)| (client(link), link.to.as_str()));
         let switched = self
             .packets
@@ -321,6 +319,7 @@ impl Fault for LinkFault<'_> {
                 to: to.to_owned(),
             }));
         }
+
         FaultScope {
             victims: self
                 .victims
@@ -370,12 +369,13 @@ impl Fault for LinkFault<'_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let limit = Instant::now() + READY;
-        // Nothing may listen on a port that nobody used.
+        let deadline = Instant::now() + READY;
+        // An unused port may have no listener, so the used ones are probed.
         let mut links: Vec<_> = self.used_links().collect();
         if links.is_empty() && self.packets.is_none() {
             links.extend(self.links().take(1));
         }
+
         let mut proof = "it was removed from its links, which another fault still affects";
         while let Some(packets) = &self.packets {
             match packets.passes(RETRY) {
@@ -384,12 +384,13 @@ impl Fault for LinkFault<'_> {
                     break;
                 }
                 Ok(None) => break,
-                Err(why) if Instant::now() >= limit || self.injection.cx.is_cancelled() => {
+                Err(why) if Instant::now() >= deadline || self.injection.cx.is_cancelled() => {
                     return Err(FaultError(why));
                 }
                 Err(_) => std::thread::sleep(POLL_INTERVAL),
             }
         }
+
         for (index, link) in links {
             while !self.is_obstructed(index, link) {
                 match self.passes(index, link) {
@@ -397,13 +398,14 @@ impl Fault for LinkFault<'_> {
                         proof = "a new connection gets through";
                         break;
                     }
-                    Err(why) if Instant::now() >= limit || self.injection.cx.is_cancelled() => {
+                    Err(why) if Instant::now() >= deadline || self.injection.cx.is_cancelled() => {
                         return Err(FaultError(why));
                     }
                     Err(_) => std::thread::sleep(POLL_INTERVAL),
                 }
             }
         }
+
         let at = self.injection.cx.now();
         let longest = self.injected.iter().map(|fault| fault.counts().longest).max();
         let longest = longest

@@ -48,6 +48,7 @@ impl<'a> PacketFault<'a> {
             .iter()
             .filter(|port| !is_declared(port))
             .filter_map(|port| port.parse::<u16>().ok());
+
         for (server, to) in names.iter().enumerate() {
             let named = service
                 .nodes()
@@ -62,6 +63,7 @@ impl<'a> PacketFault<'a> {
             if ports.is_empty() && !fault.links.ports.is_empty() {
                 continue;
             }
+
             let rule = |client, direction| Rule {
                 client,
                 server,
@@ -74,19 +76,15 @@ impl<'a> PacketFault<'a> {
                 .enumerate()
                 .filter(|(client, _)| *client != server)
             {
-                rules.extend(
-                    fault
-                        .direction_on(&from.name, to, &is_victim)
-                        .map(|direction| rule(client, direction)),
-                );
+                if let Some(direction) = fault.direction_on(&from.name, to, &is_victim) {
+                    rules.push(rule(client, direction));
+                }
             }
-            rules.extend(
-                loaded
-                    .iter()
-                    .find(|(node, _)| node == to)
-                    .map(|(_, direction)| rule(names.len(), *direction)),
-            );
+            if let Some((_, direction)) = loaded.iter().find(|(node, _)| node == to) {
+                rules.push(rule(names.len(), *direction));
+            }
         }
+
         names.push(CLIENTS);
         let action = packet_action(fault);
         (!rules.is_empty()).then_some(Self {
