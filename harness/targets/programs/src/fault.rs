@@ -157,8 +157,8 @@ impl<'a> ProgramFault<'a> {
         seen: fn(&View, &View) -> bool,
     ) -> Result<Vec<View>, FaultError> {
         let begun = Instant::now();
-        let mut is_off = false;
-        let mut one = |victim: &Victim| {
+        let mut is_healed = false;
+        let mut wait_for = |victim: &Victim| {
             loop {
                 let seen = |now: &View| seen(&victim.before, now);
                 match self.programs.until(victim.index, POLL_INTERVAL, &seen) {
@@ -170,15 +170,15 @@ impl<'a> ProgramFault<'a> {
                             victim.label
                         )));
                     }
-                    None if !is_off && self.injection.cx.is_cancelled() => {
-                        is_off = true;
+                    None if !is_healed && self.injection.cx.is_cancelled() => {
+                        is_healed = true;
                         self.heal()?;
                     }
                     None => {}
                 }
             }
         };
-        self.hit.iter().map(&mut one).collect()
+        self.hit.iter().map(&mut wait_for).collect()
     }
 
     /// How to tell that a victim runs as it did before.
@@ -194,7 +194,8 @@ impl<'a> ProgramFault<'a> {
     fn instruct(&mut self) -> Result<(), FaultError> {
         let Injection { duration, seed, .. } = self.injection;
         let millis = duration.as_millis() as u64;
-        (self.on, self.instructed) = (true, self.injection.cx.now());
+        self.on = true;
+        self.instructed = self.injection.cx.now();
         for victim in &self.hit {
             let instruction = match self.kind.clone() {
                 Action::Kill => Instruction::Kill(millis),
@@ -248,7 +249,8 @@ impl<'a> ProgramFault<'a> {
             FaultError(format!("{problem}; {} of {}", holds.join(", "), mebibytes(most)))
         })?;
         let results = self.hit.iter().zip(&views).map(|(victim, view)| {
-            let (label, held) = (&victim.label, mebibytes(view.held));
+            let label = &victim.label;
+            let held = mebibytes(view.held);
             format!(
                 "`{label}` held {held}, more than {}, and was killed",
                 mebibytes(most)
@@ -315,12 +317,13 @@ impl Fault for ProgramFault<'_> {
         if self.is_at_startup() {
             return Ok(self.set_up_startup());
         }
+
         let names = &self.injection.selector.among;
         let states = self.programs.states().into_iter().enumerate();
-        let (mut there, others): (Vec<_>, Vec<_>) = states
+        let (mut alive, others): (Vec<_>, Vec<_>) = states
             .filter(|(_, state)| names.contains(&state.program))
             .partition(|(_, state)| matches!(state.phase, Phase::Running | Phase::Paused));
-        if there.is_empty() {
+        if alive.is_empty() {
             return Err(FaultError(match others.first() {
                 Some((
                     _,
@@ -334,17 +337,19 @@ impl Fault for ProgramFault<'_> {
                 None => format!("there is no program `{}`", self.injection.selector.name()),
             }));
         }
-        there.shuffle(&mut ChaCha8Rng::seed_from_u64(self.injection.seed));
-        let candidates = there.len() + others.len();
-        there.truncate(self.injection.selector.pick.of(candidates).max(1));
-        there.sort_by_key(|(index, _)| *index);
+
+        alive.shuffle(&mut ChaCha8Rng::seed_from_u64(self.injection.seed));
+        let candidates = alive.len() + others.len();
+        alive.truncate(self.injection.selector.pick.of(candidates).max(1));
+        alive.sort_by_key(|(index, _)| *index);
+
         let victim = |(index, state): (usize, State)| Victim {
             index,
             label: state.label,
             before: self.programs.view(index),
             tree: self.programs.tree(index),
         };
-        self.hit = there.into_iter().map(victim).collect();
+        self.hit = alive.into_iter().map(victim).collect();
         let labels: Vec<&str> = self.hit.iter().map(|victim| victim.label.as_str()).collect();
         Ok(labels.join(", "))
     }
@@ -388,9 +393,9 @@ impl Fault for ProgramFault<'_> {
                 });
                 stopped.collect()
             }
-            Action::Memory(most) => {
+            Action::Memory(max_bytes) => {
                 // The limit does nothing until it is reached, so the effect dates from now.
-                let evidence = self.exceeded(most);
+                let evidence = self.exceeded(max_bytes);
                 // A limit that was not reached has expired, and healing now could end a later fault.
                 self.on = evidence.is_ok();
                 let evidence = evidence?.join("; ");
@@ -420,18 +425,24 @@ impl Fault for ProgramFault<'_> {
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         // From here on there is nothing to undo: the program runs, ready or not.
         self.on = false;
-        let until = Instant::now() + self.ready_limit;
+        let deadline = Instant::now() + self.ready_limit;
         for victim in &self.hit {
             let ready = |state: &State| (self.ready)(state);
             self.programs
-                .one_ready(victim.index, until, &|| self.injection.cx.is_cancelled(), &ready)
+                .one_ready(
+                    victim.index,
+                    deadline,
+                    &|| self.injection.cx.is_cancelled(),
+                    &ready,
+                )
                 .map_err(|problem: NotReady| {
                     FaultError([&self.sequel[..], &[problem.to_string()]].concat().join("; "))
                 })?;
         }
+
         let at = self.injection.cx.now();
         self.note_restarts();
-        let back = self.hit.iter().map(|victim| {
+        let recoveries = self.hit.iter().map(|victim| {
             let now = self.programs.view(victim.index);
             let process = now.process.unwrap_or(0);
             let how = match self.kind {
@@ -443,7 +454,7 @@ impl Fault for ProgramFault<'_> {
             };
             format!("`{}` {how} as process {process} and is ready", victim.label)
         });
-        let mut evidence: Vec<String> = back.collect();
+        let mut evidence: Vec<String> = recoveries.collect();
         evidence.splice(..0, self.sequel.drain(..));
         Ok(Effect {
             at,

@@ -42,11 +42,13 @@ pub fn reserve_port() -> io::Result<u16> {
             Err(error) if error.kind() == ErrorKind::AddrInUse => continue,
             Err(error) => return Err(error),
         };
+
         let wildcards = [Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()];
         let is_taken = |ip| bind_exclusively(SocketAddr::new(ip, port)) == Err(Errno::ADDRINUSE);
         if wildcards.into_iter().any(is_taken) {
             continue;
         }
+
         let mut locks = LOCKS.lock().unwrap_or_else(PoisonError::into_inner);
         if locks.len() == KEPT {
             locks.pop_front();

@@ -117,10 +117,11 @@ impl Program {
 
     /// The file to execute.
     fn executable(&self) -> Result<PathBuf, StartError> {
-        let good = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
-        if self.name.is_empty() || self.name.starts_with('.') || !self.name.chars().all(good) {
+        let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
+        if self.name.is_empty() || self.name.starts_with('.') || !self.name.chars().all(is_allowed) {
             return Err(StartError::Name(crate::crash::sanitize(&self.name)));
         }
+
         let command = self.command.first().filter(|command| !command.is_empty());
         let command = command.ok_or_else(|| StartError::NoCommand(self.name.clone()))?;
         let missing = |place: String| StartError::Missing {
@@ -128,6 +129,7 @@ impl Program {
             command: crate::crash::sanitize(command),
             place,
         };
+
         let here = std::env::current_dir().unwrap_or_default();
         let folder = self
             .folder
@@ -136,6 +138,7 @@ impl Program {
         if !folder.is_dir() {
             return Err(missing(format!("{}, which is not a directory", folder.display())));
         }
+
         if command.contains('/') {
             let file = folder.join(command);
             if !file.exists() {
@@ -143,8 +146,9 @@ impl Program {
             }
             return self.usable(file);
         }
-        let set = self.environment.iter().rev().find(|(name, _)| name == "PATH");
-        let path = set
+
+        let configured = self.environment.iter().rev().find(|(name, _)| name == "PATH");
+        let path = configured
             .map(|(_, value)| OsString::from(value))
             .or_else(|| std::env::var_os("PATH"));
         let path = path.unwrap_or_default();
@@ -152,6 +156,7 @@ impl Program {
         if let Some(file) = candidates().find(|file| trouble(file).is_none()) {
             return Ok(file);
         }
+
         let found = candidates().find(|file| file.is_file());
         let hint = if folder.join(command).is_file() {
             format!(

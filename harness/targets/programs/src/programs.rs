@@ -225,7 +225,8 @@ impl Programs {
         let mut all = Vec::new();
         for (instance, view) in self.instances.iter().zip(self.shared.views().iter()) {
             for (on_faulty_disk, (ended, lines, count)) in view.driver_exits.clone() {
-                let (program, log) = (instance.label.clone(), instance.log.clone());
+                let program = instance.label.clone();
+                let log = instance.log.clone();
                 let first = Crash {
                     program,
                     ended,
@@ -320,18 +321,20 @@ impl Programs {
         &self,
         index: usize,
         until: Instant,
-        called_off: &dyn Fn() -> bool,
+        is_cancelled: &dyn Fn() -> bool,
         ready: &dyn Fn(&State) -> Result<(), String>,
     ) -> Result<(), NotReady> {
         let instance = &self.instances[index];
         let crashed = |view: &View| instance.crash(view);
         let exits = |view: &View| view.driver_exits.get(&false).map_or(0, |(_, _, count)| *count);
-        let (mut tries, max_exits) = (0, exits(&self.view(index)) + MAX_DRIVER_EXITS);
+        let mut tries = 0;
+        let max_exits = exits(&self.view(index)) + MAX_DRIVER_EXITS;
         loop {
             // Checked first: if the program is gone, any answer comes from another process.
             if let Some(crash) = self.shared.wait(index, Duration::ZERO, crashed) {
                 return Err(NotReady::Ended(crash));
             }
+
             tries += 1;
             let view = self.view(index);
             let answer = if instance.program.power.hits_startup() && view.kills + view.power.misses == 0 {
@@ -346,15 +349,13 @@ impl Programs {
             } else {
                 ready(&self.state(index, &[]))
             };
-            let crash = self.shared.wait(
-                index,
-                if answer.is_ok() {
-                    Duration::ZERO
-                } else {
-                    READY_INTERVAL
-                },
-                crashed,
-            );
+
+            let pause = if answer.is_ok() {
+                Duration::ZERO
+            } else {
+                READY_INTERVAL
+            };
+            let crash = self.shared.wait(index, pause, crashed);
             match (answer, crash) {
                 (_, Some(crash)) => return Err(NotReady::Ended(crash)),
                 (Ok(()), None) => {
@@ -362,7 +363,7 @@ impl Programs {
                     return Ok(());
                 }
                 (Err(reason), None)
-                    if Instant::now() >= until || exits(&view) >= max_exits || called_off() =>
+                    if Instant::now() >= until || exits(&view) >= max_exits || is_cancelled() =>
                 {
                     return Err(NotReady::Silent {
                         program: instance.label.clone(),
@@ -475,15 +476,16 @@ fn listen(mut child: Child, program: &Program, index: usize, shared: &Arc<Shared
             }
             shared.changed.notify_all();
         }
+
         let ended = child.wait();
-        let is_well = ended.as_ref().is_ok_and(std::process::ExitStatus::success);
-        if !is_well {
+        let exited_cleanly = ended.as_ref().is_ok_and(std::process::ExitStatus::success);
+        if !exited_cleanly {
             tally_supervisor::kill_leftovers(child.id());
             if let Some(mount) = &mount {
                 tally_disk::detach(mount);
             }
         }
-        if !is_well || !shared.ending.load(Ordering::Acquire) {
+        if !exited_cleanly || !shared.ending.load(Ordering::Acquire) {
             let text = ended.map_or_else(|error| error.to_string(), |status| status.to_string());
             shared.views()[index].lose(&text);
         }

@@ -108,21 +108,23 @@ pub(crate) fn launch(launch: &str) -> io::Result<()> {
             .apply()
             .map_err(|error| io::Error::other(format!("cannot give the node its own /etc/hosts: {error}")))?;
     }
+
     let mut command = Command::new(&line.executable);
     if let Some((name, arguments)) = line.arguments.split_first() {
         command.arg0(name).args(arguments);
     }
-    let mut who = String::new();
+    let mut as_user = String::new();
     if let Some(User { name, home, uid, gid }) = &sandbox.user {
         command
             .uid(*uid)
             .gid(*gid)
             .envs([("HOME", home), ("USER", name), ("LOGNAME", name)]);
-        who = format!(" as the user `{name}`");
+        as_user = format!(" as the user `{name}`");
     }
+
     let error = command.env_remove(LAUNCH).envs(line.environment).exec();
     Err(io::Error::other(format!(
-        "cannot execute {}{who}: {error}",
+        "cannot execute {}{as_user}: {error}",
         line.executable.display()
     )))
 }

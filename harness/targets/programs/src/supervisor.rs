@@ -54,12 +54,14 @@ pub fn serve() -> io::Result<()> {
     if tally_network::is_holder() {
         return tally_network::serve();
     }
+
     let (assignment, secrets): (Assignment, Vec<Secret>) = child::receive().map_err(|_| {
         io::Error::other(
             "no configuration on standard input; `tally serve keeper` is started by Tally itself",
         )
     })?;
     tally_secrets::register(secrets);
+
     let (tree, output) = ProcessTree::supervise()?;
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

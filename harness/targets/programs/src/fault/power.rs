@@ -90,6 +90,7 @@ impl ProgramFault<'_> {
                     "`{label}` had written nothing to its folder, so this was only a kill"
                 )));
             }
+
             evidence.push(if tree.is_empty() {
                 format!("`{label}` was killed")
             } else {
@@ -98,6 +99,7 @@ impl ProgramFault<'_> {
             if !is_kill {
                 evidence.push(describe(loss));
             }
+
             self.aftermath.traces.push(CrashTrace {
                 node: label.clone(),
                 calls: loss
@@ -119,6 +121,7 @@ impl ProgramFault<'_> {
                     bytes: damage.bytes,
                     detail: sanitize(&damage.detail),
                 }));
+
             // A second loss, during recovery, is counted from here.
             before.kills += 1;
             before.power.losses.push(reported.clone());

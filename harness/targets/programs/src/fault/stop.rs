@@ -15,7 +15,8 @@ impl ProgramFault<'_> {
         })?;
         let mut evidence = Vec::new();
         for (victim, now) in self.hit.iter().zip(views) {
-            let (label, signal) = (&victim.label, stop.signal.name());
+            let label = &victim.label;
+            let signal = stop.signal.name();
             Self::gone(victim, &now)?;
             let shutdown = now.shutdown.filter(|(kills, ..)| *kills == victim.before.kills);
             let (_, took, killed) =
@@ -28,6 +29,7 @@ impl ProgramFault<'_> {
                     now.ended.unwrap_or_default()
                 )
             });
+
             self.aftermath.shutdowns.push(Shutdown {
                 node: label.clone(),
                 signalled: self.instructed,
@@ -59,7 +61,8 @@ impl ProgramFault<'_> {
                     next.label
                 )));
             }
-            (next.before, next.tree) = (self.programs.view(next.index), self.programs.tree(next.index));
+            next.before = self.programs.view(next.index);
+            next.tree = self.programs.tree(next.index);
             self.hit = vec![next];
             self.instruct()?;
             let stopped = self.until_stopped(stop)?;

@@ -159,10 +159,8 @@ impl View {
             }
             Event::Ended(how, lines) => self.end(how, lines),
             Event::DriverExited(how, lines, on_faulty_disk) => {
-                self.driver_exits
-                    .entry(on_faulty_disk)
-                    .or_insert((how, lines, 0))
-                    .2 += 1;
+                let (_, _, count) = self.driver_exits.entry(on_faulty_disk).or_insert((how, lines, 0));
+                *count += 1;
             }
             Event::Killed(how, is_open) => {
                 self.kills += 1;

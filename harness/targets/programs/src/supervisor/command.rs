@@ -43,7 +43,8 @@ pub(super) async fn supervise(
 ) -> io::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let log = Arc::new(Mutex::new(Log::new(Path::new(&job.log))));
-    let (pipe, shared) = (reader.try_clone()?, Arc::clone(&log));
+    let pipe = reader.try_clone()?;
+    let shared = Arc::clone(&log);
     std::thread::spawn(move || copy(&pipe, &shared));
     let supervisor = Supervisor {
         job,
@@ -51,16 +52,19 @@ pub(super) async fn supervise(
         tree,
         log,
     };
+
     report(&FaultNotice::Before(supervisor.holds().await));
     if instructions.recv().await.is_none() {
         return Ok(());
     }
+
     let until = Instant::now() + Duration::from_millis(job.millis);
     tokio::select! {
         _stop = instructions.recv() => {}
         _stop = terminate.recv() => {}
         () = supervisor.inject(until) => {}
     }
+
     let over = supervisor.end().await;
     caught_up(&supervisor.reader, &supervisor.log).finish_output();
     report(&over);
@@ -144,20 +148,22 @@ impl Supervisor<'_> {
             }
             Err(error) => Err(error.to_string()),
         };
+
         match begun {
             Ok(None) => report(&FaultNotice::Began(None)),
             Ok(Some(true)) => report(&FaultNotice::Began(Some(
                 "`proof` holds, and did not before".to_owned(),
             ))),
             Ok(Some(false)) => {
-                let words = format!(
+                let message = format!(
                     "`proof` did not hold within {PROOF_TIMEOUT:?}{}",
                     self.last_line()
                 );
-                return report(&FaultNotice::Failed(words));
+                return report(&FaultNotice::Failed(message));
             }
             Err(why) => return report(&FaultNotice::Failed(format!("`do`: {why}{}", self.last_line()))),
         }
+
         sleep_until(until).await;
         if self.holds().await == Some(false) {
             report(&FaultNotice::Failed(
@@ -178,6 +184,7 @@ impl Supervisor<'_> {
         }
         // Reaps orphans: they stay as zombies until then, and `proof` may look for them.
         self.tree.reap(|_, _| {});
+
         if let Some(undo) = &self.job.undo {
             let mut exit_status = self.run(undo).await;
             if !exit_status.as_ref().is_ok_and(ExitStatus::success) {
@@ -192,6 +199,7 @@ impl Supervisor<'_> {
                 return FaultNotice::Failed(format!("`undo`, twice: {why}{}", self.last_line()));
             }
         }
+
         match self.until_holds(false).await {
             None => FaultNotice::Over("`undo` succeeded".to_owned()),
             Some(true) => FaultNotice::Over("`proof` does not hold any more".to_owned()),

@@ -50,16 +50,18 @@ pub fn run_once(
     let mut messages = child::messages::<Result<Exited, String>>(&mut supervisor);
     let (sender, results) = sync_channel(1);
     std::thread::spawn(move || messages.next().map(|result| sender.send(result)));
-    let until = Instant::now() + timeout;
+
+    let deadline = Instant::now() + timeout;
     let result = loop {
         match results.recv_timeout(POLL_INTERVAL) {
             Ok(result) => break result,
             Err(RecvTimeoutError::Disconnected) => break Err("its supervisor was killed".to_owned()),
             Err(_) if is_cancelled() => break Err("it was interrupted".to_owned()),
-            Err(_) if Instant::now() >= until => break Err(format!("it did not exit within {timeout:?}")),
+            Err(_) if Instant::now() >= deadline => break Err(format!("it did not exit within {timeout:?}")),
             Err(_) => {}
         }
     };
+
     // This closes its input first, which kills the command.
     let _ended = supervisor.wait();
     result
@@ -73,6 +75,7 @@ fn run(line: &CommandLine, tree: ProcessTree, stderr: PipeReader) -> io::Result<
     let (stdout, writer) = io::pipe()?;
     let mut command = tree.command(line)?.stdout(writer).spawn()?;
     let readers = [stdout, stderr].map(|pipe| std::thread::spawn(move || read_end(pipe)));
+
     let (on_exit, ended) = sync_channel(2);
     let on_close = on_exit.clone();
     std::thread::spawn(move || on_exit.send(command.wait()));
@@ -80,15 +83,17 @@ fn run(line: &CommandLine, tree: ProcessTree, stderr: PipeReader) -> io::Result<
         on_close.send(child::receive::<()>().and(Err(io::ErrorKind::Interrupted.into())))
     });
     let status = ended.recv().map_err(io::Error::other)?;
-    let until = Instant::now() + super::GRACE;
+
+    let deadline = Instant::now() + super::GRACE;
     while !tree.reap(|_, _| {}) {
-        if Instant::now() >= until {
+        if Instant::now() >= deadline {
             return Err(io::Error::other("it left processes that cannot be killed"));
         }
         tree.signal(Signal::KILL);
         std::thread::sleep(POLL_INTERVAL);
     }
     drop(tree);
+
     let [stdout, stderr] = readers.map(|reader| reader.join().unwrap_or_default());
     Ok(Exited {
         failure: Some(status?)

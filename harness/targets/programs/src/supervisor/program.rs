@@ -82,6 +82,7 @@ pub(super) async fn supervise(
             return Ok(());
         }
     };
+
     let mut supervisor = Supervisor {
         disk,
         goal: Goal::Run,
@@ -98,12 +99,13 @@ pub(super) async fn supervise(
         supervisor.log.watch_driver();
     }
     supervisor.start();
+
     loop {
         let due = supervisor.due().into_iter().chain(supervisor.disk.due()).min();
-        let ends = matches!(supervisor.goal, Goal::End { .. });
+        let is_ending = matches!(supervisor.goal, Goal::End { .. });
         tokio::select! {
-            instruction = instructions.recv(), if !ends => supervisor.apply(instruction),
-            _ = terminate.recv(), if !ends => supervisor.apply(None),
+            instruction = instructions.recv(), if !is_ending => supervisor.apply(instruction),
+            _ = terminate.recv(), if !is_ending => supervisor.apply(None),
             _ = children.recv() => {}
             () = supervisor.disk.struck.notified() => {}
             output = supervisor.output.readable() => {
@@ -116,6 +118,7 @@ pub(super) async fn supervise(
             break;
         }
     }
+
     // What the program wrote last may explain the verdict.
     supervisor.log.copy(|buffer| supervisor.pipe.read(buffer));
     supervisor.log.finish_output();
@@ -178,11 +181,13 @@ impl Supervisor {
             self.log.copy(|buffer| self.pipe.read(buffer));
             self.report_driver_exits();
         }
+
         let now = Instant::now();
         let until = |millis| now + Duration::from_millis(millis);
         if matches!(instruction, None | Some(Instruction::Heal)) {
             self.disk.heal(now);
         }
+
         match (instruction, self.goal) {
             (Some(Instruction::Ready(start)), _) => self.disk.program_is_ready(start),
             (Some(Instruction::Load), _) => self.disk.load_begins(),
@@ -211,7 +216,8 @@ impl Supervisor {
                 self.goal = Goal::Stop(Stopping::begin(stop, Duration::from_millis(millis), self.first));
             }
             (Some(Instruction::Heal), Goal::Stop(mut stopping)) => {
-                (stopping.until, stopping.down) = (now, Duration::ZERO);
+                stopping.until = now;
+                stopping.down = Duration::ZERO;
                 self.goal = Goal::Stop(stopping);
             }
             (Some(Instruction::Disk(fault, millis)), Goal::Run | Goal::Pause { .. }) => {
@@ -284,6 +290,7 @@ impl Supervisor {
                 self.exit = Some(status);
             }
         });
+
         let now = Instant::now();
         if let Some(down) = self.disk.poll(now) {
             if let Goal::Stop(stopping) = self.goal {
@@ -291,6 +298,7 @@ impl Supervisor {
             }
             self.power_off(down);
         }
+
         let goal = self.goal;
         match goal {
             Goal::Run | Goal::Pause { .. } if self.is_over(is_empty) => {}
