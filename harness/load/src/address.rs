@@ -75,32 +75,13 @@ pub fn endpoint(
     address: SocketAddr,
     scope: &Scope,
 ) -> Result<Endpoint, TrialError> {
-    let connection = &service.connection;
     let is_secure = url.secure || service.client.is_secure;
     let security = if is_secure {
-        let files = TlsFiles {
-            authorities: connection
-                .authorities
-                .iter()
-                .map(|file| service.file(file))
-                .collect(),
-            certificate: connection.identity.as_ref().map(|(file, _)| service.file(file)),
-            key: connection.identity.as_ref().map(|(_, file)| service.file(file)),
-        };
-        let mode = service.client.tls_mode;
-        let tls = match mode {
-            _ if connection.insecure => Tls::insecure(&url.host, &files),
-            Some(TlsMode::Prefer) if files.authorities.is_empty() => Tls::insecure(&url.host, &files),
-            Some(TlsMode::Prefer | TlsMode::VerifyCa) => Tls::any_name(&url.host, &files),
-            None => Tls::new(&url.host, &files),
-        };
-        let tls = tls.map(|tls| tls.optional(mode == Some(TlsMode::Prefer)));
-        Some(tls.map_err(|error| {
-            TrialError::input(error.to_string(), "look at `ca`, `cert` and `key` in [target]")
-        })?)
+        Some(tls_settings(service, url)?)
     } else {
         None
     };
+
     Ok(Endpoint {
         address,
         others: Vec::new(),
@@ -109,6 +90,29 @@ pub fn endpoint(
             .codec(service, scope)
             .map_err(|error| flawed("the login of [target]", error))?,
     })
+}
+
+fn tls_settings(service: &Service, url: &Url) -> Result<Tls, TrialError> {
+    let connection = &service.connection;
+    let files = TlsFiles {
+        authorities: connection
+            .authorities
+            .iter()
+            .map(|file| service.file(file))
+            .collect(),
+        certificate: connection.identity.as_ref().map(|(file, _)| service.file(file)),
+        key: connection.identity.as_ref().map(|(_, file)| service.file(file)),
+    };
+
+    let mode = service.client.tls_mode;
+    let tls = match mode {
+        _ if connection.insecure => Tls::insecure(&url.host, &files),
+        Some(TlsMode::Prefer) if files.authorities.is_empty() => Tls::insecure(&url.host, &files),
+        Some(TlsMode::Prefer | TlsMode::VerifyCa) => Tls::any_name(&url.host, &files),
+        None => Tls::new(&url.host, &files),
+    };
+    tls.map(|tls| tls.optional(mode == Some(TlsMode::Prefer)))
+        .map_err(|error| TrialError::input(error.to_string(), "look at `ca`, `cert` and `key` in [target]"))
 }
 
 /// Has each node of `endpoint` addressed by the name in its own URL, if it has one.

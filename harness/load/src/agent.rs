@@ -64,7 +64,8 @@ fn mentions(text: &str, name: &str) -> bool {
 
 /// Collects the details of an assignment.
 pub(crate) fn details(client: &ServiceClient<'_>, key: SealingKey) -> Result<serde_json::Value, TrialError> {
-    let (service, plan) = (&client.service, client.trial.plan);
+    let service = &client.service;
+    let plan = client.trial.plan;
     if let Some((what, help)) = client
         .trial
         .agents
@@ -72,19 +73,22 @@ pub(crate) fn details(client: &ServiceClient<'_>, key: SealingKey) -> Result<ser
     {
         return Err(TrialError::input(what, help));
     }
-    let unwritten = |error: serde_json::Error| {
+
+    let encoding_error = |error: serde_json::Error| {
         TrialError::Setup(format!("the assignment of the agents cannot be encoded: {error}"))
     };
     let inputs = inputs::read(service, plan, &client.url.authority())?;
     let requests: Vec<_> = inputs.iter().map(|input| &input.requests).collect();
-    let text = serde_json::to_string(&(service, requests)).map_err(unwritten)?;
+    let text = serde_json::to_string(&(service, requests)).map_err(encoding_error)?;
     let mut environment = client.scope.environment.clone();
     environment.retain(|name, _| mentions(&text, name));
+
     let mut connection = service.connection.clone();
     let tls = tls_files(&mut connection).map(|file| {
         std::fs::read(service.file(file))
             .map_err(|error| TrialError::Setup(format!("{}: {error}", file.display())))
     });
+
     let details = Details {
         url: client.url.clone(),
         key,
@@ -96,7 +100,7 @@ pub(crate) fn details(client: &ServiceClient<'_>, key: SealingKey) -> Result<ser
         schema: client.scope.schema.as_ref().map(Schema::encode),
         tls: tls.collect::<Result<_, _>>()?,
     };
-    serde_json::to_value(details).map_err(unwritten)
+    serde_json::to_value(details).map_err(encoding_error)
 }
 
 /// The target and the other origins. Certificates can only be loaded from files, so they are written to temporary ones.
@@ -105,7 +109,8 @@ fn endpoints(
     details: &Details,
     address: std::net::SocketAddr,
 ) -> Result<(Endpoint, Vec<Endpoint>), String> {
-    let (mut service, mut files) = (service.clone(), Vec::new());
+    let mut service = service.clone();
+    let mut files = Vec::new();
     for (path, content) in tls_files(&mut service.connection).zip(&details.tls) {
         let file =
             tempfile::NamedTempFile::new().and_then(|file| std::fs::write(&file, content).map(|()| file));
@@ -156,12 +161,14 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     let details: Details = serde_json::from_value(assignment.details)
         .map_err(|_| "its assignment comes from another version of Tally")?;
     tally_secrets::register(details.secrets.iter().cloned());
+
     let (mut endpoint, origins) = endpoints(service, &details, assignment.address)?;
     endpoint.others = assignment.others;
     let endpoint = address::name_nodes(endpoint, service);
     if details.is_in_cluster {
         check_reach(&endpoint)?;
     }
+
     let scope = Scope {
         environment: details.environment,
         ports: details.ports,
@@ -174,6 +181,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         timeout: service.connection.timeout,
         ..Scope::default()
     };
+
     let plan = Plan::expand(experiment, &tally_config::Format::default());
     let authority = details.url.authority();
     let loads = BoundLoads::bind(
@@ -187,6 +195,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     );
     let loads = loads.map_err(|error| error.to_string())?;
     let numbers = Numbers::of(&plan, &loads);
+
     tally_clients::reserve_files(service.connection.max_connections as usize);
     let membership = std::sync::Arc::new(tally_clients::Membership::default());
     crate::routing::discover_shards(service, &endpoint, &membership);
@@ -196,10 +205,12 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         ..sender::options(experiment, service, endpoint, Some(share))
     };
     let updates = Updates::subscribe(harness, &mut options, service.client.follow.is_some());
+
     let Some(zero) = harness.start(&plan)? else {
         return Ok(());
     };
     updates.prepare(&loads, &options);
+
     let report_items = || items::report(&loads, &details.key, harness);
     let sender = Sender {
         models: &[],

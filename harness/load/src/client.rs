@@ -50,7 +50,8 @@ impl<'a> ServiceClient<'a> {
     /// # Errors
     /// If a file or a request is invalid, or load may not be sent there.
     pub fn at(trial: &'a Trial<'a>, service: &Service, url: Url) -> Result<Self, TrialError> {
-        let (scope, addresses) = (scope::of_trial(service)?, address::addresses(service, &url)?);
+        let scope = scope::of_trial(service)?;
+        let addresses = address::addresses(service, &url)?;
         Self::new(trial, service, url, &addresses, scope)
     }
 
@@ -130,12 +131,14 @@ impl<'a> ServiceClient<'a> {
     }
 
     fn bind(&mut self) -> Result<(), TrialError> {
-        let (trial, authority) = (self.trial, self.url.authority());
+        let trial = self.trial;
+        let authority = self.url.authority();
         let inputs = inputs::read(&self.service, trial.plan, &authority)?;
         // Files of requests may name variables and hold credentials too.
         let requests: Vec<_> = inputs.iter().map(|input| &input.requests).collect();
         secrets::register(&(trial.experiment, requests), trial.experiment, &self.logs);
-        let (service, tag) = (&self.service, id_prefix(&trial.tag(), trial.number));
+        let service = &self.service;
+        let tag = id_prefix(&trial.tag(), trial.number);
         self.loads = BoundLoads::bind(
             trial.experiment,
             service,
@@ -197,7 +200,8 @@ impl<'a> ServiceClient<'a> {
     /// # Errors
     /// The number of tries, and the last reason.
     pub fn poll(&self, timeout: Duration) -> Result<(), (u32, String)> {
-        let (until, mut tries) = (Instant::now() + timeout, 0);
+        let until = Instant::now() + timeout;
+        let mut tries = 0;
         while let Err(why) = self.ask() {
             tries += 1;
             if Instant::now() >= until || self.trial.is_cancelled() || self.probe.is_futile() {

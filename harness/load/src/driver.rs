@@ -94,6 +94,7 @@ fn start_client(service: &Service, scope: &Scope, logs: &Path) -> Result<Option<
     else {
         return Ok(None);
     };
+
     let render = |template| word(template, scope, "`driver` of [target]");
     let mut program = Program {
         name: NAME.to_owned(),
@@ -110,6 +111,7 @@ fn start_client(service: &Service, scope: &Scope, logs: &Path) -> Result<Option<
     for (name, value) in &driver.environment {
         program.environment.push((name.clone(), render(value)?));
     }
+
     host(&mut program)?;
     let host = Programs::start(&[program], logs).map_err(|error| TrialError::Setup(error.to_string()))?;
     let listens = |_: &State| {

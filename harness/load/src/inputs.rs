@@ -33,16 +33,18 @@ pub(crate) fn read_for(
     authority: Option<&str>,
 ) -> Result<Vec<Input>, TrialError> {
     let loads = service.loads.iter().zip(&plan.loads);
-    let inputs = loads.map(|(ask, planned)| {
-        let has_login = ask
+    let inputs = loads.map(|(spec, planned)| {
+        let has_login = spec
             .scenario
             .as_ref()
             .is_some_and(|scenario| !scenario.login.is_empty());
         let rows = planned.pattern.users().filter(|_| has_login).map_or(
-            ask.iterations.count(&planned.pattern).unwrap_or(planned.requests),
+            spec.iterations
+                .count(&planned.pattern)
+                .unwrap_or(planned.requests),
             u64::from,
         );
-        input(service, ask, rows, plan.seed, authority)
+        input(service, spec, rows, plan.seed, authority)
     });
     inputs.collect()
 }
@@ -50,24 +52,24 @@ pub(crate) fn read_for(
 /// Reads the files of a load of `requests` requests. With `authority`, all targets must be for that server.
 fn input(
     service: &Service,
-    ask: &RequestSpec,
+    spec: &RequestSpec,
     requests: u64,
     seed: u64,
     authority: Option<&str>,
 ) -> Result<Input, TrialError> {
     Ok(Input {
-        rows: match &ask.data {
+        rows: match &spec.data {
             Some(data) => Rows::read(data, &service.file(&data.file), requests, seed)?,
             None => Rows::default(),
         },
-        requests: match &ask.targets {
+        requests: match &spec.targets {
             Some(file) => targets(service, file, authority)?,
             None => {
-                let all = ask
+                let all = spec
                     .requests
                     .iter()
                     .enumerate()
-                    .map(|(index, request)| with_body(service, request, &ask.file_variables(index)));
+                    .map(|(index, request)| with_body(service, request, &spec.file_variables(index)));
                 all.collect::<Result<_, _>>()?
             }
         },
@@ -81,17 +83,23 @@ fn input(
 /// If a file is over its limit, or is a pipe or device: each trial reads it again.
 pub fn fingerprint_files(service: &mut Service) -> Result<(), TrialError> {
     for index in 0..service.loads.len() {
-        let ask = &service.loads[index];
-        let table = ask.data.iter().map(|data| (data.file.as_path(), MAX_TABLE_BYTES));
-        let targets = ask.targets.iter().map(|file| (file.as_path(), MAX_TARGETS_BYTES));
+        let spec = &service.loads[index];
+        let table = spec
+            .data
+            .iter()
+            .map(|data| (data.file.as_path(), MAX_TABLE_BYTES));
+        let targets = spec
+            .targets
+            .iter()
+            .map(|file| (file.as_path(), MAX_TARGETS_BYTES));
         let files: Vec<_> = table
             .chain(targets)
-            .chain(ask.body_files().map(|file| (file, MAX_BODY)))
+            .chain(spec.body_files().map(|file| (file, MAX_BODY)))
             .collect();
         for (file, limit) in &files {
             check_size(&service.file(file), *limit)?;
         }
-        if let (false, Ok(Input { requests, rows })) = (files.is_empty(), input(service, ask, 0, 0, None)) {
+        if let (false, Ok(Input { requests, rows })) = (files.is_empty(), input(service, spec, 0, 0, None)) {
             // Templates find a column by its name in any case, so neither case nor order matters.
             let names = rows.columns.iter().map(|name| name.to_lowercase());
             let mut columns: Vec<_> = names
@@ -138,6 +146,7 @@ fn with_body(service: &Service, request: &Request, variables: &[String]) -> Resu
             );
         }
     }
+
     let Some(named) = request.body_file.take() else {
         return Ok(request);
     };
@@ -177,21 +186,22 @@ pub(crate) fn variables() -> BTreeMap<String, String> {
         .collect()
 }
 
-/// The same for a run. Several missing variables are reported together; a single one is reported where it is used.
+/// The environment variables of a run. Several missing ones are reported together.
 pub(crate) fn environment(service: &Service) -> Result<BTreeMap<String, String>, TrialError> {
     let environment = variables();
     let after = service.checks.iter().filter_map(|check| check.after.as_ref());
     let requests = service
         .loads
         .iter()
-        .flat_map(|ask| &ask.requests)
+        .flat_map(|spec| &spec.requests)
         .chain(&service.ready)
         .chain(after.map(|after| &after.request));
     let templates = requests
         .flat_map(Request::templates)
         .chain(service.headers.iter().map(|(_, value)| value))
         .chain(service.programs.iter().flat_map(Program::words));
-    // A single one, and those beside a default, are reported when their template is bound.
+
+    // A single missing variable, or one beside a default, is reported when its template is bound.
     let missing = templates
         .filter(|template| !template.has_default())
         .flat_map(Template::names)
@@ -229,29 +239,28 @@ fn targets(service: &Service, named: &Path, authority: Option<&str>) -> Result<V
         }
         Ok(body)
     };
+
     let help = "write `GET http://127.0.0.1:8080/a`, then headers and `@body-file`, and a blank line between requests";
     let text = tally_tables::read_text(&file, MAX_TARGETS_BYTES)
         .map_err(|problem| TrialError::input(problem.to_string(), help))?;
     let all = tally_request::targets(&text, &read)
         .map_err(|why| TrialError::input(format!("{shown}: {why}"), help))?;
+
     let is_elsewhere = |target: &&Target, authority: &str| {
         let is_same = |url: Url| url.authority().eq_ignore_ascii_case(authority);
         !target.host.is_empty() && !Url::parse(&target.host).is_ok_and(is_same)
     };
-    match authority.and_then(|authority| {
-        Some((
-            all.iter().find(|target| is_elsewhere(target, authority))?,
-            authority,
-        ))
-    }) {
-        Some((other, authority)) => Err(TrialError::input(
+    if let Some(authority) = authority
+        && let Some(other) = all.iter().find(|target| is_elsewhere(target, authority))
+    {
+        return Err(TrialError::input(
             format!(
                 "{shown}: line {} is for {}, not {authority}",
                 other.line,
                 other.host.escape_debug()
             ),
             "a load goes to one service: give each service its own file",
-        )),
-        None => Ok(all.into_iter().map(|target| target.request).collect()),
+        ));
     }
+    Ok(all.into_iter().map(|target| target.request).collect())
 }

@@ -34,7 +34,8 @@ impl<'a> Numbers<'a> {
         let (load, ordinal) = match self.plan.schedule.generated().get(n) {
             Some(arrival) => (arrival.load, arrival.ordinal),
             None => {
-                let (place, runs) = (n as u32 - self.plan.schedule.len() as u32, self.own.len() as u32);
+                let place = n as u32 - self.plan.schedule.len() as u32;
+                let runs = self.own.len() as u32;
                 (self.own[(place % runs) as usize], place / runs)
             }
         };
@@ -117,7 +118,8 @@ impl Source for Requests<'_> {
     }
 
     fn scheduled(&self, index: usize) -> ScheduledRequest {
-        let (numbers, index) = (self.numbers, self.share.nth(index as u64));
+        let numbers = self.numbers;
+        let index = self.share.nth(index as u64);
         let schedule = &numbers.plan.schedule;
         match self.own {
             None => {

@@ -256,7 +256,8 @@ impl Load for ServiceLoad<'_> {
     }
 
     fn counts(&self) -> String {
-        let (counts, started) = (self.recorder.counts(), self.started.load(Ordering::Relaxed));
+        let counts = self.recorder.counts();
+        let started = self.started.load(Ordering::Relaxed);
         let mut line = format!("sent {}  ok {}", counts.sent.max(started), counts.succeeded);
         if started > counts.sent {
             line += &format!("  in flight {}", started - counts.sent);
@@ -284,7 +285,8 @@ impl Load for ServiceLoad<'_> {
         for model in &self.models {
             model.on_faults_ended(ended.len());
         }
-        let (trial, now) = (self.trial, self.trial.now());
+        let trial = self.trial;
+        let now = self.trial.now();
         let starts = trial.plan.faults.iter().map(|fault| fault.start);
         let (begun, later): (Vec<u64>, Vec<u64>) = starts.partition(|start| *start <= now);
         let next = later.into_iter().min().unwrap_or(u64::MAX);
@@ -332,6 +334,7 @@ impl Load for ServiceLoad<'_> {
             self.read_models(&reader, &progress)?;
             reader.read_all(outage_timeout(trial.plan, faults), &progress)
         });
+
         if let Some(role) = &self.client.service.client.follow
             && self
                 .client
@@ -349,6 +352,7 @@ impl Load for ServiceLoad<'_> {
                 )
             });
         }
+
         self.teardown
             .get_or_init(|| untimed::tear_down(&self.client.loads));
         read.and_then(|()| self.client.check_driver())

@@ -108,17 +108,17 @@ impl<'a> ModelLoad<'a> {
         scope: &Scope,
         initial: InitialState,
     ) -> Result<Vec<Self>, TrialError> {
-        let mut all = Vec::new();
-        for ((own, load), name) in service
+        let mut models = Vec::new();
+        for ((load_spec, load), name) in service
             .loads
             .iter()
             .zip(0..)
             .zip(experiment.loads.iter().map(|load| &load.name))
         {
-            let Some(spec) = &own.model else { continue };
+            let Some(spec) = &load_spec.model else { continue };
             let generator = spec.model.generator(&Workload {
                 name: name.clone(),
-                operations: offered(spec, own),
+                operations: offered(spec, load_spec),
                 keys: spec.keys,
                 writes_per_key: spec.writes_per_key,
                 values: spec.values,
@@ -130,6 +130,7 @@ impl<'a> ModelLoad<'a> {
                 has_retries: service.connection.attempts > 1,
             });
             let generator = generator.map_err(|refusal| TrialError::input(refusal.message, refusal.help))?;
+
             let operations = spec.operations.iter().zip(spec.functions());
             let extractors = operations.zip(0..).map(|((operation, function), ordinal)| {
                 let commands = loads
@@ -142,12 +143,13 @@ impl<'a> ModelLoad<'a> {
                     function,
                     service.syntax(),
                     commands,
-                    &model_scope(own, scope),
+                    &model_scope(load_spec, scope),
                 );
                 bound.map_err(|error| flawed(&format!("`{}` of the load `{name}`", function.name), error))
             });
-            let timeline = timeline::of(plan, load, own.think, nanos(spec.hold));
-            all.push(Self {
+
+            let timeline = timeline::of(plan, load, load_spec.think, nanos(spec.hold));
+            models.push(Self {
                 plan,
                 service,
                 grace: service.late_grace(spec, plan.phases.drain),
@@ -165,7 +167,7 @@ impl<'a> ModelLoad<'a> {
                 }),
             });
         }
-        Ok(all)
+        Ok(models)
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -299,7 +301,8 @@ impl<'a> ModelLoad<'a> {
 
     /// The record of request `n`, and what its response shows.
     fn complete(&self, call: &Call, n: u32, client: Option<u32>, exchange: &Exchange) -> Attempt {
-        let (loads, sent) = (self.loads, &exchange.sent);
+        let loads = self.loads;
+        let sent = &exchange.sent;
         let (done, _) = self.with_values(call, n, |values| {
             completion(loads, loads.load(self.load), self.request(call), values, exchange)
         });
@@ -311,24 +314,29 @@ impl<'a> ModelLoad<'a> {
         );
         let mut record = RequestRecord { op, done };
         let RequestRecord { op, done } = &mut record;
+
         let reply = match exchange
             .response
             .as_ref()
             .map(|response| result::reply(self, call, n, response, done))
         {
             Some(Ok(Some(reply))) => {
-                (done.outcome, done.cause, done.reason) = (Outcome::Ok, None, None);
+                done.outcome = Outcome::Ok;
+                done.cause = None;
+                done.reason = None;
                 done.failed_check = None;
                 done.checks.fill(None);
                 Some(reply)
             }
             Some(Err(why)) => {
-                (done.outcome, done.cause, done.reason) =
-                    (Outcome::Unknown, Some(Cause::Undecided), Some(why));
+                done.outcome = Outcome::Unknown;
+                done.cause = Some(Cause::Undecided);
+                done.reason = Some(why);
                 None
             }
             _ => None,
         };
+
         let ended = Ended {
             reply,
             has_failed: done.outcome == Outcome::Fail,
@@ -340,6 +348,7 @@ impl<'a> ModelLoad<'a> {
         };
         let next = self.observe(call, n, client, &ended, sent.last_byte_ns);
         let reply = ended.reply;
+
         // For metrics a late completion is a timeout; only the model learns its result.
         let timed_out = client.and_then(|_| self.timed_out(sent));
         if let Some(timed_out) = &timed_out {
@@ -353,6 +362,7 @@ impl<'a> ModelLoad<'a> {
                 )
             });
         }
+
         op.node = sent.node;
         if self.spec.model.kind().has_transactions {
             call.function.name.clone_into(&mut op.function);
@@ -375,6 +385,7 @@ impl<'a> ModelLoad<'a> {
             })));
             done.output = reply.as_ref().map(|reply| Box::new(json!(output(call, reply))));
         }
+
         let parts = self.parts(call).into_iter();
         let sent: Vec<_> = parts
             .map(|part| self.with_values(&part, n, |values| self.request(&part).transcript(values)))

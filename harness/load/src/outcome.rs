@@ -44,7 +44,8 @@ enum Objection {
 /// Completes a request of the load. Also returns the value that was captured from its response.
 pub fn complete(loads: &BoundLoads, which: RequestPosition, exchange: &Exchange) -> (RequestRecord, String) {
     let sent = &exchange.sent;
-    let (load, request) = (loads.load(which.load), loads.request(which));
+    let load = loads.load(which.load);
+    let request = loads.request(which);
     let (mut done, captured) = loads.masking_row(which, || {
         loads.values(which, |values| completion(loads, load, request, values, exchange))
     });
@@ -102,7 +103,8 @@ pub(crate) fn completion(
     done.attempts = u32::from(sent.attempts);
     done.resent = u32::from(sent.resent);
     done.redirects = sent.redirects;
-    (done.bytes_sent, done.bytes_received) = (sent.bytes_sent, sent.bytes_received);
+    done.bytes_sent = sent.bytes_sent;
+    done.bytes_received = sent.bytes_received;
     done.may_repeat = sent.indeterminate;
     // A refusal speaks only for its own attempt.
     if done.outcome == Outcome::Fail && (sent.indeterminate || sent.error == Some(SendError::Unknown)) {
@@ -180,6 +182,7 @@ fn responded(
             .checks
             .iter()
             .any(|(_, check)| check.expects_for(status, values));
+
     let timing = Timing {
         sent: sent.sent_ns,
         first_byte: Some(sent.first_byte_ns),
@@ -196,6 +199,7 @@ fn responded(
     if load.read_value().is_some() && status.is_gone() {
         done.observed = Some(Observed::Absent);
     }
+
     // Of the redirects, only 303 says that the request was carried out (RFC 9110, section 15.4); a 302 may lead to a login page.
     let is_redirect = matches!(status, Status::Http(300..=302 | 305..=399));
     let confirms = !is_error && (!is_redirect || is_expected);
@@ -214,6 +218,7 @@ fn responded(
     } else {
         examine(Duration::from_nanos(sent.response_ns()))
     };
+
     let objection = match examined {
         Ok((captured, observed)) => {
             done.unconfirmed = !confirms;
@@ -223,6 +228,7 @@ fn responded(
         }
         Err(objection) => objection,
     };
+
     done.outcome = match status.meaning() {
         Meaning::Refused => Outcome::Fail,
         Meaning::Done | Meaning::Unknown => Outcome::Unknown,
@@ -231,6 +237,7 @@ fn responded(
         done.failed_check = failed_status_check(load, response, request, values);
     }
     done.checks = each_check(load, response, request, sent, values, &objection);
+
     let (cause, mut reason) = match objection {
         // A correct Redis Cluster says this to a client that does not know all its nodes.
         Objection::Status | Objection::Check { .. } if status.is_cluster_redirect() => (
@@ -255,11 +262,13 @@ fn responded(
         }
         Objection::Undecided(why) => (Cause::Undecided, why),
     };
+
     let (_, message) = request.protocol.error(response);
     if !message.is_empty() {
         reason = format!("{reason}: {}", transcript::excerpt(&message));
     }
-    (done.cause, done.reason) = (Some(cause), Some(reason));
+    done.cause = Some(cause);
+    done.reason = Some(reason);
     (done, String::new())
 }
 
@@ -451,7 +460,7 @@ fn has_other_success(check: &ReadBackCheck, exchange: &Exchange, values: &Values
     matches!(status, Some(Status::Http(code @ 200..300)) if !expects(code) && (200..=202).any(expects))
 }
 
-/// The same by the check alone.
+/// What a response shows of a write, judged by the check alone.
 fn checked(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_>) -> (Found, String) {
     let Some(response) = &exchange.response else {
         return (Found::Unknown, failure(&exchange.sent).1.to_owned());
@@ -461,6 +470,7 @@ fn checked(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_>) -> (
         Ok(status) => status,
         Err(why) => return (Found::Unknown, why),
     };
+
     let is_expected = check.that.expects_for(status, values);
     if status.is_gone() && !is_expected {
         return (Found::Gone, format!("the status is {status}"));
@@ -469,6 +479,7 @@ fn checked(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_>) -> (
         let why = format!("the status is {status}, which does not say whether the write is there");
         return (Found::Unknown, why);
     }
+
     let judge = |took| {
         let judged = request.decode(response, took, |decoded| {
             let count = check.count.as_ref().map(|count| count.count(decoded, values));
@@ -480,7 +491,7 @@ fn checked(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_>) -> (
         (Found::Gone | Found::Changed, _) if let Err(why) = request.require_data(response) => {
             (Found::Unknown, why)
         }
-        // A slow response is no wrong value.
+        // A slow response is not a wrong value.
         (Found::Changed, why) if judge(Duration::ZERO).0 == Found::Kept => (Found::Unknown, why),
         judged => judged,
     }
@@ -539,7 +550,8 @@ pub(crate) fn describe(exchange: &Exchange, request: &PreparedRequest) -> String
     let location = location.map(|location| format!(" [location: {location}]"));
     let followed = response.redirected_to().map(transcript::excerpt);
     let location = location.or_else(|| followed.map(|path| format!(" [redirected to {path}]")));
-    let (status, location) = (request.protocol.status(response), location.unwrap_or_default());
+    let status = request.protocol.status(response);
+    let location = location.unwrap_or_default();
     format!("{status}{location} {}", body.unwrap_or_default())
         .trim_end()
         .to_owned()

@@ -50,6 +50,7 @@ impl Probe {
         let Some(first) = endpoints.first().cloned() else {
             return Err(TrialError::Setup(format!("{url} has no address")));
         };
+
         let request = service
             .ready
             .clone()
@@ -65,6 +66,7 @@ impl Probe {
         }
         let request = PreparedRequest::new(&request, service, &scope, &url.authority());
         let request = request.map_err(|invalid| flawed("`ready` of [target]", invalid))?;
+
         Ok(Self {
             endpoints,
             chosen: OnceLock::new(),

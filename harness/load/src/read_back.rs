@@ -228,7 +228,9 @@ impl Reader<'_> {
 
             for write in writes.newest_first().take_while(|_| early.is_some()) {
                 self.recorder.update(write, |write| {
-                    (write.seen, write.missed, write.lacking) = (began, None, None);
+                    write.seen = began;
+                    write.missed = None;
+                    write.lacking = None;
                 });
             }
         }
@@ -321,6 +323,7 @@ impl Reader<'_> {
                         is_silent &= self.round(pass, group, progress)?;
                     }
                 }
+
                 let is_stuck = open.iter().all(|pending| !pending.was_read);
                 open.retain(|pending| !pending.is_settled);
                 // A round that was cut short goes on where it stopped.
@@ -328,22 +331,21 @@ impl Reader<'_> {
                 for pending in &mut open {
                     pending.was_read = false;
                 }
+
                 if scenario::log_in_again(self.loads, self.cx)? {
                     progress.conclusive.set(self.transport.now());
                     return Ok(Round::Again);
                 }
                 let now = self.transport.now();
-                Ok(
-                    if open.is_empty() || ((is_silent || is_stuck) && now >= pass.deadline) {
-                        Round::Done
-                    } else if is_stuck || open.iter().all(|pending| !pending.was_hit) {
-                        Round::Wait {
-                            deadline: pass.deadline,
-                        }
-                    } else {
-                        Round::Again
-                    },
-                )
+                if open.is_empty() || ((is_silent || is_stuck) && now >= pass.deadline) {
+                    Ok(Round::Done)
+                } else if is_stuck || open.iter().all(|pending| !pending.was_hit) {
+                    Ok(Round::Wait {
+                        deadline: pass.deadline,
+                    })
+                } else {
+                    Ok(Round::Again)
+                }
             },
         )
     }
@@ -360,11 +362,14 @@ impl Reader<'_> {
             node: pass.pace.node.or(group[0].node),
             ..pass.pace
         };
-        let (loads, recorder, request) = (self.loads, self.recorder, &pass.check.request);
+        let loads = self.loads;
+        let recorder = self.recorder;
+        let request = &pass.check.request;
         let write = |index: usize, bytes: &mut Vec<u8>| {
             let (write, captured) = recorder.acked(order[index]);
             loads.values_after(write.which, &captured, |values| request.write(values, bytes));
         };
+
         let is_silent = Cell::new(false);
         let mut on_response = |exchange: &Exchange| {
             let Some(sent) = exchange
@@ -374,6 +379,7 @@ impl Reader<'_> {
             else {
                 return;
             };
+
             let pending = &mut group[exchange.sent.n as usize];
             let which = recorder.acked(pending.write).0.which;
             let at = exchange.sent.last_byte_ns;
@@ -385,6 +391,7 @@ impl Reader<'_> {
                 progress.conclusive.set(at);
             }
             is_silent.set(!pass.early && found == Found::Unknown && sent >= limit);
+
             pending.was_read = true;
             pending.is_settled = match found {
                 Found::Kept => !pending.was_hit,
@@ -403,6 +410,7 @@ impl Reader<'_> {
                 list.borrow_mut().insert(pending.write);
             }
         };
+
         let stop = || self.must_stop(pass, progress) || is_silent.get();
         self.transport
             .send(order.len(), &write, pace, &mut on_response, &stop)?;
@@ -442,7 +450,8 @@ impl Reader<'_> {
 
     /// Judges a response, and notes what has to be read again.
     fn judge(&self, pass: &Pass<'_>, pending: &mut Pending, exchange: &Exchange) -> (Found, String) {
-        let ((write, captured), check) = (self.recorder.acked(pending.write), pass.check);
+        let (write, captured) = self.recorder.acked(pending.write);
+        let check = pass.check;
         let missing = match pass.empty_reply {
             EmptyReply::Missing(kind) => Some(kind),
             EmptyReply::Undecided | EmptyReply::Kept => None,
@@ -452,6 +461,7 @@ impl Reader<'_> {
                 found(self.loads, check, exchange, values, missing)
             })
         };
+
         pending.was_hit = false;
         pending.is_undecided = pass.empty_reply == EmptyReply::Undecided
             && Empty::of(&check.request, exchange).is_some()
@@ -459,6 +469,7 @@ impl Reader<'_> {
         if pending.is_undecided {
             return (Found::Kept, String::new());
         }
+
         let (found, why) = scenario::found(self.loads, write.which, check, exchange, pass.early, missing)
             .unwrap_or_else(alone);
         if found.is_miss() {
@@ -467,7 +478,8 @@ impl Reader<'_> {
                 .sent
                 .node
                 .filter(|_| pass.pace.node.is_none() && !self.loads.follows_role);
-            (pending.node, pending.hits) = (node, 0);
+            pending.node = node;
+            pending.hits = 0;
             self.recorder.update(pending.write, |write| {
                 write.missed.get_or_insert(exchange.sent.last_byte_ns);
                 write.lacking = node;
@@ -487,8 +499,10 @@ impl Reader<'_> {
         if pending.is_undecided || pending.was_hit {
             return found;
         }
+
         let (write, captured) = self.recorder.acked(pending.write);
-        let (check, sent) = (pass.check, exchange.sent.sent_ns);
+        let check = pass.check;
+        let sent = exchange.sent.sent_ns;
         let in_scenario = scenario::is_overwritten(self.loads, write.which);
         let is_shared = check.is_shared && in_scenario.is_none();
         let overwritten = in_scenario.unwrap_or_else(|| {
@@ -498,12 +512,13 @@ impl Reader<'_> {
                     .borrow_mut()
                     .is_overwritten(self, check, pending.write)
         });
+
         // After a fault the service gets `within` again, to catch up.
-        let undisturbed = self
+        let fault_ends = self
             .faults
             .iter()
             .filter_map(|fault| fault.effective.as_ref().map(|_| blame::end(fault)));
-        let due = undisturbed.fold(write.at, u64::max) + check.within.as_nanos() as u64;
+        let due = fault_ends.fold(write.at, u64::max) + check.within.as_nanos() as u64;
         let provisional = is_unproven || (found.is_miss() && sent < Some(due));
         let is_news = match found {
             // A shared item may be overwritten before the final read.
@@ -514,6 +529,7 @@ impl Reader<'_> {
         if !is_news {
             return found;
         }
+
         let mut line = ReadBack {
             n: u64::from(write.which.n),
             check: pass.index,

@@ -105,7 +105,8 @@ impl Recorder {
     pub fn request(&self, which: RequestPosition, record: RequestRecord, captured: String) {
         self.with(|table| {
             table.recent.observe(&record);
-            let (done, counts) = (&record.done, &mut table.counts);
+            let done = &record.done;
+            let counts = &mut table.counts;
             counts.sent += u64::from(done.timing.sent.is_some());
             counts.iterations += u64::from(done.iteration.is_some());
             counts.succeeded += u64::from(done.outcome == Outcome::Ok);
@@ -136,7 +137,9 @@ impl Recorder {
                 table.writes.push(write.encode(captured));
             } else if done.outcome == Outcome::Unknown {
                 let known = table.interrupted.entry(which.load).or_default();
-                known.extend((known.len() < MAX_INTERRUPTED).then_some(which));
+                if known.len() < MAX_INTERRUPTED {
+                    known.push(which);
+                }
             }
             self.writer.write(|writer| writer.request(record));
         });

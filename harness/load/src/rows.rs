@@ -26,7 +26,7 @@ pub(crate) struct Rows {
 impl Rows {
     /// Reads the table that `data` names, which lies at `file`, for `requests` requests.
     pub(crate) fn read(data: &Data, file: &Path, requests: u64, seed: u64) -> Result<Self, TrialError> {
-        let wrong = |mut problem: tally_tables::TableError| {
+        let input_error = |mut problem: tally_tables::TableError| {
             let help = match std::mem::take(&mut problem.help) {
                 help if !help.is_empty() => help,
                 _ if !file.exists() => {
@@ -37,11 +37,13 @@ impl Rows {
             };
             TrialError::input(problem.to_string(), help)
         };
-        let mut table = Table::open_with(file, &data.columns).map_err(wrong)?;
+
+        let mut table = Table::open_with(file, &data.columns).map_err(input_error)?;
         let columns = table.headers().to_vec();
-        let (mut rows, mut bytes) = (Vec::new(), 0);
+        let mut rows = Vec::new();
+        let mut bytes = 0;
         for row in &mut table {
-            let cells = cells(row.map_err(wrong)?);
+            let cells = cells(row.map_err(input_error)?);
             bytes += cells
                 .iter()
                 .map(|cell| cell.text().len() + size_of::<Cell>())
@@ -55,6 +57,7 @@ impl Rows {
                 return Err(TrialError::input(what, "use a part of it: rows are reused"));
             }
         }
+
         // A header that only repeats `columns` is not a row.
         if !data.columns.is_empty()
             && rows.first().is_some_and(|row| {
@@ -65,6 +68,7 @@ impl Rows {
         {
             rows.remove(0);
         }
+
         if rows.is_empty() {
             let what = format!("{} has names of columns and no rows", data.file.display());
             return Err(TrialError::input(
@@ -83,6 +87,7 @@ impl Rows {
                 "add rows, lower the load, or write `rows = \"circular\"`",
             ));
         }
+
         Ok(Self {
             columns,
             rows,

@@ -95,8 +95,11 @@ impl Behavior for ScenarioUsers<'_> {
     }
 
     fn complete(&mut self, turn: Turn, exchange: &Exchange) -> (Completed, Next) {
-        let (steps, user) = (self.steps, &mut self.users[turn.user as usize]);
-        let (step, sent, which) = (user.iteration.step(turn.lane), &exchange.sent, turn.which);
+        let steps = self.steps;
+        let user = &mut self.users[turn.user as usize];
+        let step = user.iteration.step(turn.lane);
+        let sent = &exchange.sent;
+        let which = turn.which;
         let (mut done, is_complete) = steps.complete(step, &mut user.session, exchange);
         let next = if let Some(why) = &user.iteration.stuck {
             done.reason = Some(why.clone());
@@ -105,10 +108,12 @@ impl Behavior for ScenarioUsers<'_> {
             user.note_effect(steps, turn, exchange, &mut done);
             user.next(steps, turn.lane, exchange, &mut done, is_complete, self.think)
         };
+
         let samples = std::mem::take(&mut user.session.samples);
         if step::has_samples(&done) {
             done.samples.extend(samples);
         }
+
         let op = Op {
             node: sent.node,
             step: Some((step - steps.scenario.spec.login.start) as u16),
@@ -119,14 +124,12 @@ impl Behavior for ScenarioUsers<'_> {
                 sent.intended_ns,
             )
         };
-        (
-            Completed {
-                which,
-                record: RequestRecord { op, done },
-                captured: String::new(),
-            },
-            next,
-        )
+        let completed = Completed {
+            which,
+            record: RequestRecord { op, done },
+            captured: String::new(),
+        };
+        (completed, next)
     }
 
     fn ending(&mut self, user: u32, is_cut: bool, last: &mut Completion) -> Ending {

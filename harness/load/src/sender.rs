@@ -75,7 +75,8 @@ impl Sender<'_> {
         let lanes = Requests::all(self.loads, self.numbers, self.share)
             .into_iter()
             .map(|source| {
-                let (mode, control) = (source.mode(), Control::new(1)?);
+                let mode = source.mode();
+                let control = Control::new(1)?;
                 Ok(Lane {
                     source,
                     mode,
@@ -121,6 +122,7 @@ impl Sender<'_> {
             },
             ..self.options.clone()
         };
+
         if let Some(load) = requests.load().filter(|load| self.loads.load(*load).has_users) {
             let think = self.service.loads[usize::from(load)].think;
             return users::run(

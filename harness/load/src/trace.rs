@@ -155,7 +155,8 @@ impl Entry {
             .sent
             .last_byte_ns
             .saturating_sub(exchange.sent.intended_ns);
-        let (took, response) = (Duration::from_nanos(duration), exchange.response.as_ref());
+        let took = Duration::from_nanos(duration);
+        let response = exchange.response.as_ref();
         let judge = |(_, check): &(String, BoundCheck)| {
             use CheckOutcome::{Failed, Gone, NotJson, Passed, Undecided};
             let why = match request.decode(response?, took, |view| check.judge(view, values)) {
@@ -164,7 +165,8 @@ impl Entry {
             };
             Some((check.text().to_owned(), why))
         };
-        // The bytes of other protocols than HTTP are not for reading.
+
+        // Only HTTP is readable as it was sent; other protocols are shown decoded.
         let is_http = request.bound.call().is_none() && request.bound.commands().is_empty();
         let decoded = (!is_http).then(|| {
             let response = response.map(|response| {
@@ -177,6 +179,7 @@ impl Entry {
             });
             (Message::new(request.transcript(values), [], &[]), response)
         });
+
         Self {
             exchanges: Vec::from_iter(decoded),
             duration,

@@ -122,7 +122,8 @@ impl<'a> Users<'a> {
         outbox: &'a Outbox,
     ) -> Self {
         let plan = requests.numbers.plan;
-        let (bound, pattern) = (requests.loads.load(load), &plan.loads[usize::from(load)].pattern);
+        let bound = requests.loads.load(load);
+        let pattern = &plan.loads[usize::from(load)].pattern;
         let rows = bound
             .max_iterations()
             .map_or(u64::MAX, |rows| requests.share.len(rows));
@@ -131,9 +132,10 @@ impl<'a> Users<'a> {
             .iterations
             .count(pattern)
             .zip(pattern.users().map(u64::from));
-        let own = fixed.map_or(u64::MAX, |(count, users)| {
+        let assigned = fixed.map_or(u64::MAX, |(count, users)| {
             count / users * requests.share.len(users) + requests.share.len(count % users)
         });
+
         let mut users = Self {
             requests,
             load,
@@ -155,12 +157,13 @@ impl<'a> Users<'a> {
             arrival: None,
             arrivals: plan.schedule.generated().of_loads(&[load]),
             iterations: 0,
-            max_iterations: rows.min(own),
-            is_short_of_rows: rows < own,
+            max_iterations: rows.min(assigned),
+            is_short_of_rows: rows < assigned,
             lacked_rows: false,
             numbered: 0,
             limit: requests.len(),
         };
+
         match requests.mode() {
             Loop::Open => users.find_arrival(0),
             Loop::Closed { users: count, .. } => {
@@ -260,13 +263,16 @@ impl<'a> Users<'a> {
     /// Begins an iteration whose first request has the number `n`.
     fn begin(&mut self, user: u32, n: u64, due: u64) -> Start {
         self.set_active(user, true);
-        let (state, share) = (&mut self.users[user as usize], self.requests.share);
-        let (ordinal, global_user) = (share.nth(self.iterations), share.nth(user.into()));
+        let state = &mut self.users[user as usize];
+        let share = self.requests.share;
+        let ordinal = share.nth(self.iterations);
+        let global_user = share.nth(user.into());
         let index = if self.is_open {
             ordinal
         } else {
             global_user << 32 | u64::from(state.iterations)
         };
+
         self.iterations += 1;
         state.iterations += 1;
         state.random = Random::new(self.seed, index);
@@ -283,7 +289,10 @@ impl<'a> Users<'a> {
             is_first: true,
             draw: state.random.word(),
         };
-        (state.turn, state.is_prepared, state.began) = (Some(turn), true, due);
+        state.turn = Some(turn);
+        state.is_prepared = true;
+        state.began = due;
+
         if self.iterations == self.max_iterations {
             self.retire_waiting_users();
         }
@@ -354,6 +363,7 @@ impl Script for Users<'_> {
                 _ => return true,
             }
         };
+
         match self.begin(user, n, due) {
             Start::After(0) => return true,
             Start::After(pause) => {
@@ -377,7 +387,8 @@ impl Script for Users<'_> {
     }
 
     fn client(&self, id: u32) -> u64 {
-        let (share, user) = (self.requests.share, id >> self.lane_bits);
+        let share = self.requests.share;
+        let user = id >> self.lane_bits;
         if !self.is_open {
             return self.seed / 2 + share.nth(user.into());
         }
@@ -398,7 +409,9 @@ impl Script for Users<'_> {
         let Some(mut turn) = state.turn else {
             unreachable!("its iteration has begun")
         };
-        (turn.due, turn.lane, turn.is_first) = (due, lane, std::mem::take(&mut state.is_prepared));
+        turn.due = due;
+        turn.lane = lane;
+        turn.is_first = std::mem::take(&mut state.is_prepared);
         if !turn.is_first {
             turn.which.n = self.next_number() as u32;
         }
@@ -437,7 +450,8 @@ impl Script for Users<'_> {
             unreachable!("the user has a request in flight")
         };
         if self.lane_bits > 0 {
-            (turn.lane, turn.which.n) = (lane, exchange.sent.n as u32);
+            turn.lane = lane;
+            turn.which.n = exchange.sent.n as u32;
         }
 
         let partial = self.partial.remove(&id);

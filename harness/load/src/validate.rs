@@ -25,6 +25,7 @@ pub fn check_files(
             refuse_read_backs(service, &load.name)?;
         }
     }
+
     for named in service.files() {
         if let Err(error) = std::fs::metadata(service.file(named)) {
             let what = format!("{} cannot be read: {error}", named.display());
@@ -34,6 +35,7 @@ pub fn check_files(
             ));
         }
     }
+
     let scope = Scope {
         any_environment: true,
         environment: inputs::variables(),
@@ -42,12 +44,14 @@ pub fn check_files(
     if service.is_grpc() && scope.schema.is_none() {
         return Ok(()); // only the running server can list its methods
     }
+
     let authority = match (&service.url, service.programs.last()) {
         (Some(url), _) => Some(url.authority()),
         (None, Some(_)) => Some(scope::own_url(service, &scope)?.authority()),
         (None, None) => None, // found later, on its cluster or in its runtime
     };
     check_target(&scope)?;
+
     let inputs = inputs::read_for(service, plan, authority.as_deref())?;
     let authority = authority.unwrap_or_else(|| "127.0.0.1".to_owned());
     let loads = BoundLoads::bind(experiment, service, plan, inputs, &scope, &authority, "0")?;

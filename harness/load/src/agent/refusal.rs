@@ -72,6 +72,7 @@ fn refuse_pods(experiment: &Experiment, service: &Service) -> Option<(String, &'
             "add `contexts = [\"kind-shop\"]` to [safety]; `kubectl config get-contexts` lists them",
         ));
     }
+
     // Between agents and the pods that they address, the node agent injects network faults.
     let has_proxy = service.kind().capabilities.contains(&Capability::Traffic)
         && (!is_on_cluster || service.routed_nodes().is_empty());

@@ -42,7 +42,8 @@ pub(crate) fn setup(loads: &BoundLoads) -> Option<Value> {
 }
 
 pub(crate) fn routes(client: &ServiceClient<'_>, addresses: Vec<SocketAddr>) -> Option<Value> {
-    let (nodes, role) = (&client.nodes, client.service.client.follow.as_ref());
+    let nodes = &client.nodes;
+    let role = client.service.client.follow.as_ref();
     let mut followed = role.map_or_else(Vec::new, |role| nodes.claimants(role));
     if !client.service.client.follow_deposed {
         followed.truncate(1);
@@ -77,7 +78,9 @@ impl Updates {
                 crate::routing::spread(&followed, client).unwrap_or(0)
             })));
         }
-        let (known, endpoint) = (Arc::clone(&updates), options.endpoint.clone());
+
+        let known = Arc::clone(&updates);
+        let endpoint = options.endpoint.clone();
         let membership = Arc::clone(options.membership.get_or_insert_default());
         harness.on_update(move |update| {
             let mut lease = None;

@@ -129,7 +129,8 @@ pub fn serve_driver() -> io::Result<()> {
         broken: OnceLock::new(),
     });
     for stream in TcpListener::bind((Ipv4Addr::LOCALHOST, port))?.incoming() {
-        let (host, stream) = (Arc::clone(&host), stream?);
+        let host = Arc::clone(&host);
+        let stream = stream?;
         std::thread::spawn(move || host.serve(&stream));
     }
     Ok(())
@@ -144,7 +145,8 @@ impl Host {
         }
         stream.set_nodelay(true)?;
         let connection = Arc::new(Mutex::new(Some(stream.try_clone()?)));
-        let (mut requests, mut line) = (BufReader::new(stream), String::new());
+        let mut requests = BufReader::new(stream);
+        let mut line = String::new();
         while requests.read_line(&mut line).is_ok()
             && line.ends_with("}\n")
             && let Some((serial, members)) = line.split_once(' ')
@@ -206,7 +208,8 @@ impl Host {
             .take()
             .zip(child.stdout.take())
             .ok_or(io::ErrorKind::BrokenPipe)?;
-        let (host, open) = (Arc::clone(self), Arc::new(Mutex::new(Some(BTreeMap::new()))));
+        let host = Arc::clone(self);
+        let open = Arc::new(Mutex::new(Some(BTreeMap::new())));
         let process = Process {
             input: BufWriter::new(input),
             open: Arc::clone(&open),
@@ -264,7 +267,8 @@ fn kill_group_on_failure(driver: Pid) {
 
 /// Returns when the output ends. A last line without a line break was cut off by the driver's exit.
 fn relay(output: &mut BufReader<ChildStdout>, open: &Open) -> Result<(), String> {
-    let (mut line, mut number) = (Vec::new(), 0_u64);
+    let mut line = Vec::new();
+    let mut number = 0_u64;
     while output
         .by_ref()
         .take(MAX_LINE)
@@ -285,6 +289,7 @@ fn relay(output: &mut BufReader<ChildStdout>, open: &Open) -> Result<(), String>
         }
         line.clear();
     }
+
     if line.len() as u64 == MAX_LINE {
         return Err(format!(
             "line {} of its output is longer than {} MiB",

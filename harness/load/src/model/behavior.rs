@@ -40,7 +40,8 @@ impl<'a> ModelUsers<'a> {
             return None;
         }
         // Only the first request of an iteration of an open loop is in the schedule.
-        let (model, mut random) = (self.model, Random::new(turn.draw, 1));
+        let model = self.model;
+        let mut random = Random::new(turn.draw, 1);
         let mut later = (u64::from(turn.which.n) + 1..).map_while(|n| model.plan.schedule.get(n));
         let arrival = later.find(|arrival| arrival.load == u32::from(model.load))?;
         let [own, rival] = model.ask(None, now, |generator, at| {

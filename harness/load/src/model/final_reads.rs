@@ -28,14 +28,15 @@ pub(crate) fn read_final_state(
     if model.state().generator.probe(0).is_some() {
         return await_service(model, reader);
     }
+
     let (mut records, mut is_complete) = read_keys(model, reader, None, progress)?;
     let has_replicas = spread_nodes(model.service) > 1 && !reader.transport.is_sharded();
     for node in reader.remaining_nodes().filter(|_| has_replicas) {
         if !is_complete {
             break;
         }
-        let own;
-        (own, is_complete) = read_keys(model, reader, Some(node), progress)?;
+        let node_records;
+        (node_records, is_complete) = read_keys(model, reader, Some(node), progress)?;
         // A dequeue counts whatever became of it.
         let counts = |record: &RequestRecord| {
             model.spec.consumes()
@@ -45,7 +46,7 @@ pub(crate) fn read_final_state(
                     .as_ref()
                     .is_some_and(|input| input["final"] == true)
         };
-        records.extend(own.into_iter().filter(counts));
+        records.extend(node_records.into_iter().filter(counts));
     }
     Ok(records)
 }
@@ -53,9 +54,11 @@ pub(crate) fn read_final_state(
 /// For a model without state to read: if its load ended in an outage, this probes the service until it responds.
 /// The records are no part of the model's history.
 fn await_service(model: &ModelLoad<'_>, reader: &Reader<'_>) -> Result<Vec<RequestRecord>, TrialError> {
-    let (transport, cx) = (reader.transport, reader.cx);
+    let transport = reader.transport;
+    let cx = reader.cx;
     let end = transport.now() + nanos(outage_timeout(model.plan, reader.faults));
-    let (mut records, mut is_down) = (Vec::new(), model.state().was_last_unanswered);
+    let mut records = Vec::new();
+    let mut is_down = model.state().was_last_unanswered;
     reader.in_rounds(&|| {}, || {
         let mut next = model
             .state()
@@ -87,48 +90,53 @@ fn read_keys(
     node: Option<u16>,
     progress: &dyn Fn(usize, usize),
 ) -> Result<(Vec<RequestRecord>, bool), TrialError> {
-    let (transport, cx, drain) = (reader.transport, reader.cx, model.plan.phases.drain);
+    let transport = reader.transport;
+    let cx = reader.cx;
+    let drain = model.plan.phases.drain;
     let outage_end = transport.now() + nanos(outage_timeout(model.plan, reader.faults));
     let mut is_complete = true;
     let mut pending = model.state().generator.final_reads();
-    let (total, is_queue) = (pending.len(), model.spec.consumes());
+    let total = pending.len();
+    let is_queue = model.spec.consumes();
     let may_lose = model.state().generator.may_lose();
     // For each key: its latest attempt, and the fewest elements that have been missing.
-    let (mut latest, mut fewest) = (BTreeMap::<u32, Attempt>::new(), BTreeMap::new());
-    let (mut records, mut deadline) = (Vec::new(), transport.now() + nanos(drain));
+    let mut latest = BTreeMap::<u32, Attempt>::new();
+    let mut fewest = BTreeMap::new();
+    let mut records = Vec::new();
+    let mut deadline = transport.now() + nanos(drain);
     if pending.is_empty() {
         return Ok((records, true));
     }
+
     reader.in_rounds(&|| {}, || {
         progress(total - pending.len(), total);
         let is_last = transport.now() >= if fewest.is_empty() { outage_end } else { deadline };
         let calls = pending.iter().flat_map(|call| {
             let reply = latest.get(&call.key).and_then(|attempt| attempt.reply.as_ref());
             let has_more = is_queue && reply.is_some_and(|reply| !reply.elements().is_empty());
-            vec![
-                call.clone();
-                if has_more {
-                    model
-                        .state()
-                        .generator
-                        .missing(call.key, &Reply::default())
-                        .clamp(4, BATCH)
-                } else {
-                    1
-                }
-            ]
+            let count = if has_more {
+                model
+                    .state()
+                    .generator
+                    .missing(call.key, &Reply::default())
+                    .clamp(4, BATCH)
+            } else {
+                1
+            };
+            vec![call.clone(); count]
         });
-        let (calls, mut acks): (Vec<_>, _) = (calls.collect(), Vec::new());
+        let calls: Vec<_> = calls.collect();
+
+        let mut acks = Vec::new();
         for (call, mut attempt) in send(model, &calls, transport, node, cx)? {
             acks.extend(attempt.next.take().map(|(ack, _)| ack));
-            records.extend(
-                latest
-                    .insert(call.key, attempt)
-                    .filter(|_| is_queue)
-                    .map(|earlier| earlier.record),
-            );
+            let replaced = latest.insert(call.key, attempt);
+            if is_queue && let Some(earlier) = replaced {
+                records.push(earlier.record);
+            }
         }
         send(model, &acks, transport, node, cx)?;
+
         let mut has_progress = false;
         pending.retain(|call| {
             let Some(Attempt {
@@ -145,6 +153,7 @@ fn read_keys(
             *fewest = missing.min(*fewest);
             !((missing == 0 || may_lose) && mark_final(record, reply, is_queue))
         });
+
         if has_progress {
             deadline = transport.now() + nanos(drain);
         } else if is_last && !cx.is_cancelled() {
@@ -167,6 +176,7 @@ fn read_keys(
             (false, false) => Round::Wait { deadline },
         })
     })?;
+
     records.extend(latest.into_values().map(|attempt| attempt.record));
     Ok((records, is_complete))
 }
@@ -192,7 +202,9 @@ fn send<'a>(
     cx: &dyn Context,
 ) -> Result<Vec<(&'a Call, Attempt)>, TrialError> {
     const READERS: u32 = 4;
-    let (first, mut attempts, silent) = (model.state().next_number, Vec::new(), std::cell::Cell::new(0));
+    let first = model.state().next_number;
+    let mut attempts = Vec::new();
+    let silent = std::cell::Cell::new(0);
     if !calls.is_empty() {
         transport.send(
             calls.len(),

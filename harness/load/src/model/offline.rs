@@ -27,7 +27,8 @@ pub fn run_models(
     reader: &Reader<'_>,
     engine: &Engine<'_>,
 ) -> Result<Vec<RequestRecord>, TrialError> {
-    let (loads, recorder) = (reader.loads, reader.recorder);
+    let loads = reader.loads;
+    let recorder = reader.recorder;
     let models = ModelLoad::all(
         experiment,
         plan,
@@ -36,7 +37,9 @@ pub fn run_models(
         &Scope::default(),
         InitialState::Empty,
     )?;
-    let (numbers, mut final_reads) = (Numbers::of(plan, loads), Vec::new());
+
+    let numbers = Numbers::of(plan, loads);
+    let mut final_reads = Vec::new();
     for requests in Requests::all(loads, &numbers, Share::ALL) {
         let Some(model) = models.iter().find(|model| Some(model.load) == requests.load()) else {
             continue;

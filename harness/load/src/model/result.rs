@@ -52,6 +52,7 @@ impl Extractors {
             })?),
             (value, _) => value.clone(),
         };
+
         let bind = |check: Option<&Check>| check.map(|check| check.bind(scope)).transpose();
         Ok(Self {
             value: bind(value.as_ref())?,
@@ -69,7 +70,8 @@ pub(super) fn reply(
     response: &Response,
     done: &Completion,
 ) -> Result<Option<Reply>, String> {
-    let (parts, request) = (model.parts(call), model.request(call));
+    let parts = model.parts(call);
+    let request = model.request(call);
     let status = request.try_status(response)?;
     let is_named = || {
         let applied = &model.spec.operations[model.index(call)].applied;
@@ -81,6 +83,7 @@ pub(super) fn reply(
             .replace(' ', "")
             .contains(&format!("status!={code}"))
     };
+
     match parts[0].function {
         _ if done.cause == Some(tally_history::Cause::Check) => Ok(None),
         function if function.is_read() && (status.is_gone() || status == Status::Http(204)) => {
@@ -121,7 +124,9 @@ fn single(model: &ModelLoad<'_>, call: &Call, n: u32, view: &ResponseView<'_>) -
             }
             Some(CheckOutcome::Passed) | None => {}
         }
-        let (mut reply, returns) = (Reply::applied(Vec::new()), call.function.returns);
+
+        let mut reply = Reply::applied(Vec::new());
+        let returns = call.function.returns;
         let text = extractors
             .value
             .as_ref()
@@ -133,6 +138,7 @@ fn single(model: &ModelLoad<'_>, call: &Call, n: u32, view: &ResponseView<'_>) -
             (Some(text), Returns::Amount | Returns::Amounts) => reply.amounts = numbers(text)?,
             (Some(text), _) => reply.reads = vec![numbers(text)?],
         }
+
         match (
             returns,
             text.map(|_| reply.elements().len() + reply.amounts.len()),
@@ -145,6 +151,7 @@ fn single(model: &ModelLoad<'_>, call: &Call, n: u32, view: &ResponseView<'_>) -
             (_, Some(0)) => return Ok(reply),
             _ => {}
         }
+
         if let Some(capture) = &extractors.capture {
             reply.captured = Some(
                 capture
@@ -164,7 +171,8 @@ fn composite(
     view: &ResponseView<'_>,
 ) -> Result<Reply, String> {
     let commands = |part: &Call| model.request(part).bound.commands().len();
-    let (begin, steps) = (commands(&parts[0]), &parts[1..parts.len() - 1]);
+    let begin = commands(&parts[0]);
+    let steps = &parts[1..parts.len() - 1];
     let end = begin + steps.iter().map(commands).sum::<usize>();
     let results = view
         .json()
@@ -180,15 +188,16 @@ fn composite(
             own => Some(own),
         });
     let mut results = results.ok_or("the response does not have a result for each step")?;
+
     let mut reads = Vec::new();
     for step in steps {
-        let own;
-        (own, results) = results.split_at(commands(step));
+        let step_results;
+        (step_results, results) = results.split_at(commands(step));
         if step.function.is_read() {
-            let body = if let [one] = own {
+            let body = if let [one] = step_results {
                 one.to_string()
             } else {
-                json!(own).to_string()
+                json!(step_results).to_string()
             };
             let headers: &Headers<'_> = &|_| None;
             let view = ResponseView::of_commands(view.status(), headers, body.as_bytes(), Duration::ZERO);

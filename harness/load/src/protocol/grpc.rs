@@ -63,7 +63,8 @@ impl Protocol for Grpc {
         took: Duration,
         with: &mut dyn FnMut(&ResponseView<'_>),
     ) -> Result<(), String> {
-        let (code, text) = (code(response), text(response));
+        let code = code(response);
+        let text = text(response);
         let body = response.body();
         let message = match &body {
             _ if code != Code::OK => Ok(None),

@@ -9,7 +9,8 @@ const NAMED: usize = 4;
 
 /// The faults that lasted at some time between when the write was last known to exist and when it was first missed, in order.
 pub(super) fn suspects(faults: &[FaultRecord], write: AckedWrite) -> Vec<&FaultRecord> {
-    let (known, missed) = (write.at.max(write.seen), write.missed.unwrap_or(u64::MAX));
+    let known = write.at.max(write.seen);
+    let missed = write.missed.unwrap_or(u64::MAX);
     let is_suspect =
         |fault: &&FaultRecord| fault.effective.is_some() && known <= end(fault) && begin(fault) <= missed;
     let mut suspects: Vec<_> = faults.iter().filter(is_suspect).collect();

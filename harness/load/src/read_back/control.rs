@@ -129,7 +129,8 @@ impl Reader<'_> {
         with: impl FnOnce(&Values<'_>, bool) -> T,
     ) -> T {
         self.loads.values_after(which, captured, |values| {
-            let (mut id, other) = (String::new(), unwritten(captured));
+            let mut id = String::new();
+            let other = unwritten(captured);
             self.loads.write_id(n, &mut id);
             let mut is_formed = check.item.iter().any(|name| {
                 matches!(name, Name::Id | Name::Number) || (*name == Name::Captured && other.is_some())
@@ -166,7 +167,8 @@ impl Reader<'_> {
             .any(|known| verb.eq_ignore_ascii_case(known));
         let any_passes =
             |contents: &[Option<&str>]| contents.iter().any(|content| passes(check, values, *content));
-        let (n, id) = (values.n.to_string(), format!("\"{}\"", values.id));
+        let n = values.n.to_string();
+        let id = format!("\"{}\"", values.id);
         (deletes && check.that.asks_content())
             || (any_passes(&[None, Some("0")]) && !any_passes(&[Some("1"), Some(&n), Some(&id)]))
     }
@@ -176,7 +178,8 @@ impl Reader<'_> {
         let mut request = Vec::new();
         check.request.write(values, &mut request);
         let stop = || self.cx.is_cancelled();
-        let (mut answered, mut tries) = (None, 0);
+        let mut answered = None;
+        let mut tries = 0;
         self.in_rounds(&|| {}, || {
             tries += 1;
             self.transport.send(
@@ -223,7 +226,8 @@ impl Reader<'_> {
             ),
             _ => format!("`{}`: {why}", check.name),
         };
-        (line.found, line.sent) = (found, exchange.sent.sent_ns);
+        line.found = found;
+        line.sent = exchange.sent.sent_ns;
         line.transcript = Some(Transcript { request, response });
         (line, empty.map_or(EmptyReply::Kept, EmptyReply::Missing))
     }

@@ -72,7 +72,9 @@ impl Reader<'_> {
             return false;
         }
         let lacking = decoded(check, exchange, |view| {
-            let (mut paths, mut pointer, mut is_misspelt) = (Vec::new(), None, false);
+            let mut paths = Vec::new();
+            let mut pointer = None;
+            let mut is_misspelt = false;
             unseen(check).retain(|field| {
                 let presence = field.presence(view);
                 if let Presence::Other { hint, is_similar } = &presence {
@@ -104,7 +106,8 @@ impl Reader<'_> {
 
     /// Reads the writes with such misses once more, now that all responses are known. Returns those that were found.
     pub(super) fn settle_unproven(&self, pass: &mut Pass<'_>) -> Result<Writes, TrialError> {
-        let (check, shapes) = (pass.check, pass.unproven.take().shapes);
+        let check = pass.check;
+        let shapes = pass.unproven.take().shapes;
         let writes: Writes = shapes.keys().map(|(write, _)| *write).collect();
         let Some(&(newest, _)) = shapes.keys().next_back() else {
             return Ok(writes);
@@ -128,7 +131,8 @@ impl Reader<'_> {
 
 /// A hash of a response without what differs from one request to the next: ids, times and revisions, which all have digits.
 fn shape(view: &ResponseView<'_>) -> Option<u64> {
-    let (mut hasher, mut open) = (DefaultHasher::new(), vec![view.json()?]);
+    let mut hasher = DefaultHasher::new();
+    let mut open = vec![view.json()?];
     let word = |text: &str| (!text.contains(|c: char| c.is_ascii_digit())).then(|| text.to_owned());
     view.status().to_string().hash(&mut hasher);
     while let Some(value) = open.pop() {

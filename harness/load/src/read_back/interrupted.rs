@@ -46,11 +46,16 @@ impl Reader<'_> {
         mut open: Vec<RequestPosition>,
         absent: &Absent,
     ) -> Result<(), TrialError> {
-        let (loads, request, total) = (self.loads, &pass.check.request, open.len());
-        let (mut conclusive, is_silent, settled) = (self.transport.now(), Cell::new(false), Cell::new(0));
+        let loads = self.loads;
+        let request = &pass.check.request;
+        let total = open.len();
+        let mut conclusive = self.transport.now();
+        let is_silent = Cell::new(false);
+        let settled = Cell::new(0);
         let deadline = conclusive + pass.check.within.as_nanos() as u64;
         let tick = || (pass.progress)(settled.get(), total);
         let mut earlier = BTreeMap::new();
+
         self.in_rounds(&tick, || {
             let mut again = Vec::new();
             self.transport.send(
@@ -67,6 +72,7 @@ impl Reader<'_> {
                         .unwrap_or_else(|| {
                             scenario::masked(loads, which, || self.line_of(pass, which, exchange, absent))
                         });
+
                     let is_settled = if line.found == Found::Unknown {
                         is_silent.set(self.transport.now() >= conclusive + pass.timeout.as_nanos() as u64);
                         is_silent.get()
@@ -80,7 +86,9 @@ impl Reader<'_> {
                             .writer
                             .write(|writer| writer.read_back(ReadBack { node, ..line }));
                     } else {
-                        earlier.extend((line.found == Found::Unknown).then_some((which.n, line)));
+                        if line.found == Found::Unknown {
+                            earlier.insert(which.n, line);
+                        }
                         again.push(which);
                     }
                 },
@@ -89,6 +97,7 @@ impl Reader<'_> {
                     is_silent.get() || self.cx.is_cancelled()
                 },
             )?;
+
             open = again;
             Ok(if open.is_empty() || is_silent.get() {
                 Round::Done
@@ -146,6 +155,7 @@ impl Reader<'_> {
         if absent.iter().flatten().any(is_nothing) {
             return (Found::Changed, why);
         }
+
         let operands = |exchange: Option<&Exchange>| {
             decoded(check, exchange?, |view| {
                 let parts = check.count.iter().chain([&check.that]);
@@ -157,6 +167,7 @@ impl Reader<'_> {
             [Some(own), Some(first), Some(second)] => compare(&own, [&first, &second], values.n),
             _ => Found::Unknown,
         };
+
         let doubt = if found == Found::Unknown {
             ", which may be how the service reports a missing item"
         } else {
@@ -168,7 +179,8 @@ impl Reader<'_> {
 
 /// Compares the operands for write `n` with those for a missing item. One that varies, or quotes the key, proves nothing.
 fn compare(own: &[String], [first, second]: [&[String]; 2], n: u64) -> Found {
-    let (unwritten, mut found) = (UNWRITTEN.to_string(), Found::Gone);
+    let unwritten = UNWRITTEN.to_string();
+    let mut found = Found::Gone;
     for ((own, first), second) in own.iter().zip(first).zip(second) {
         if *own != first.replace(&unwritten, &n.to_string()) {
             if first == second && !first.contains(&unwritten) {

@@ -84,6 +84,7 @@ impl Transport for Network {
             keep: false,
             ..self.options.clone()
         };
+
         let source = Reads { count, write, pace };
         std::thread::scope(|scope| {
             let sending = scope.spawn(|| {
@@ -92,6 +93,7 @@ impl Transport for Network {
                 drop(options);
                 report
             });
+
             let mut polled = Instant::now();
             loop {
                 match exchanges.recv_timeout(POLL_INTERVAL) {
@@ -110,6 +112,7 @@ impl Transport for Network {
                     }
                 }
             }
+
             sending
                 .join()
                 .map_err(|_| TrialError::Panicked("the reading thread"))??;

@@ -19,14 +19,16 @@ impl Overwrites {
     pub(super) fn is_overwritten(&mut self, reader: &Reader<'_>, check: &ReadBackCheck, write: u32) -> bool {
         let which = |index| reader.recorder.acked(index).0.which;
         let item = |index| {
-            let (mut bytes, mut hasher) = (Vec::new(), DefaultHasher::new());
+            let mut bytes = Vec::new();
+            let mut hasher = DefaultHasher::new();
             reader
                 .loads
                 .values(which(index), |values| check.request.write(values, &mut bytes));
             bytes.hash(&mut hasher);
             hasher.finish()
         };
-        let (load, count) = (which(write).load, reader.recorder.acked_count());
+        let load = which(write).load;
+        let count = reader.recorder.acked_count();
         for index in (self.scanned..count).filter(|index| which(*index).load == load) {
             self.newest.insert(item(index), index);
         }

@@ -19,17 +19,19 @@ pub(super) fn check(
 ) -> Result<(), TrialError> {
     let has_reads = loads.loads.iter().any(|load| load.read_value().is_some());
     let mut written = HashSet::new();
-    for (load, (ask, planned)) in (0..).zip(service.loads.iter().zip(&plan.loads)) {
+    for (load, (spec, planned)) in (0..).zip(service.loads.iter().zip(&plan.loads)) {
         let name = &experiment.loads[usize::from(load)].name;
         for check in service.checks_of(name, true) {
-            check_atomic(check, ask.scenario.is_some())?;
+            check_atomic(check, spec.scenario.is_some())?;
         }
-        if ask.scenario.is_some() {
+        if spec.scenario.is_some() {
             continue;
         }
+
         // Where only the row varies, a search for a repetition ends after one round of the table at the latest.
         let requests = || (0..planned.requests as u32).map(|ordinal| RequestPosition { load, ordinal, n: 0 });
-        if let (true, Some(Register::Writes { key, value })) = (has_reads, &ask.register)
+        if has_reads
+            && let Some(Register::Writes { key, value }) = &spec.register
             && !is_unique([key, value])
         {
             let mut writes = requests().filter_map(|which| match loads.register_op(which)? {
@@ -46,6 +48,7 @@ pub(super) fn check(
                 ));
             }
         }
+
         for (check, bound) in service.checks_of(name, true).zip(&loads.load(load).read_backs) {
             let is_shared = check
                 .after
@@ -54,6 +57,7 @@ pub(super) fn check(
             if !is_shared || !check.that.singles_out_a_request() {
                 continue;
             }
+
             let mut read = HashSet::new();
             let is_repeated = |which: &RequestPosition| {
                 let mut bytes = Vec::new();

@@ -123,8 +123,10 @@ impl Compiler<'_> {
         if let [only] = choice {
             return self.branch(only);
         }
-        let (at, mut sum) = (self.push(Instruction::End), 0);
-        let (mut targets, mut exits) = (Vec::new(), Vec::new());
+        let at = self.push(Instruction::End);
+        let mut sum = 0;
+        let mut targets = Vec::new();
+        let mut exits = Vec::new();
         for branch in choice {
             sum += u64::from(branch.weight);
             targets.push((sum, self.here()));
@@ -182,6 +184,7 @@ impl Compiler<'_> {
             self.program.loops.push(bound);
             top = Some(self.push(Instruction::Pass(0)));
         }
+
         if !block.set.is_empty() {
             self.require(&block.set, Vec::new());
             self.push(Instruction::Set(assignments(&block.set, self.scope)?));
@@ -192,13 +195,15 @@ impl Compiler<'_> {
                 metric.from.bind(self.scope)?,
             ));
         }
+
         match &block.parallel {
             Some(steps) => self.send(steps.clone()),
             None => self.flow(&block.body)?,
         }
-        self.program
-            .instructions
-            .extend(block.think.map(Instruction::Pause));
+        if let Some(think) = block.think {
+            self.program.instructions.push(Instruction::Pause(think));
+        }
+
         if let Some(top) = top {
             self.push(Instruction::Jump(top));
             self.land(top);

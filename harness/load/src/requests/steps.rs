@@ -174,6 +174,7 @@ pub(super) fn bind(
         ..scope
     };
     let scenario = BoundScenario::bind(name, spec, &input.requests, service, &scope, authority)?;
+
     let mut read_backs = Vec::new();
     for mut check in service.checks_of(name, true).cloned() {
         if let Some(after) = &mut check.after {
@@ -189,6 +190,7 @@ pub(super) fn bind(
     for check in &read_backs {
         holds(&check.name, &check.that, check.request.bound.call().into_iter())?;
     }
+
     Ok(BoundLoad {
         rows: input.rows,
         scenario: Some(Box::new(scenario)),
@@ -207,13 +209,16 @@ impl BoundScenario {
         scope: &Scope,
         authority: &str,
     ) -> Result<Self, TrialError> {
-        let (mut key, mut compared) = (Vec::new(), Vec::new());
+        let mut key = Vec::new();
+        let mut compared = Vec::new();
         for check in service.checks_of(name, true) {
             let templates = check.after.iter().flat_map(|after| after.request.templates());
             key.extend(indices(templates.flat_map(Template::names), scope));
             compared.extend(indices(check.that.names().iter(), scope));
         }
-        let (mut steps, urls) = (Vec::new(), origins::urls(service, scope)?);
+
+        let mut steps = Vec::new();
+        let urls = origins::urls(service, scope)?;
         for (index, (step, request)) in spec.steps.iter().zip(requests).enumerate() {
             let full_name = format!("{name}.{}", step.name);
             let url = step
@@ -238,6 +243,7 @@ impl BoundScenario {
             }
             steps.push(bound);
         }
+
         let part = serde_json::json!([spec, requests, service.headers, service.checks]);
         let secrets = secret_variables(spec, requests, &part, scope);
         let writes = steps
@@ -249,11 +255,13 @@ impl BoundScenario {
             .map(|(variable, _)| *variable)
             .collect();
         key.retain(|variable| assigned.contains(variable));
+
         let set = assignments(&spec.set, scope)
             .map_err(|error| flawed(&format!("`set` of the load `{name}`"), error))?;
         let draw = scope.draws.next_seed();
         let mut program = Program::compile(spec, requests, scope)
             .map_err(|error| flawed(&format!("the steps of the load `{name}`"), error))?;
+
         let [setup, login, _] = spec.flows_around().map(|flow| spec.variables_of(&flow));
         let lasting: Vec<usize> = setup
             .iter()
@@ -267,6 +275,7 @@ impl BoundScenario {
             .collect();
         let iterated = spec.variables_of(&spec.flow);
         program.tested.retain(|variable| !lasting.contains(variable));
+
         Ok(Self {
             name: name.to_owned(),
             spec: spec.clone(),
@@ -401,11 +410,13 @@ fn secret_variables(
         .iter()
         .flat_map(Step::variables)
         .chain(cookies);
+
     let headers = requests
         .iter()
         .flat_map(|request| &request.headers)
         .filter(|(name, _)| is_credential_header(name));
     let sent = indices(headers.flat_map(|(_, value)| value.names()), scope);
+
     let sources = credential_sources(part);
     let all = named
         .chain(

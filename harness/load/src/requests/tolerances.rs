@@ -8,7 +8,8 @@ use super::steps::checks_of;
 /// A step with `tolerate` has its own limit. The load's covers the other steps that can fail a check, so that unchecked ones do
 /// not dilute the share.
 pub(super) fn of(name: &str, spec: &RequestSpec, service: &Service) -> Vec<Tolerance> {
-    let (mut all, mut shared) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut shared = Vec::new();
     if let Some(scenario) = &spec.scenario {
         let polled = scenario.polled_steps();
         for (number, (index, step)) in (0..).zip((scenario.login.start..).zip(scenario.measured())) {

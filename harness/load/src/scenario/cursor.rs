@@ -116,7 +116,8 @@ impl Cursor {
         latest: Latest<'_>,
         pauses: &mut Pauses,
     ) -> Stop {
-        let (program, mut passes) = (&steps.scenario.program, 0);
+        let program = &steps.scenario.program;
+        let mut passes = 0;
         loop {
             self.at += 1;
             match &program.instructions[self.at - 1] {
@@ -224,6 +225,7 @@ impl Cursor {
         {
             return Ok(false);
         }
+
         let (is_spent, value) = match bound {
             Bound::Nothing if *passes == MAX_PASSES => {
                 return Err(Stop::Stuck(format!(
@@ -249,6 +251,7 @@ impl Cursor {
                 )))
             });
         }
+
         match (&spec.each, value) {
             (Some(each), Some(value)) => session.variables[each.variable] = value,
             (Some(_), None) => return Ok(false),
@@ -259,6 +262,7 @@ impl Cursor {
         {
             return Ok(false);
         }
+
         *passes += 1;
         self.draw = self.random().word();
         session.draw = self.draw;

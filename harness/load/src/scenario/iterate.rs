@@ -20,6 +20,7 @@ pub fn iterate(
     else {
         return first.n;
     };
+
     let mut which = first;
     loop {
         let turn = Turn {
@@ -34,6 +35,7 @@ pub fn iterate(
         if turn.is_first && matches!(users.begin(turn), Start::Never(_)) {
             return which.n;
         }
+
         let mut bytes = Vec::new();
         users.write(turn, &mut bytes);
         let (done, next) = users.complete(turn, &send(which.n, &bytes));

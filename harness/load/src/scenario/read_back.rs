@@ -98,7 +98,8 @@ pub(crate) fn found(
     missing: Option<Empty>,
 ) -> Option<(Found, String)> {
     let steps = Steps::of(loads, which.load)?;
-    let (scenario, item) = (steps.scenario, steps.scenario.items.get(which.ordinal)?);
+    let scenario = steps.scenario;
+    let item = steps.scenario.items.get(which.ordinal)?;
     let seen: Vec<_> = item
         .versions
         .iter()
@@ -106,18 +107,19 @@ pub(crate) fn found(
         .collect();
     let own = item.versions.iter().position(|version| version.n == which.n)?;
     let (found, why) = judge(steps, &item, own, &seen);
+
     if is_early {
-        return Some((
-            if found == Found::Kept {
-                found
-            } else {
-                Found::Unknown
-            },
-            why,
-        ));
-    } else if scenario.spec.login.is_empty() {
+        let found = if found == Found::Kept {
+            found
+        } else {
+            Found::Unknown
+        };
         return Some((found, why));
     }
+    if scenario.spec.login.is_empty() {
+        return Some((found, why));
+    }
+
     // A service may hide an item from an expired session instead of refusing the request, so an absence needs a valid session.
     let status = exchange
         .response
@@ -125,6 +127,7 @@ pub(crate) fn found(
         .map(|response| check.request.protocol.status(response));
     let is_denied = found == Found::Unknown
         && status.is_some_and(|status| !status.is_error() || status.may_deny_access());
+
     let mut table = scenario.items.lock();
     let reader = table.readers.entry(item.user).or_default();
     if !is_denied && !is_absent(&seen) {
@@ -135,6 +138,7 @@ pub(crate) fn found(
         reader.needs_login = true;
         return Some((Found::Unknown, "its user could not log in again".to_owned()));
     }
+
     let is_settled = if found == Found::Kept {
         reader.is_reviewed
     } else {
@@ -160,7 +164,8 @@ fn is_absent(seen: &[(Found, String)]) -> bool {
 
 /// `seen` is the result of the check with the values of each version; `own` is the index of the write in question.
 fn judge(steps: Steps<'_>, item: &Item, own: usize, seen: &[(Found, String)]) -> (Found, String) {
-    let (scenario, versions) = (steps.scenario, &item.versions);
+    let scenario = steps.scenario;
+    let versions = &item.versions;
     let name = |index: usize| &scenario.spec.steps[versions[index].step].name;
     let first = |wanted: Found| seen.iter().position(|(found, _)| *found == wanted);
 
@@ -218,6 +223,7 @@ pub(crate) fn log_in_again(loads: &BoundLoads, cx: &dyn Context) -> Result<bool,
         let Some((_, options)) = scenario.prepared.get() else {
             continue;
         };
+
         let mut users = Vec::new();
         for (user, reader) in &mut scenario.items.lock().readers {
             let needs_review = std::mem::take(&mut reader.needs_review);
@@ -228,6 +234,7 @@ pub(crate) fn log_in_again(loads: &BoundLoads, cx: &dyn Context) -> Result<bool,
             reader.is_reviewed |= needs_review;
             was_waiting |= needs_review;
         }
+
         for users in users.chunks(LOGINS).take_while(|_| !cx.is_cancelled()) {
             let sessions = users.iter().map(|user| {
                 let mut session = steps.new_session();

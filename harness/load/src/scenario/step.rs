@@ -119,7 +119,8 @@ impl<'a> Steps<'a> {
     pub(super) fn act_as_user(self, session: &mut Session, user: u32) {
         session.id = format!("{}-{user}", self.id());
         self.set_counters(session, [user + 1]);
-        (session.n, session.row) = (user.into(), user.into());
+        session.n = user.into();
+        session.row = user.into();
         session.draw = Random::new(self.scenario.blank.draw, user.into()).word();
     }
 
@@ -127,7 +128,8 @@ impl<'a> Steps<'a> {
     pub(super) fn act_in_iteration(self, session: &mut Session, first: Turn) {
         session.id.clear();
         self.loads.write_id(first.which.n.into(), &mut session.id);
-        (session.n, session.draw) = (first.which.n.into(), first.draw);
+        session.n = first.which.n.into();
+        session.draw = first.draw;
         if self.scenario.spec.login.is_empty() {
             session.row = first.which.ordinal.into();
         }
@@ -221,7 +223,8 @@ impl<'a> Steps<'a> {
         session: &mut Session,
         exchange: &Exchange,
     ) -> (Completion, bool) {
-        let (step, values) = (&self.scenario.steps[index], self.values_of(index, session));
+        let step = &self.scenario.steps[index];
+        let values = self.values_of(index, session);
         let (mut done, captured) = self.evaluate(index, &values, exchange);
         let is_ok = done.outcome == Outcome::Ok;
         if !is_ok {
@@ -232,12 +235,15 @@ impl<'a> Steps<'a> {
                 done
             });
         }
+
         let traced = self
             .loads
             .trace
             .as_ref()
             .map(|trace| (trace, Box::new(self.traced(index, session, exchange, &captured))));
-        let (mut is_complete, mut captured) = (is_ok, captured.into_iter());
+
+        let mut is_complete = is_ok;
+        let mut captured = captured.into_iter();
         for (variable, _) in &step.captures {
             let value = captured.next().and_then(Result::ok).flatten();
             is_complete &= value.is_some();
@@ -251,6 +257,7 @@ impl<'a> Steps<'a> {
                 session.variables[*variable] = value.unwrap_or_else(|| Cell::empty(CellType::Unset));
             }
         }
+
         done.elsewhere = step.origin.is_some();
         if !step.metrics.is_empty() {
             self.sample(index, session, exchange, &mut done);
@@ -283,7 +290,8 @@ impl<'a> Steps<'a> {
         if !has_samples(done) {
             return;
         }
-        let (step, has_failed) = (&self.scenario.steps[index], done.outcome != Outcome::Ok);
+        let step = &self.scenario.steps[index];
+        let has_failed = done.outcome != Outcome::Ok;
         let spec = &self.scenario.spec.steps[index];
         let is_own = |name: &Name| {
             spec.captures
@@ -319,7 +327,9 @@ impl<'a> Steps<'a> {
         let (samples, problem) = take();
         done.samples.extend(samples);
         if problem.is_some() && !has_failed {
-            (done.outcome, done.cause, done.unconfirmed) = (Outcome::Unknown, Some(Cause::Undecided), false);
+            done.outcome = Outcome::Unknown;
+            done.cause = Some(Cause::Undecided);
+            done.unconfirmed = false;
             done.reason = with_issued(self.secrets(index, session, &[]), take).1;
         }
     }
@@ -344,6 +354,7 @@ impl<'a> Steps<'a> {
         {
             return Ok(());
         }
+
         let take = || {
             self.with_response(session, latest, |view, values| from.sample(view, values))
                 .flatten()
@@ -438,7 +449,8 @@ impl<'a> Steps<'a> {
         exchange: &Exchange,
         captured: &[Captured],
     ) -> (Entry, Vec<String>) {
-        let (step, spec) = (&self.scenario.steps[index], &self.scenario.spec.steps[index]);
+        let step = &self.scenario.steps[index];
+        let spec = &self.scenario.spec.steps[index];
         let secrets = self.secrets(index, session, captured);
         let mut entry = with_issued(secrets.clone(), || {
             Entry::of(
@@ -448,7 +460,8 @@ impl<'a> Steps<'a> {
                 exchange,
             )
         });
-        (entry.step, entry.issues_secrets) = (Some(spec.name.clone()), self.issues_secrets(index));
+        entry.step = Some(spec.name.clone());
+        entry.issues_secrets = self.issues_secrets(index);
         for ((capture, (variable, _)), value) in spec.captures.iter().zip(&step.captures).zip(captured) {
             let shown = match value {
                 Ok(Some(value)) if value.kind() == CellType::Null => "null",
@@ -463,13 +476,15 @@ impl<'a> Steps<'a> {
 
     /// The outcome of a step, and its captures. A missing one fails it, unless a check expects the response's error status.
     fn evaluate(self, index: usize, values: &Values<'_>, exchange: &Exchange) -> (Completion, Vec<Captured>) {
-        let (step, spec) = (&self.scenario.steps[index], &self.scenario.spec.steps[index]);
+        let step = &self.scenario.steps[index];
+        let spec = &self.scenario.spec.steps[index];
         let (mut done, _) = completion(self.loads, &step.load, step.request(), values, exchange);
         if done.cause == Some(Cause::Undecided)
             && let Err(error) = step.request().bound.check(values)
         {
             done.reason = Some(error.message);
         }
+
         let Some(response) = exchange.response.as_ref().filter(|_| !step.captures.is_empty()) else {
             return (done, Vec::new());
         };
@@ -487,6 +502,7 @@ impl<'a> Steps<'a> {
             },
         );
         let captured: Vec<Captured> = captured.unwrap_or_else(|why| vec![Err(why)]);
+
         let missing = spec
             .captures
             .iter()
@@ -503,7 +519,9 @@ impl<'a> Steps<'a> {
                     format!("the response has no `{}`", capture.from.text()),
                 ),
             };
-            (done.outcome, done.cause, done.unconfirmed) = (Outcome::Unknown, Some(cause), false);
+            done.outcome = Outcome::Unknown;
+            done.cause = Some(cause);
+            done.unconfirmed = false;
             done.reason = Some(format!("`{}` cannot be captured: {why}", capture.name));
             done.failed_check =
                 (cause == Cause::Check).then(|| format!("{}.{}", self.scenario.name, spec.name));

@@ -32,17 +32,17 @@ pub(crate) fn set_up(
         realtime: false,
         ..options.clone()
     };
+
     for steps in Steps::all(loads) {
         let scenario = steps.scenario;
         let session = Session {
             id: steps.id(),
             ..scenario.blank.clone()
         };
-        match run_until(steps, scenario.program.setup, vec![session], &options, &|| {
+        let mut results = run_until(steps, scenario.program.setup, vec![session], &options, &|| {
             cx.is_cancelled()
-        })?
-        .remove(0)
-        {
+        })?;
+        match results.remove(0) {
             Ok(session) => drop(scenario.prepared.set((session, options.clone()))),
             Err(why) => {
                 return Err(TrialError::Setup(
@@ -101,6 +101,7 @@ fn run_until(
     for user in 0..users {
         script.advance(user, None, 0);
     }
+
     let start = Instant::now();
     if !script.ready.is_empty() {
         let options = Options {
@@ -113,6 +114,7 @@ fn run_until(
         };
         tally_clients::run_script(&options, &mut script, &Control::new(1)?)?;
     }
+
     tally_core::sleep_until(start + Duration::from_nanos(script.end), is_cancelled);
     Ok(script
         .users
@@ -142,7 +144,9 @@ struct Sequence<'a> {
 impl Sequence<'_> {
     /// Schedules the next request of `user`, at `now` or after the pauses before it.
     fn advance(&mut self, user: u32, latest: Latest<'_>, now: u64) {
-        let (steps, walker, mut pauses) = (self.steps, &mut self.users[user as usize], Pauses::at(now));
+        let steps = self.steps;
+        let walker = &mut self.users[user as usize];
+        let mut pauses = Pauses::at(now);
         let stop = match walker.cursor.open_loop(steps) {
             Some(condition) if now > MAX_WAIT => Stop::Stuck(format!(
                 "the loop on `{condition}` had not ended after a minute; `repeat` sets another limit"
@@ -206,7 +210,8 @@ impl Script for Sequence<'_> {
     }
 
     fn on_resolved(&mut self, user: u32, request: &[u8], exchange: Exchange) {
-        let (walker, scenario) = (&mut self.users[user as usize], self.steps.scenario);
+        let walker = &mut self.users[user as usize];
+        let scenario = self.steps.scenario;
         let Some(step) = walker.steps.next() else { return };
         self.steps.observe(
             step,
@@ -215,10 +220,11 @@ impl Script for Sequence<'_> {
             exchange.response.as_ref(),
             None,
         );
+
         let (done, is_complete) = self.steps.complete(step, &mut walker.session, &exchange);
         let spec = &scenario.spec.steps[step];
         if is_complete || spec.continues {
-            // A login for the read-back imitates nobody, and pauses only to wait for something.
+            // A login for the read-back does not simulate a user, so it pauses only to wait for something.
             let is_hurried = scenario.spec.login.contains(&step) && scenario.spec.other_flows.is_none();
             let pause = spec
                 .think
@@ -226,6 +232,7 @@ impl Script for Sequence<'_> {
                 .map_or(0, |think| tally_base::nanos((think.min + think.max) / 2));
             return self.advance(user, Some((step, &exchange)), exchange.sent.last_byte_ns + pause);
         }
+
         let why = done
             .reason
             .unwrap_or_else(|| "the response has nothing to capture".to_owned());

@@ -55,7 +55,8 @@ impl Iteration {
 
     fn send(&mut self, mut steps: Range<usize>) {
         self.busy = steps.len().min(LANES) as u32;
-        (self.forks, self.is_parallel) = (self.busy - 1, self.busy > 1);
+        self.forks = self.busy - 1;
+        self.is_parallel = self.busy > 1;
         for (lane, step) in self.lanes.iter_mut().zip(&mut steps) {
             *lane = step as u16;
         }
@@ -75,7 +76,8 @@ impl User {
     }
 
     pub(super) fn begin(&mut self, steps: Steps<'_>, turn: Turn) -> Start {
-        let (scenario, session) = (steps.scenario, &mut self.session);
+        let scenario = steps.scenario;
+        let session = &mut self.session;
         if scenario.spec.clear_cookies {
             session.cookies = scenario.blank.cookies.clone();
             session.other_cookies.clear();
@@ -83,15 +85,18 @@ impl User {
         for variable in &scenario.program.tested {
             session.variables[*variable] = Cell::empty(CellType::Unset);
         }
+
         steps.set_counters(
             session,
             [turn.global_user + 1, turn.which.ordinal, self.iterations],
         );
-        (self.first, self.iteration) = (turn, Iteration::default());
+        self.first = turn;
+        self.iteration = Iteration::default();
         self.iterations += 1;
         if !self.is_logged_in {
             self.log_in(steps);
         }
+
         let mut pauses = Pauses::at(turn.due);
         let stop = self.advance(steps, None, &mut pauses);
         if self.settle(steps, stop) {
@@ -116,7 +121,8 @@ impl User {
 
     /// Runs up to the next request, from the login on into the steps.
     fn advance(&mut self, steps: Steps<'_>, mut latest: Latest<'_>, pauses: &mut Pauses) -> Stop {
-        let (iteration, session) = (&mut self.iteration, &mut self.session);
+        let iteration = &mut self.iteration;
+        let session = &mut self.session;
         if let Some(login) = &mut iteration.login {
             match login.advance(steps, session, latest.take(), pauses) {
                 Stop::End => (iteration.login, self.is_logged_in) = (None, true),
@@ -182,7 +188,8 @@ impl User {
         }
         if done.status.is_some_and(Status::is_unauthenticated) {
             // The step's checks apply to its repetition.
-            (done.session_expired, done.failed_check) = (true, None);
+            done.session_expired = true;
+            done.failed_check = None;
         }
         self.iteration.repeated = Some(step);
         self.log_in(steps);
@@ -208,6 +215,7 @@ impl User {
             iteration.has_failed |= done.outcome != Outcome::Ok || spec.continues;
             iteration.must_stop |= !spec.continues || done.cause == Some(Cause::Stopped);
         }
+
         if let Some(waiting) = iteration.waiting.next() {
             iteration.lanes[lane] = waiting as u16;
             return Next::Beside;
@@ -220,15 +228,17 @@ impl User {
         } else if iteration.must_stop {
             return self.end_early(steps, exchange, after_failure);
         }
-        let own = spec
+
+        let step_think = spec
             .think
             .filter(|_| !repeats)
             .or(is_login.then_some(Think::NONE));
         let mean = |think: Think| nanos(think.min).midpoint(nanos(think.max));
         let mut pauses = Pauses {
-            default: own.map_or_else(|| mean(usual), |_| 0),
-            ..Pauses::at(exchange.sent.last_byte_ns + own.map_or(0, mean))
+            default: step_think.map_or_else(|| mean(usual), |_| 0),
+            ..Pauses::at(exchange.sent.last_byte_ns + step_think.map_or(0, mean))
         };
+
         let stop = loop {
             match self.advance(steps, Some((step, exchange)), &mut pauses) {
                 Stop::Exhausted(why) if !done.needs_read_back => {
@@ -241,13 +251,17 @@ impl User {
                 stop => break stop,
             }
         };
-        let think = pauses.passed.map(Duration::from_nanos).map_or(own, |more| {
-            let Think { min, max } = own.unwrap_or(Think::NONE);
-            Some(Think {
-                min: min + more,
-                max: max + more,
-            })
-        });
+
+        let think = pauses
+            .passed
+            .map(Duration::from_nanos)
+            .map_or(step_think, |more| {
+                let Think { min, max } = step_think.unwrap_or(Think::NONE);
+                Some(Think {
+                    min: min + more,
+                    max: max + more,
+                })
+            });
         let is_at_end = matches!(stop, Stop::End);
         if self.settle(steps, stop) {
             Next::Step(think)

@@ -48,6 +48,7 @@ pub(crate) fn ask(
             Ok(schema) => return Ok(schema),
         }
     }
+
     Err(TrialError::input(
         format!("{url} does not describe its methods: {reason}"),
         HELP,

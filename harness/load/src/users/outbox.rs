@@ -24,7 +24,8 @@ impl Outbox {
         std::thread::scope(|scope| {
             let (_sending, ended) = sync_channel::<()>(0);
             scope.spawn(move || {
-                let (mut batch, mut is_sending) = (Vec::new(), true);
+                let mut batch = Vec::new();
+                let mut is_sending = true;
                 while is_sending {
                     is_sending = ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout);
                     std::mem::swap(
