@@ -87,6 +87,7 @@ pub fn run_script(
     control: &Control,
 ) -> Result<Report, LoadError> {
     validate(options, 0)?;
+
     thread::scope(|scope| {
         let channels = SenderChannels {
             delivery: None,
@@ -102,6 +103,7 @@ pub fn run_script(
         let sending = thread::Builder::new()
             .name("tally-send-0".to_owned())
             .spawn_scoped(scope, send)?;
+
         let counters = sending.join().map_err(|_| LoadError::Panicked)??;
         Ok(Report {
             scripted: true,
@@ -141,6 +143,7 @@ fn send(
         Loop::Open => options.threads.clamp(1, source.len().max(1)),
         Loop::Closed { .. } => 1,
     };
+
     thread::scope(|scope| {
         let mut running = Vec::with_capacity(threads);
         let spawn = |name: String| thread::Builder::new().name(name);
@@ -149,6 +152,7 @@ fn send(
             let preparing = spawn(format!("tally-prepare-{index}"))
                 .spawn_scoped(scope, move || prefetch.run())
                 .inspect_err(|_| control.stop())?;
+
             let (delivery, builder) = check.map(|_| delivery()).unzip();
             let checking = builder.zip(check).map(|(builder, check)| {
                 spawn(format!("tally-check-{index}"))
@@ -156,6 +160,7 @@ fn send(
                     .inspect_err(|_| control.stop())
             });
             let checking = checking.transpose()?;
+
             let handshakes = start_handshakes(scope, options, index).inspect_err(|_| control.stop())?;
             let cancellations = Cancellations::start(scope, &options.endpoint, options.connections_max)
                 .inspect_err(|_| control.stop())?;
@@ -164,6 +169,7 @@ fn send(
                 handshakes,
                 cancellations,
             };
+
             // Built on its own thread, which thereby also touches all memory it will use.
             let send = move || {
                 Sender::new(options, control, Supply::planned(supply, options.mode), channels)
@@ -173,6 +179,7 @@ fn send(
             let sending = spawn(format!("tally-send-{index}")).spawn_scoped(scope, send);
             running.push((sending.inspect_err(|_| control.stop()), preparing, checking));
         }
+
         let mut parts = Vec::with_capacity(threads);
         for (sending, preparing, checking) in running {
             let counters = sending?.join().map_err(|_| LoadError::Panicked)??;

@@ -218,8 +218,8 @@ impl<'a> Sender<'a> {
     fn read_between(&mut self, inbox: &mut Inbox) -> IdleWait {
         let due = self.next_due();
         let now = self.clock.now();
-        let to_come = due.filter(|due| now <= *due);
-        if let Some(due) = to_come
+        let upcoming = due.filter(|due| now <= *due);
+        if let Some(due) = upcoming
             && due <= now + READ_COST
         {
             return IdleWait::Spin(due);
@@ -228,34 +228,37 @@ impl<'a> Sender<'a> {
             self.handle_events(inbox, due);
             return IdleWait::No;
         }
+
         let gap = due.map_or(0, |due| due.saturating_sub(self.last_start));
-        let spin = Some(self.window.nanos()).filter(|spin| spin * SPIN_SHARE <= gap);
-        let spin = spin.unwrap_or(0);
-        if to_come.is_some_and(|due| due <= now.saturating_add(spin)) {
+        let window = self.window.nanos();
+        let spin = if window * SPIN_SHARE <= gap { window } else { 0 };
+        if upcoming.is_some_and(|due| due <= now.saturating_add(spin)) {
             return IdleWait::Poll;
         }
-        if due.is_some() && to_come.is_none() {
+        if due.is_some() && upcoming.is_none() {
             // Behind schedule.
             inbox.poll(0);
             self.handle_events(inbox, due);
             return IdleWait::No;
         }
+
         self.pool.yield_connections(false);
         self.add_spare(due, now);
         let batch = self.delivery.as_mut().and_then(|delivery| delivery.rest(now));
-        let chore = batch.map_or(self.next_sweep, |batch| batch.min(self.next_sweep));
+        let next_chore = batch.map_or(self.next_sweep, |batch| batch.min(self.next_sweep));
         let sends = [
             due.map(|due| due - spin),
             self.next_follow_up().filter(|_| self.can_send()),
             self.supply.earliest_expiry(),
         ];
-        let send = sends.into_iter().flatten().min().unwrap_or(u64::MAX);
-        if now < chore && chore + COARSE < send {
-            return IdleWait::Doze(chore);
+        let next_send = sends.into_iter().flatten().min().unwrap_or(u64::MAX);
+        if now < next_chore && next_chore + COARSE < next_send {
+            return IdleWait::Doze(next_chore);
         }
-        if now < chore.min(send) {
-            return IdleWait::Sleep(chore.min(send));
+        if now < next_chore.min(next_send) {
+            return IdleWait::Sleep(next_chore.min(next_send));
         }
+
         inbox.poll(0);
         self.handle_events(inbox, due);
         IdleWait::No

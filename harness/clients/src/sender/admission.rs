@@ -50,6 +50,7 @@ impl Sender<'_> {
         if self.next_batch > 0 && self.clock.now() < self.next_batch {
             return 0;
         }
+
         let mut sent = 0;
         for _ in 0..BURST {
             let next = self.next_request();
@@ -65,22 +66,26 @@ impl Sender<'_> {
             if !self.supply.prepare() {
                 continue;
             }
+
             self.supply.slot_mut(id).sent.intended_ns = due;
             if now > self.deadline(id) {
                 self.supply.pop(id);
                 self.give_up(id, Failure::NoConnection, now);
                 continue;
             }
+
             if self.options.mode != Loop::Open {
                 let ready = self.ready_at(Priority::User);
                 if ready > now {
-                    (self.users_held_until, self.blocked_since) = (ready, None);
+                    self.users_held_until = ready;
+                    self.blocked_since = None;
                     self.counters.mark_throttled(id);
                     break;
                 }
             } else if self.supply.is_scripted() && self.ready_at(Priority::FollowUp) > now {
                 // Only the arrivals of a script are known to be within the limit. The wait is lag.
-                (self.next_batch, self.blocked_since) = (self.ready_at(Priority::FollowUp), None);
+                self.next_batch = self.ready_at(Priority::FollowUp);
+                self.blocked_since = None;
                 self.counters.mark_throttled(id);
                 break;
             }
@@ -89,6 +94,7 @@ impl Sender<'_> {
                 self.counters.mark_starved(id);
                 break;
             }
+
             if self.supply.is_scripted() && self.shards().is_some() && self.can_send() {
                 sent += 1;
                 self.start_by_key(id, now);
@@ -99,6 +105,7 @@ impl Sender<'_> {
                 self.counters.mark_starved(id);
                 break;
             };
+
             self.supply.pop(id);
             sent += 1;
             self.counters.report.cold += u64::from(matches!(choice, Choice::New(_)));
@@ -111,6 +118,7 @@ impl Sender<'_> {
             let is_scheduled = self.options.mode == Loop::Open && queued.is_none();
             self.spend(if is_scheduled { due } else { now });
         }
+
         self.flush_held();
         sent
     }
@@ -139,6 +147,7 @@ impl Sender<'_> {
         if is_near && self.pool.room() < 2 && self.blocked_since.is_none() {
             return false;
         }
+
         let choice = if now >= self.deadline(id) {
             None
         } else if self.ready_at(Priority::FollowUp) > now {
@@ -150,6 +159,7 @@ impl Sender<'_> {
             };
             Some(choice)
         };
+
         self.retries.pop();
         if self.follow_ups_held_until > due {
             // The wait is in the request's latency, and it is not the server's doing.

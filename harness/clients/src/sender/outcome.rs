@@ -19,35 +19,41 @@ impl Sender<'_> {
         let received = &mut self.supply.slot_mut(id).sent.bytes_received;
         let size = message.end - message.start + message.discarded;
         *received = received.saturating_add(size.try_into().unwrap_or(u32::MAX));
+
         if self.follow_redirect(id, &message, bytes).is_some() {
             return self.retries.push(now, id);
         }
         if let Some(at) = self.follow_slot(id, &message, bytes, now) {
             return self.retries.push(at, id);
         }
+
         let record = &mut self.supply.slot_mut(id).sent;
-        (record.first_byte_ns, record.last_byte_ns) = (first_byte, now);
-        (record.status, record.retry_after) = (message.status, message.retry_after);
+        record.first_byte_ns = first_byte;
+        record.last_byte_ns = now;
+        record.status = message.status;
+        record.retry_after = message.retry_after;
         record.events = message.events;
         record.id = self
             .options
             .ticket
             .and_then(|ticket| ticket(message.status, &bytes[message.body..message.end]));
+
         let policy = &self.options.retry;
-        let comes_back = match record.status {
+        let should_retry = match record.status {
             429 => policy.busy,
             503 => policy.busy || policy.unavailable,
             _ => false,
         };
-        if comes_back {
+        if should_retry {
             let wait = u64::from(record.retry_after.unwrap_or(0)) * 1_000_000_000;
             // After a 503 the server may still have accepted the request.
-            let taken = record.status == 503;
+            let may_be_accepted = record.status == 503;
             if let Some(at) = self.next_attempt(id, now.saturating_add(wait)) {
-                self.supply.slot_mut(id).exposed |= taken;
+                self.supply.slot_mut(id).exposed |= may_be_accepted;
                 return self.retries.push(at, id);
             }
         }
+
         let slot = self.supply.slot_mut(id);
         if slot.exposed && matches!(slot.sent.status, 408 | 429) {
             // The status applies only to this attempt; an earlier one without a response may have been accepted.
@@ -58,10 +64,11 @@ impl Sender<'_> {
 
     /// Prepares the next request if `message` is a redirect to follow.
     fn follow_redirect(&mut self, id: u32, message: &Message, bytes: &[u8]) -> Option<()> {
-        let times = self.redirects.get(&id).map_or(0, |(_, times)| *times);
-        if times >= self.options.redirects || !matches!(message.status, 301 | 302 | 303 | 307 | 308) {
+        let hops = self.redirects.get(&id).map_or(0, |(_, hops)| *hops);
+        if hops >= self.options.redirects || !matches!(message.status, 301 | 302 | 303 | 307 | 308) {
             return None;
         }
+
         let response = Response::new(bytes, message);
         let (_, location) = response
             .headers()
@@ -77,11 +84,13 @@ impl Sender<'_> {
         if let (Supply::Scripted(scripted), Some(request)) = (&mut self.supply, request) {
             scripted.script.on_redirect(id, &request, &response, &mut next);
         }
-        self.redirects.insert(id, (next, times + 1));
+
+        self.redirects.insert(id, (next, hops + 1));
         // A redirect shows that the server has processed the original request.
         let slot = self.supply.slot_mut(id);
-        (slot.exposed, slot.continues) = (true, true);
-        slot.sent.redirects = times + 1;
+        slot.exposed = true;
+        slot.continues = true;
+        slot.sent.redirects = hops + 1;
         Some(())
     }
 
@@ -122,7 +131,8 @@ impl Sender<'_> {
     /// Resolves `id` without a response.
     pub(super) fn give_up(&mut self, id: u32, failure: Failure, now: u64) {
         let slot = self.supply.slot_mut(id);
-        let (exposed, record) = (slot.exposed, &mut slot.sent);
+        let exposed = slot.exposed;
+        let record = &mut slot.sent;
         record.status = 0;
         record.last_byte_ns = now;
         record.failure = Some(failure);

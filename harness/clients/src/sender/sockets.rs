@@ -92,8 +92,10 @@ impl Sender<'_> {
     /// Starts the codec of a new connection, and sends the request that it was opened for.
     fn on_established(&mut self, slot: u32) {
         let now = self.clock.now();
-        let (server, origin) = (self.pool.connected(slot, now), self.pool.origin(slot));
-        let (connection, options) = (&mut self.pool.slots[slot as usize], self.options);
+        let server = self.pool.connected(slot, now);
+        let origin = self.pool.origin(slot);
+        let connection = &mut self.pool.slots[slot as usize];
+        let options = self.options;
         connection.codec = Some(options.server(origin).open_codec(
             server,
             options.response_limit,
@@ -157,6 +159,7 @@ impl Sender<'_> {
                 }
             }
         }
+
         if self.unflushed != Some(slot) {
             self.flush_held();
             self.unflushed = Some(slot);
@@ -238,8 +241,11 @@ impl Sender<'_> {
             }
         };
         connection.is_draining |= is_ending || connection.tls_closed;
+
         let mut result = Ok(());
-        if let (Some(codec), false) = (&mut connection.codec, input.is_empty()) {
+        if let Some(codec) = &mut connection.codec
+            && !input.is_empty()
+        {
             connection.last_read = now;
             self.decoded.now = now;
             result = codec.decode(input, &mut self.decoded, &mut connection.out);
@@ -248,11 +254,13 @@ impl Sender<'_> {
                 self.last_refused = now;
             }
         }
+
         self.on_decoded(slot, now);
         if let Err(reason) = result {
             let failure = self.reject(reason);
             return self.disconnect(slot, false, failure);
         }
+
         // A lost connection is reported by an epoll event.
         let _ = self.pool.slots[slot as usize].flush();
         self.pool.update(slot, now);
@@ -272,11 +280,13 @@ impl Sender<'_> {
                 connection.in_flight[index].heard = now;
                 continue;
             }
+
             connection.in_flight.remove(index);
             // The server may have responded before it had all of the request.
             let is_cut = connection.is_blocked && !connection.cancel(id);
             let is_last = matches!(event, Event::Response(message) if !message.keep_alive);
             connection.is_draining |= is_old || is_cut || is_last;
+
             let failure = match event {
                 Event::Invalid(reason) => self.reject(reason),
                 _ => Failure::Reset,
@@ -291,6 +301,7 @@ impl Sender<'_> {
                 }
             }
         }
+
         decoded.clear();
         self.decoded = decoded;
     }
