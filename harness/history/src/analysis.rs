@@ -96,6 +96,7 @@ impl Analysis {
             ..Self::default()
         };
         analysis.users = users::Users::new(trial.directory(), &analysis.classes.contract);
+
         let tail = read_history(&trial.history_path(), plugins, |line| {
             analysis.add(line);
             each(line);
@@ -103,6 +104,7 @@ impl Analysis {
         analysis.torn = tail != Tail::Clean;
         analysis.rows.close_chunk();
         analysis.users.rows.close_chunk();
+
         analysis.samples = trial.series()?.0;
         for plugin in plugins {
             analysis.plugins.push(plugin.measure(trial, threads)?);
@@ -191,7 +193,8 @@ impl Analysis {
     /// Visits each request that was due in `spans`, or whose successful response arrived in them while the load ran, with these two
     /// facts.
     fn scan_with_arrivals(&self, spans: &[Window], mut each: impl FnMut(&Row, bool, bool)) {
-        let (spans, load) = (window::merged(spans.iter().copied()), self.load());
+        let spans = window::merged(spans.iter().copied());
+        let load = self.load();
         let is_inside = |at| {
             let next = spans.partition_point(|span| span.to <= at);
             spans.get(next).is_some_and(|span| span.contains(at))
@@ -285,9 +288,11 @@ impl Analysis {
             ..WindowSummary::default()
         };
         let selected = self.classes.select(selection);
-        let (mut requests, mut tagged) = (vec![0; selected.len()], Vec::new());
+        let mut requests = vec![0; selected.len()];
+        let mut tagged = Vec::new();
         let mut times: [Histogram<u64>; 4] = std::array::from_fn(|_| histogram());
         let mut completed = 0;
+
         self.scan_with_arrivals(&spans, |row, is_due, has_arrived| {
             completed += u64::from(has_arrived && selected[row.class as usize] == Some(true));
             let Some(has_status) = selected[row.class as usize].filter(|_| is_due) else {
@@ -298,21 +303,22 @@ impl Analysis {
                 window.counts.sent += u64::from(row.lag().is_some());
                 return;
             }
+
             requests[row.class as usize] += 1;
-            tagged.extend((row.tag != 0).then_some(*row));
+            if row.tag != 0 {
+                tagged.push(*row);
+            }
             window.counts.add(row);
             let service = row
                 .latency()
                 .zip(row.lag())
                 .map(|(latency, lag)| latency.saturating_sub(lag));
-            for (histogram, nanos) in
-                times
-                    .iter_mut()
-                    .zip([row.latency(), service, row.lag(), row.first_byte()])
-            {
+            let durations = [row.latency(), service, row.lag(), row.first_byte()];
+            for (histogram, nanos) in times.iter_mut().zip(durations) {
                 record(histogram, nanos);
             }
         });
+
         [window.latency, window.service, window.lag, window.first_byte] = times.each_ref().map(Quantiles::of);
         window.too_few = window.latency.too_few();
         window.counts.completed = Some(completed);
@@ -426,7 +432,8 @@ impl Analysis {
     }
 
     fn times(&self, selection: &Selection, spans: &[Window], of: fn(&Row) -> Option<u64>) -> Histogram<u64> {
-        let (selected, mut times) = (self.classes.select(selection), histogram());
+        let selected = self.classes.select(selection);
+        let mut times = histogram();
         self.rows.scan(spans, |row| {
             record(
                 &mut times,
@@ -438,7 +445,8 @@ impl Analysis {
 
     /// Every second from 0 to the last request or response.
     fn seconds(&self) -> Vec<Second> {
-        let (mut seconds, mut latency) = (Vec::new(), histogram());
+        let mut seconds = Vec::new();
+        let mut latency = histogram();
         self.rows.by_second(|second, rows| {
             latency.reset();
             for row in rows {
@@ -472,7 +480,8 @@ impl Analysis {
             window.to = window.to.max(self.rows.last_due.saturating_add(1));
         }
         if self.is_synchronous {
-            let (from, mut recent) = (window.from.saturating_sub(SECOND), Vec::new());
+            let from = window.from.saturating_sub(SECOND);
+            let mut recent = Vec::new();
             self.rows.scan(
                 &[Window {
                     from,

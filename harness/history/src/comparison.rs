@@ -109,6 +109,7 @@ impl ComparisonWriter {
         for arm in start.arms {
             check_name(&arm.folder)?;
         }
+
         let (directory, stamp) = below(root, start.name)?;
         let record = ComparisonRecord {
             schema_version: SCHEMA_VERSION,
@@ -126,6 +127,7 @@ impl ComparisonWriter {
             writer: this_process(),
         };
         let writer = Self { directory, record };
+
         write_json(&writer.directory, RECORD, &writer.record)?;
         write_bytes(&writer.directory, "experiment.toml", start.experiment)?;
         let all = root.join(COMPARISONS);

@@ -111,7 +111,8 @@ fn value(text: &str, name: &str) -> Option<String> {
 fn cpu_model(text: &str) -> Option<String> {
     let named = ["model name", "uarch", "cpu", "cpu model"];
     named.iter().find_map(|name| value(text, name)).or_else(|| {
-        let (maker, part) = (value(text, "CPU implementer")?, value(text, "CPU part")?);
+        let maker = value(text, "CPU implementer")?;
+        let part = value(text, "CPU part")?;
         Some(format!("ARM, implementer {maker}, part {part}"))
     })
 }

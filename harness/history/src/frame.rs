@@ -134,7 +134,8 @@ impl FrameWriter {
     /// # Errors
     /// If the file cannot be written; what it holds stays readable.
     pub fn flush(&mut self) -> Result<()> {
-        (self.opened, self.count) = (None, 0);
+        self.opened = None;
+        self.count = 0;
         if self.lines.is_empty() {
             return Ok(());
         }
@@ -386,28 +387,30 @@ pub fn fold_frames<State: Send>(
         }
         Ok(state)
     };
+
     let results: Vec<_> = std::thread::scope(|scope| {
         let handles: Vec<_> = (0..threads.max(1)).map(|_| scope.spawn(work)).collect();
         handles.into_iter().map(|handle| handle.join()).collect()
     });
+
     let mut states = Vec::new();
-    let mut first: Option<(u64, HistoryError)> = None;
+    let mut first_error: Option<(u64, HistoryError)> = None;
     for result in results {
         match result {
             Ok(Ok(state)) => states.push(state),
-            Ok(Err(error)) if first.as_ref().is_none_or(|known| error.0 < known.0) => first = Some(error),
+            Ok(Err(error)) if first_error.as_ref().is_none_or(|known| error.0 < known.0) => {
+                first_error = Some(error)
+            }
             Ok(Err(_)) => {}
             Err(panic) => std::panic::resume_unwind(panic),
         }
     }
-    match first {
-        Some((_, error)) => Err(error),
-        None => Ok((
-            states,
-            reader
-                .into_inner()
-                .unwrap_or_else(std::sync::PoisonError::into_inner)
-                .tail(),
-        )),
+    if let Some((_, error)) = first_error {
+        return Err(error);
     }
+
+    let reader = reader
+        .into_inner()
+        .unwrap_or_else(std::sync::PoisonError::into_inner);
+    Ok((states, reader.tail()))
 }

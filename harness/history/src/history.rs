@@ -51,7 +51,8 @@ enum Tagged {
 /// # Errors
 /// If the file cannot be read, is damaged, or has a kind of line that none of `plugins` knows.
 pub fn read_history(path: &Path, plugins: &[&dyn Plugin], mut each: impl FnMut(Line<'_>)) -> Result<Tail> {
-    let (mut frames, mut decoder) = (FrameReader::open(path)?, FrameDecoder::new()?);
+    let mut frames = FrameReader::open(path)?;
+    let mut decoder = FrameDecoder::new()?;
     let mut plain = PlainReader::default();
     while let Some(frame) = frames.next_frame()? {
         for text in split_lines(decoder.text(&frame, path)?) {
@@ -59,6 +60,7 @@ pub fn read_history(path: &Path, plugins: &[&dyn Plugin], mut each: impl FnMut(L
                 each(Line::Request(record));
                 continue;
             }
+
             let kind = text.split(|byte| *byte == b'"').nth(1).unwrap_or_default();
             let kind = std::str::from_utf8(kind).unwrap_or_default();
             if matches!(kind, "asked" | "kept" | "") {
@@ -68,6 +70,7 @@ pub fn read_history(path: &Path, plugins: &[&dyn Plugin], mut each: impl FnMut(L
                 }
                 continue;
             }
+
             let owner = plugins.iter().find(|plugin| plugin.line_kinds().contains(&kind));
             let owner = owner.ok_or_else(|| HistoryError::UnknownLine {
                 path: path.to_owned(),

@@ -96,7 +96,8 @@ pub struct Op {
 impl Op {
     /// An operation that is not a read or write of a key.
     pub fn new(id: u64, load: u16, function: impl Into<String>, intended: u64) -> Self {
-        let (function, register) = (function.into(), None);
+        let function = function.into();
+        let register = None;
         Self {
             id,
             load,

@@ -142,6 +142,7 @@ pub(crate) fn resolve(root: &Path, wanted: &str) -> Result<Option<PathBuf>> {
     if check_name(wanted).is_ok() && root.join(wanted).is_dir() {
         return follow_latest(&root.join(wanted));
     }
+
     match wanted.split_once('/') {
         Some((name, "latest")) if check_name(name).is_ok() => follow_latest(&root.join(name)),
         Some((name, stamp)) if check_name(name).is_ok() && is_stamp(stamp) && root.join(wanted).is_dir() => {

@@ -139,6 +139,7 @@ impl RunWriter {
         refuse_link(&parent)?;
         std::fs::create_dir_all(parent.join("")).map_err(HistoryError::io("create", &parent))?;
         let (directory, stamp) = fresh_directory(&parent)?;
+
         let record = RunRecord {
             schema_version: SCHEMA_VERSION,
             name: name.into(),
@@ -160,6 +161,7 @@ impl RunWriter {
             environment,
             plugins: Vec::new(),
         };
+
         let dir = &writer.directory;
         write_json(dir, "run.json", &writer.record)?;
         write_bytes(dir, "experiment.toml", start.experiment)?;

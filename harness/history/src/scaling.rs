@@ -80,7 +80,9 @@ impl Scaling {
 
 /// The times at which a series changed direction.
 pub fn reversals(series: impl Iterator<Item = (u64, f64)>) -> Vec<u64> {
-    let (mut times, mut last, mut grew) = (Vec::new(), None, None);
+    let mut times = Vec::new();
+    let mut last = None;
+    let mut grew = None;
     for (at, value) in series {
         let Some(before) = last.replace(value).filter(|before| *before != value) else {
             continue;

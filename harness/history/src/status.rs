@@ -125,7 +125,8 @@ impl Status {
 
     /// The status of commands; a long `name` is cut off.
     pub const fn named(name: &str, meaning: Meaning) -> Self {
-        let (mut bytes, mut length) = ([0; 32], 0_u8);
+        let mut bytes = [0; 32];
+        let mut length = 0_u8;
         while (length as usize) < name.len() && (length as usize) < bytes.len() {
             bytes[length as usize] = name.as_bytes()[length as usize];
             length += 1;

@@ -221,7 +221,8 @@ impl TrialReader {
 
     /// The samples.
     pub fn series(&self) -> Result<(Vec<Sample>, Tail)> {
-        let (path, mut samples) = (self.directory.join(SERIES), Vec::<Sample>::new());
+        let path = self.directory.join(SERIES);
+        let mut samples = Vec::<Sample>::new();
         if !path.exists() {
             return Ok((samples, Tail::Clean));
         }

@@ -54,6 +54,7 @@ pub(crate) fn summarize(directory: &Path) -> Result<Vec<ProgramUsage>> {
                 (sample.at, 0),
             ));
         }
+
         let (usage, initial, since) = &mut all[index];
         // The time of a process that has exited is missing until it is reaped.
         usage.cpu_time = usage.cpu_time.max(sample.cpu.saturating_sub(*initial));
@@ -67,6 +68,7 @@ pub(crate) fn summarize(directory: &Path) -> Result<Vec<ProgramUsage>> {
         }
         usage.rss[second] = usage.rss[second].max(sample.rss);
     };
+
     if directory.join(FILE).exists() {
         for_each_line(&directory.join(FILE), add)?;
     }

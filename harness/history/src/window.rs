@@ -118,6 +118,7 @@ pub(crate) fn named(
         }
     }
     impacts.sort_by_key(|(name, window)| (*window, *name));
+
     let cut = |from: u64, to: u64| {
         Window {
             from,
@@ -125,8 +126,12 @@ pub(crate) fn named(
         }
         .intersect(measure)
     };
-    let first = impacts.iter().map(|(_, w)| w.from).min().unwrap_or(u64::MAX);
-    let last = impacts.iter().map(|(_, w)| w.to).max();
+    let first = impacts
+        .iter()
+        .map(|(_, impact)| impact.from)
+        .min()
+        .unwrap_or(u64::MAX);
+    let last = impacts.iter().map(|(_, impact)| impact.to).max();
     let during = merged(impacts.iter().map(|(_, window)| *window));
     let mut windows = vec![
         ("always".to_owned(), vec![measure]),
@@ -134,23 +139,24 @@ pub(crate) fn named(
         ("before".to_owned(), vec![cut(0, first)]),
         (
             "during".to_owned(),
-            during.iter().map(|w| w.intersect(measure)).collect(),
+            during.iter().map(|impact| impact.intersect(measure)).collect(),
         ),
         (
             "after".to_owned(),
             last.map(|last| cut(last, u64::MAX)).into_iter().collect(),
         ),
     ];
+
     for (name, window) in &impacts {
         let previous = impacts
             .iter()
-            .map(|(_, w)| w.to)
+            .map(|(_, impact)| impact.to)
             .filter(|to| *to <= window.from)
             .max()
             .unwrap_or(0);
         let next = impacts
             .iter()
-            .map(|(_, w)| w.from)
+            .map(|(_, impact)| impact.from)
             .filter(|from| *from >= window.to)
             .min()
             .unwrap_or(u64::MAX);

@@ -6,7 +6,8 @@ use crate::window::Window;
 /// Upper bounds of the buckets in nanoseconds, in steps of 1, 2 and 5 from 100 us to 50 s; the last has none.
 const BOUNDS: [u64; 18] = {
     let mut bounds = [0; 18];
-    let (mut place, mut unit) = (0, 100_000);
+    let mut place = 0;
+    let mut unit = 100_000;
     while place < bounds.len() {
         bounds[place] = unit;
         bounds[place + 1] = 2 * unit;
@@ -52,7 +53,8 @@ impl Distribution {
 impl Analysis {
     /// Latency of the answered and lag of the sent requests that were due in `spans`.
     pub fn distributions(&self, spans: &[Window]) -> [Distribution; 2] {
-        let (mut latency, mut lag) = (Distribution::empty(), Distribution::empty());
+        let mut latency = Distribution::empty();
+        let mut lag = Distribution::empty();
         self.rows.scan(spans, |row| {
             latency.extend(row.latency());
             lag.extend(row.lag());

@@ -75,7 +75,8 @@ impl Analysis {
 
     /// `role` are the periods of one role, in order.
     fn failover(&self, fault: &FaultRecord, role: &[RolePeriod], selection: &Selection) -> Option<Failover> {
-        let (from, impact) = (fault.effective.as_ref()?.at, window::of_fault(fault));
+        let from = fault.effective.as_ref()?.at;
+        let impact = window::of_fault(fault);
         let (before, after) = role.split_at(role.partition_point(|period| period.seen.at <= from));
         let leaders = &before
             .iter()
@@ -85,6 +86,7 @@ impl Analysis {
         let victim = leaders
             .iter()
             .find(|leader| fault.scope.victims.iter().any(|victim| victim.node == **leader));
+
         // A change of leader after another fault has begun belongs to that one, unless this one still holds the leader down.
         let (own_until, quiet) = if victim.is_some() {
             (impact.to, QUIET)
@@ -98,6 +100,7 @@ impl Analysis {
         let until = begins
             .filter(|at| *at >= own_until)
             .fold(impact.to.saturating_add(quiet), u64::min);
+
         let elected = after
             .iter()
             .take_while(|period| period.seen.at < until)
@@ -110,6 +113,7 @@ impl Analysis {
         let old_leader = victim
             .filter(|_| !fault.is_step())
             .or(elected.and(leaders.first()))?;
+
         // An isolated leader may go on acknowledging writes, which says nothing about its successor.
         let classes = self
             .classes
@@ -118,7 +122,7 @@ impl Analysis {
             .zip(self.classes.writes())
             .zip(self.classes.select(selection));
         // Nor do the writes of other shards.
-        let own = role[0]
+        let shard_leader = role[0]
             .seen
             .shard()
             .map(|_| elected.map_or(old_leader, |(node, _)| node));
@@ -126,10 +130,11 @@ impl Analysis {
             .map(|((class, is_write), selected)| {
                 is_write
                     && selected == Some(true)
-                    && own.is_none_or(|own| self.classes.node(class) == Some(own))
+                    && shard_leader.is_none_or(|shard_leader| self.classes.node(class) == Some(shard_leader))
                     && (elected.is_none() || self.classes.node(class) != Some(old_leader))
             })
             .collect();
+
         let span = Window {
             from,
             to: elected.map_or(impact.to, |(_, at)| at),

@@ -27,7 +27,8 @@ impl Analysis {
             self.divide(|class| Some((class.load, classes.load(class)?.to_owned(), ""))),
             self.divide(|class| Some((class.node, classes.node(class)?.to_owned(), ""))),
             self.divide(|class| {
-                let (load, request) = (classes.load(class)?, classes.request(class));
+                let load = classes.load(class)?;
+                let request = classes.request(class);
                 Some(match classes.step(class) {
                     Some(step) => {
                         // Steps of one name count together.
@@ -41,6 +42,7 @@ impl Analysis {
                 })
             }),
         ];
+
         let mut requests = vec![0; classes.all.len()];
         self.scan_with_arrivals(&window.spans, |row, is_due, has_arrived| {
             requests[row.class as usize] += u64::from(is_due);
@@ -56,48 +58,33 @@ impl Analysis {
                 }
             }
         });
+
         let errors = self.add_series(&mut divisions[..2]);
         let [loads, nodes, mut endpoints]: [Vec<Group>; 3] =
             divisions.map(|Division { of_class, groups }| {
                 let finish = |(index, (mut group, latency)): (usize, (Group, Histogram<u64>))| {
-                    let mut own = WindowSummary {
+                    let mut summary = WindowSummary {
                         counts: std::mem::take(&mut group.counts),
                         ..WindowSummary::default()
                     };
                     let counts = of_class.iter().zip(&requests);
                     classes.count(
                         counts.map(|(owner, count)| u64::from(*owner == Some(index)) * count),
-                        &mut own,
+                        &mut summary,
                     );
                     Group {
-                        rate: own.counts.sent as f64 * 1e9 / window.length.max(1) as f64,
-                        counts: own.counts,
+                        rate: summary.counts.sent as f64 * 1e9 / window.length.max(1) as f64,
+                        counts: summary.counts,
                         latency: Quantiles::of(&latency),
-                        statuses: own.statuses,
-                        failures: own.failures,
+                        statuses: summary.statuses,
+                        failures: summary.failures,
                         ..group
                     }
                 };
                 groups.into_iter().enumerate().map(finish).collect()
             });
-        // A step that was never reached is listed too.
-        for load in &classes.contract.loads {
-            let prefix = format!("{}.", load.name);
-            for name in load.steps.iter().map(|step| format!("{prefix}{step}")) {
-                if endpoints.iter().all(|group| group.name != name) {
-                    let last = endpoints
-                        .iter()
-                        .rposition(|group| group.name.starts_with(&prefix));
-                    endpoints.insert(
-                        last.map_or(endpoints.len(), |last| last + 1),
-                        Group {
-                            name,
-                            ..Group::default()
-                        },
-                    );
-                }
-            }
-        }
+        self.add_unreached_steps(&mut endpoints);
+
         let (users, metrics) = self.summarize_users(&window.spans, &loads);
         Some(Breakdown {
             users,
@@ -110,6 +97,26 @@ impl Analysis {
             nodes,
             errors,
         })
+    }
+
+    /// Adds an empty group for each step that was never reached, after the other steps of its load.
+    fn add_unreached_steps(&self, endpoints: &mut Vec<Group>) {
+        for load in &self.classes.contract.loads {
+            let prefix = format!("{}.", load.name);
+            for name in load.steps.iter().map(|step| format!("{prefix}{step}")) {
+                if endpoints.iter().all(|group| group.name != name) {
+                    let last = endpoints
+                        .iter()
+                        .rposition(|group| group.name.starts_with(&prefix));
+                    let index = last.map_or(endpoints.len(), |last| last + 1);
+                    let group = Group {
+                        name,
+                        ..Group::default()
+                    };
+                    endpoints.insert(index, group);
+                }
+            }
+        }
     }
 
     /// `function` of the latency of the selected requests that were due in each second, in nanoseconds; 0 without a success.
@@ -176,8 +183,10 @@ impl Analysis {
         if errors.is_empty() && divisions.is_empty() {
             return errors;
         }
+
         for (group, _) in divisions.iter_mut().flat_map(|division| &mut division.groups) {
-            (group.errors_per_second, group.p95_per_second) = (zeros.clone(), zeros.clone());
+            group.errors_per_second.clone_from(&zeros);
+            group.p95_per_second.clone_from(&zeros);
         }
         self.rows.by_second(|second, rows| {
             let second = second.min(LAST_SECOND) as usize;

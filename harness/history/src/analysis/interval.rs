@@ -41,6 +41,7 @@ impl Analysis {
             .with_max_value_divisor(1e6)
             .begin_log_with(&mut bytes, &mut serializer)
             .map_err(|error| failed(error.to_string()))?;
+
         let mut values = histogram();
         let mut written = Ok(());
         self.rows.by_second(|second, rows| {
@@ -53,13 +54,16 @@ impl Analysis {
                     log.write_histogram(&values, Duration::from_secs(second), Duration::from_secs(1), None);
             }
         });
+
         for fault in &self.faults {
-            let (window, tag) = (self.impact(fault), format!("during:{}", fault.name));
+            let window = self.impact(fault);
+            let tag = format!("during:{}", fault.name);
             let [start, length] = [window.from, window.length()].map(Duration::from_nanos);
             values.reset();
             self.rows.scan(&[window], |row| record(&mut values, time(row)));
             written = written.and_then(|()| log.write_histogram(&values, start, length, Tag::new(&tag)));
         }
+
         written.map_err(|error| failed(format!("{error:?}")))?;
         drop(log);
         Ok(bytes)

@@ -16,6 +16,7 @@ impl Analysis {
         if self.faults.is_empty() {
             return Vec::new();
         }
+
         let spans: Vec<Window> = self.faults.iter().map(window::of_fault).collect();
         let selected = self.classes.select(selection).into_iter();
         let selected: Vec<bool> = selected.map(|selected| selected == Some(true)).collect();
@@ -31,6 +32,7 @@ impl Analysis {
             });
             arrivals.insert(0, first);
         }
+
         let final_gap = arrivals
             .last()
             .map_or(0, |last| self.rows.last_due.saturating_sub(*last));
@@ -64,7 +66,8 @@ impl Analysis {
         let (Source::Faults(of), false) = (metric.source(), function == Function::Count) else {
             return None;
         };
-        let (selected, mut last_success) = (self.classes.select(selection), 0);
+        let selected = self.classes.select(selection);
+        let mut last_success = 0;
         self.rows.scan(&[Window::ALWAYS], |row| {
             if selected[row.class as usize] == Some(true) {
                 last_success = last_success.max(row.arrival().unwrap_or(0));
@@ -99,6 +102,7 @@ impl Analysis {
         if !self.classes.contract.has_coverage || faults().next().is_none() {
             return Vec::new();
         }
+
         let due = summary.window("during").map_or(0, |during| during.counts.offered);
         let outages = faults().filter(|fault| !fault.had_no_outage());
         let mut coverage = vec![
@@ -116,13 +120,16 @@ impl Analysis {
                 "lengthen the measure phase, or find out why the service is still down",
             ));
         }
+
         let failovers = summary
             .cluster
             .as_ref()
             .map_or(&[][..], |cluster| &cluster.failovers);
         if !failovers.is_empty() {
-            let elected = failovers.iter().filter(|one| one.new_leader.is_some());
-            let written = failovers.iter().filter(|one| one.time_to_first_write.is_some());
+            let elected = failovers.iter().filter(|failover| failover.new_leader.is_some());
+            let written = failovers
+                .iter()
+                .filter(|failover| failover.time_to_first_write.is_some());
             coverage.extend([
                 Coverage::optional("new leaders", elected.count() as u64),
                 Coverage::optional("failovers followed by a write", written.count() as u64),

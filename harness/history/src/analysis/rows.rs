@@ -48,7 +48,8 @@ impl Rows {
     }
 
     pub(super) fn push(&mut self, row: Row) {
-        (self.count, self.last_due) = (self.count + 1, self.last_due.max(row.intended));
+        self.count += 1;
+        self.last_due = self.last_due.max(row.intended);
         // Requests complete almost in the order in which they were due. If this keeps the rows sorted, sorting is one pass.
         let later = self
             .open
@@ -68,7 +69,9 @@ impl Rows {
         let Some((first, last)) = self.open.first().zip(self.open.last()) else {
             return;
         };
-        let (first, last, is_full) = (first.intended, last.intended, self.open.len() == CHUNK);
+        let first = first.intended;
+        let last = last.intended;
+        let is_full = self.open.len() == CHUNK;
         if is_full && !self.is_in_memory && self.spill().is_err() {
             self.move_to_memory();
         }
@@ -100,7 +103,8 @@ impl Rows {
             self.load(index, &mut Vec::new(), &mut rows);
             self.chunks[index].rows = rows;
         }
-        (self.file, self.is_in_memory) = (None, true);
+        self.file = None;
+        self.is_in_memory = true;
     }
 
     /// Appends the rows of a chunk to `rows`.
@@ -134,7 +138,9 @@ impl Rows {
 
     /// Visits each row that was due in `spans` once, in no particular order.
     pub(super) fn scan(&self, spans: &[Window], mut each: impl FnMut(&Row)) {
-        let (spans, mut buffer, mut rows) = (merged(spans.iter().copied()), Vec::new(), Vec::new());
+        let spans = merged(spans.iter().copied());
+        let mut buffer = Vec::new();
+        let mut rows = Vec::new();
         for (index, chunk) in self.chunks.iter().enumerate() {
             if spans
                 .iter()
@@ -154,7 +160,8 @@ impl Rows {
     pub(super) fn by_second(&self, mut each: impl FnMut(u64, &[Row])) {
         let mut order: Vec<usize> = (0..self.chunks.len()).collect();
         order.sort_by_key(|index| self.chunks[*index].first);
-        let (mut buffer, mut rows) = (Vec::new(), Vec::new());
+        let mut buffer = Vec::new();
+        let mut rows = Vec::new();
         let mut pending = std::collections::BTreeMap::<u64, Vec<Row>>::new();
         for (place, index) in order.iter().enumerate() {
             rows.clear();
@@ -176,7 +183,9 @@ impl Rows {
 
     /// Leaves out the requests that a stop cut off, and those that were due after the last one that was sent.
     pub(super) fn cut_at_stop(&mut self) {
-        let (mut cut, mut count, mut last_due) = (0, 0, 0);
+        let mut cut = 0;
+        let mut count = 0;
+        let mut last_due = 0;
         self.scan(&[Window::ALWAYS], |row| {
             if row.end != End::Dropped {
                 cut = cut.max(row.intended + 1);
@@ -184,9 +193,11 @@ impl Rows {
         });
         self.cut = Some(cut);
         self.scan(&[Window::ALWAYS], |row| {
-            (count, last_due) = (count + 1, last_due.max(row.intended));
+            count += 1;
+            last_due = last_due.max(row.intended);
         });
-        (self.count, self.last_due) = (count, last_due);
+        self.count = count;
+        self.last_due = last_due;
     }
 }
 

@@ -39,7 +39,8 @@ struct Activity {
 
 impl Activity {
     fn add(&mut self, user: u32, span: Window) {
-        let (user, last) = ((user as usize).min(MAX_USER), (span.to / SECOND).min(LAST_SECOND));
+        let user = (user as usize).min(MAX_USER);
+        let last = (span.to / SECOND).min(LAST_SECOND);
         self.took_part.resize(self.took_part.len().max(user + 1), false);
         self.took_part[user] = true;
         self.busy.resize(self.busy.len().max(last as usize + 1), 0);
@@ -131,7 +132,8 @@ impl Analysis {
             _ if let Some((name, _)) = metric.as_custom() => self.users.tag(name)?,
             _ => ITERATION,
         };
-        let (selected, mut values) = (self.classes.select(selection), Values::default());
+        let selected = self.classes.select(selection);
+        let mut values = Values::default();
         let is_count = metric == Metric::Iterations;
         self.users.rows.scan(spans, |row| {
             if row.tag == tag
@@ -163,6 +165,7 @@ impl Analysis {
                 _ => load.interrupted += 1,
             }
         });
+
         let seconds = (self.rows.last_due / SECOND) as usize + 1;
         let loads = loads
             .into_iter()
@@ -186,7 +189,7 @@ impl Analysis {
             }
             Some(UserSummary {
                 load,
-                users: activity.took_part.iter().filter(|is_so| **is_so).count() as u64,
+                users: activity.took_part.iter().filter(|took_part| **took_part).count() as u64,
                 active_per_second: activity
                     .busy
                     .iter()
@@ -198,6 +201,7 @@ impl Analysis {
                 ..summary
             })
         });
+
         let functions = [
             Function::Sum,
             Function::Min,

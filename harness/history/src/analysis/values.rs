@@ -43,7 +43,8 @@ impl Values {
             Function::Min => self.min?,
             Function::Max => self.buckets.values().next_back()?.1,
             _ => {
-                let (rank, mut seen) = ((function.share()? * count).ceil() as u64, 0);
+                let rank = (function.share()? * count).ceil() as u64;
+                let mut seen = 0;
                 let found = self.buckets.values().find(|(count, _)| {
                     seen += count;
                     seen >= rank

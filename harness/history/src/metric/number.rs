@@ -39,7 +39,8 @@ impl Summary {
 
     /// Like [`Summary::decided`], for one load or step.
     pub fn decided_of(&self, load: &str, function: Function, metric: Metric) -> Option<f64> {
-        let (breakdown, always) = (self.breakdown.as_ref()?, self.window("")?);
+        let breakdown = self.breakdown.as_ref()?;
+        let always = self.window("")?;
         let group = breakdown
             .loads
             .iter()

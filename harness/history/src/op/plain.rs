@@ -81,6 +81,7 @@ impl RequestRecord {
             line.extend_from_slice(before);
             line.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
         }
+
         let Self { op, done } = self;
         field(line, br#"{"asked":{"n":"#, op.id);
         field(line, br#","load":"#, op.load.into());
@@ -100,6 +101,7 @@ impl RequestRecord {
             done.timing.first_byte.unwrap_or_default(),
         );
         field(line, br#","done":"#, done.timing.done.unwrap_or_default());
+
         match done.status {
             Some(Status::Http(status)) => field(line, br#","fate":"ok","status":"#, status.into()),
             Some(Status::Grpc(_)) => line.extend_from_slice(CALL_OK),
@@ -112,6 +114,7 @@ impl RequestRecord {
         if done.bytes_received > 0 {
             field(line, br#","rx":"#, done.bytes_received.into());
         }
+
         if let Some(iteration) = &done.iteration {
             field(line, br#","iteration":{"user":"#, iteration.user.into());
             field(line, br#","began":"#, iteration.began);
@@ -141,11 +144,13 @@ impl Default for PlainReader {
 impl PlainReader {
     /// The request on `line`; none if that is not exactly what [`RequestRecord::write_plain`] writes.
     pub(crate) fn read(&mut self, mut line: &[u8]) -> Option<&RequestRecord> {
-        let (RequestRecord { op, done }, rest) = (&mut self.0, &mut line);
+        let RequestRecord { op, done } = &mut self.0;
+        let rest = &mut line;
         op.id = field(rest, br#"{"asked":{"n":"#)?;
         op.load = field(rest, br#","load":"#)?.try_into().ok()?;
         op.step = optional(rest, br#","step":"#);
         op.node = optional(rest, br#","node":"#);
+
         *rest = rest.strip_prefix(br#","request":""#)?;
         // Most lines repeat the function of the one before, which needs no second validation.
         let same = rest.strip_prefix(op.function.as_bytes());
@@ -156,6 +161,7 @@ impl PlainReader {
                 .clone_into(&mut op.function);
         }
         *rest = &rest[op.function.len()..];
+
         op.intended = field(rest, br#"","intended":"#)?;
         done.timing.sent = Some(field(rest, br#","sent":"#)?);
         done.timing.first_byte = Some(field(rest, br#","first_byte":"#)?);
@@ -164,6 +170,7 @@ impl PlainReader {
         done.attempts = field(rest, br#","attempts":"#)?.try_into().ok()?;
         done.bytes_sent = optional(rest, br#","tx":"#).unwrap_or(0);
         done.bytes_received = optional(rest, br#","rx":"#).unwrap_or(0);
+
         done.iteration = None;
         if let Some(user) = optional(rest, br#","iteration":{"user":"#) {
             done.iteration = Some(Iteration {
@@ -206,7 +213,8 @@ fn field<const N: usize>(rest: &mut &[u8], before: &[u8; N]) -> Option<u64> {
     if found != before {
         return None;
     }
-    let (mut number, mut length) = (0_u64, 0);
+    let mut number = 0_u64;
+    let mut length = 0;
     while let Some(digit) = digits.get(length).filter(|byte| byte.is_ascii_digit()) {
         number = number.wrapping_mul(10).wrapping_add(u64::from(digit - b'0'));
         length += 1;

@@ -183,6 +183,7 @@ impl Serialize for RequestRecord {
             (Some(RegisterOp::Read { key }), Some(Observed::Absent)) => Some((key, None, false)),
             (Some(RegisterOp::Read { .. }), None) | (None, _) => None,
         };
+
         let stored = Stored {
             n: op.id,
             load: op.load,
@@ -246,10 +247,12 @@ impl<'de> Deserialize<'de> for RequestRecord {
             stored.unconfirmed || (stored.fate == Outcome::Ok && status.is_some_and(Status::is_error));
         let has_seen = (stored.fate == Outcome::Ok && !unconfirmed)
             || status.is_some_and(|status| matches!(status.http(), 404 | 410));
+
         let (register, observed) = match stored.access {
             None => (None, None),
             Some(access) => {
-                let (key, value) = (access.key.into_owned(), access.value.map(Cow::into_owned));
+                let key = access.key.into_owned();
+                let value = access.value.map(Cow::into_owned);
                 if access.write {
                     let value = value.unwrap_or_default();
                     (Some(RegisterOp::Write { key, value }), None)
@@ -259,6 +262,7 @@ impl<'de> Deserialize<'de> for RequestRecord {
                 }
             }
         };
+
         Ok(Self {
             op: Op {
                 id: stored.n,

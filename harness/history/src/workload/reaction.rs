@@ -209,6 +209,7 @@ impl WorkloadSummary {
             summary.endpoint.clone_from(endpoint);
             summary.server.clone_from(server);
         }
+
         let end = (seconds.len() as u64).max(1) * SECOND;
         let pods = Pods::of(lines);
         let mut rules = lines.iter().filter_map(|line| match &line.fact {
@@ -219,6 +220,7 @@ impl WorkloadSummary {
             summary.autoscaler = Some(first.0.clone());
             summary.changed = rules.any(|rule| rule != first);
         }
+
         summary.sizes = sizes(lines, end);
         let scaling = summary.scaling_until(end);
         summary.pod_seconds = scaling.pod_seconds(&[Window::ALWAYS]).unwrap_or(0.0);
@@ -229,6 +231,7 @@ impl WorkloadSummary {
         summary.metric_errors = messages(lines, HpaCondition::lacks_metric);
         summary.demand = demand(lines);
         summary.rises = rises(&summary.sizes, seconds);
+
         let mut next = u64::MAX;
         for rise in summary.rises.iter_mut().rev() {
             find_metric_seen(rise, lines);
@@ -255,7 +258,8 @@ fn sizes(lines: &[WorkloadLine], end: u64) -> Vec<(u64, [u32; 3])> {
         let WorkloadFact::Size { wanted, there, ready } = line.fact else {
             continue;
         };
-        let (at, size) = (since(line.at), [wanted, there, ready]);
+        let at = since(line.at);
+        let size = [wanted, there, ready];
         if at >= end {
             continue;
         }
@@ -273,11 +277,14 @@ fn sizes(lines: &[WorkloadLine], end: u64) -> Vec<(u64, [u32; 3])> {
 /// One rise for each run of scale-ups without a scale-down in between. Without any scale-up, one rise if the load rose anyway.
 fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
     let mut found: Vec<WorkloadRise> = Vec::new();
-    let (mut open, mut searched_from) = (false, 0);
+    let mut open = false;
+    let mut searched_from = 0;
     for pair in sizes.windows(2) {
-        let (before, (at, after)) = (pair[0].1[0], (pair[1].0, pair[1].1[0]));
+        let (_, [before, ..]) = pair[0];
+        let (at, [after, ..]) = pair[1];
         if after < before {
-            (open, searched_from) = (false, at);
+            open = false;
+            searched_from = at;
         } else if after > before {
             match found.last_mut().filter(|_| open) {
                 Some(last) => last.to = after,
@@ -295,6 +302,7 @@ fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
             open = true;
         }
     }
+
     if found.is_empty()
         && let Some(at) = risen(seconds, 0, u64::MAX)
     {
@@ -380,6 +388,7 @@ fn latency(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next:
     };
     let bound = median * SLOW;
     rise.bound = Some(bound);
+
     let after: Vec<&Second> = seconds
         .iter()
         .filter(|second| second.second >= from && second.offered > 0)
@@ -392,6 +401,7 @@ fn latency(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next:
         .windows(3)
         .map(|row| (row[1].second, row.iter().filter(is_calm).count() >= 2));
     let smooth: Vec<(u64, bool)> = smooth.collect();
+
     let mut rest = &smooth[..];
     while let Some(start) = rest.iter().position(|(_, calm)| !calm) {
         rest = &rest[start..];

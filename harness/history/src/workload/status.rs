@@ -21,7 +21,9 @@ pub(super) fn messages(
 ///
 /// A reading is left out if the ready pods changed since the one before, because its samples may be of the pods before.
 pub(super) fn demand(lines: &[WorkloadLine]) -> Vec<(u64, f64)> {
-    let (mut pods, mut has_changed, mut demand) = (None, false, Vec::new());
+    let mut pods = None;
+    let mut has_changed = false;
+    let mut demand = Vec::new();
     for line in lines {
         match line.fact {
             WorkloadFact::Size { ready, .. } => {

@@ -67,19 +67,21 @@ impl Pods {
         let Some(decision) = rise.at(WorkloadStage::Decision) else {
             return;
         };
+
         let is_replacement =
-            |made: u64| made > decision + PROMPT && faults.iter().any(|fault| fault.contains(made));
+            |created: u64| created > decision + PROMPT && faults.iter().any(|fault| fault.contains(created));
         let is_new = |steps: &&[Option<u64>; 4]| {
-            steps[0].is_some_and(|made| made + SKEW >= decision && !is_replacement(made))
+            steps[0].is_some_and(|created| created + SKEW >= decision && !is_replacement(created))
         };
         let rank = |steps: &&[Option<u64>; 4]| {
-            let [made, placed, started, ready] = steps.map(|at| at.unwrap_or(u64::MAX));
-            [ready, started, placed, made]
+            let [created, scheduled, started, ready] = steps.map(|at| at.unwrap_or(u64::MAX));
+            [ready, started, scheduled, created]
         };
         let new = self.steps.iter().filter(|(_, steps)| is_new(steps));
         let Some((uid, steps)) = new.min_by_key(|(_, steps)| rank(steps)) else {
             return;
         };
+
         rise.reach(
             WorkloadStage::ImageThere,
             self.images.get(uid).map(|at| decision.max(*at)),
