@@ -61,6 +61,7 @@ impl Checker for Atomicity {
         if !checks.any(|check| check.atomic) {
             return Ok(None);
         }
+
         if let Some(absent) = self.writes.get_mut(&Found::Gone) {
             for (id, _) in self
                 .resets
@@ -70,13 +71,13 @@ impl Checker for Atomicity {
                 absent.remove(id);
             }
         }
-        let (partial, doubled) = (
-            self.finding(Found::Changed, trial)?,
-            self.finding(Found::Doubled, trial)?,
-        );
+
+        let partial = self.finding(Found::Changed, trial)?;
+        let doubled = self.finding(Found::Doubled, trial)?;
         let violated = partial.count + doubled.count > 0;
         report.wrong.absorb(partial);
         report.duplicated.absorb(doubled);
+
         let doubt = self
             .finding(Found::Unknown, trial)?
             .examples
@@ -92,7 +93,8 @@ impl Checker for Atomicity {
             .range(..Found::Unknown)
             .flat_map(|(_, ids)| ids)
             .collect();
-        let (examined, metrics) = (read.len() as u64, [Metric::Wrong, Metric::Duplicated]);
+        let examined = read.len() as u64;
+        let metrics = [Metric::Wrong, Metric::Duplicated];
         if examined > 0 || doubt.is_some() {
             let coverage = [("complete", Found::Kept), ("absent", Found::Gone)].map(|(name, found)| {
                 Coverage::optional(name, self.writes.get(&found).map_or(0, BTreeSet::len) as u64)
@@ -100,6 +102,7 @@ impl Checker for Atomicity {
             let result = CheckResult::new("atomicity", &metrics, examined, violated, doubt);
             return Ok(Some(result.covering(coverage.into())));
         }
+
         let remedy =
             "strike while a write is in progress: raise the rate, or give a power loss `on = \"sync\"`";
         let doubt = Doubt::new(

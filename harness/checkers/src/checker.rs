@@ -212,6 +212,7 @@ pub fn step(action: &str, op: &Op, done: &Completion) -> Step {
         (Some(RegisterOp::Read { key }), _) => (Some(key), None),
         (None, _) => (None, None),
     };
+
     let mut transcript = done.transcript.clone().unwrap_or_else(|| Transcript {
         request: op.function.clone(),
         response: match (done.status, &done.reason) {
@@ -225,6 +226,7 @@ pub fn step(action: &str, op: &Op, done: &Completion) -> Step {
     if done.redirects > 0 && done.transcript.is_none() {
         transcript.response += " (after a redirect)";
     }
+
     Step {
         action: action.to_owned(),
         op: op.id,

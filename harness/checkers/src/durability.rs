@@ -69,7 +69,7 @@ struct Verdict {
 
 impl Verdict {
     /// The worst of the write's checks and nodes.
-    fn of(write: Write, own: &[Read], trial: &Trial<'_>, mut on_check: impl FnMut(&str, State)) -> Self {
+    fn of(write: Write, reads: &[Read], trial: &Trial<'_>, mut on_check: impl FnMut(&str, State)) -> Self {
         let load = trial.contract.loads.get(usize::from(write.load));
         let checks = load.map_or(&[][..], |load| &load.read_backs);
         let nodes = |check: usize| checks.get(check).and_then(|check| check.nodes).unwrap_or(1);
@@ -77,16 +77,18 @@ impl Verdict {
             (0..checks.len().max(1)).flat_map(|check| (0..nodes(check)).map(move |node| (check, node)));
         let is_gone = |node| tally_history::is_retired(&trial.faults, &trial.contract.nodes, node);
         let places = places.filter(|(check, node)| nodes(*check) == 1 || !is_gone(*node));
+
         let states = places.map(|(check, node)| {
-            let from = own.partition_point(|read| (usize::from(read.check), read.node) < (check, node));
-            let to = own.partition_point(|read| (usize::from(read.check), read.node) <= (check, node));
+            let from = reads.partition_point(|read| (usize::from(read.check), read.node) < (check, node));
+            let to = reads.partition_point(|read| (usize::from(read.check), read.node) <= (check, node));
             let is_strict = checks.get(check).is_some_and(|check| check.read_your_writes);
-            let judged = judge(&own[from..to], is_strict);
+            let judged = judge(&reads[from..to], is_strict);
             if let Some(check) = checks.get(check) {
                 on_check(&check.name, judged.0);
             }
             judged
         });
+
         // Among equals the first check counts: later ones are not tried after it has failed.
         let worst = states.rev().max_by_key(|(state, _)| *state);
         let (state, read) = worst.unwrap_or((State::Unread, None));
@@ -96,7 +98,7 @@ impl Verdict {
             state,
             read,
             acknowledged: write.acknowledged,
-            witnessed: own
+            witnessed: reads
                 .iter()
                 .filter(|read| read.found == Found::Kept && !read.overwritten)
                 .map(|read| read.at)
@@ -201,7 +203,9 @@ impl Checker for Durability {
                         from: at,
                         to: at,
                     });
-                (loss.count, loss.from, loss.to) = (loss.count + 1, loss.from.min(at), loss.to.max(at));
+                loss.count += 1;
+                loss.from = loss.from.min(at);
+                loss.to = loss.to.max(at);
             }
         }
         attribute(losses.into_values().collect(), report);
@@ -212,7 +216,8 @@ impl Checker for Durability {
                 .map(|verdict| u64::from(verdict.id))
                 .collect::<BTreeSet<_>>(),
         )?;
-        let (mut violated, mut unread) = (false, Finding::default());
+        let mut violated = false;
+        let mut unread = Finding::default();
         for (state, group) in groups {
             let explain =
                 |verdict: &Verdict| Some(example(verdict, lines.get(&u64::from(verdict.id))?, trial));
@@ -369,6 +374,7 @@ impl Durability {
                 remedy,
             ));
         }
+
         let blind = self
             .controls
             .iter()
@@ -379,6 +385,7 @@ impl Durability {
                 "compare the response with what was written, as in `json('$.amount') == n`, or add `count`",
             ));
         }
+
         if unread.count > 0 {
             let first = unread.examples.first();
             let first = first.map(|first| format!(", such as request {}: {}", first.n, first.detail));
@@ -392,6 +399,7 @@ impl Durability {
                 "check the read-back request, and let the run finish",
             ));
         }
+
         if self.reads > 0 && self.misses == self.reads && trial.faults.is_empty() {
             return Some(Doubt::new(
                 "no write passed its read-back, although there was no fault",
@@ -405,8 +413,9 @@ impl Durability {
 /// The write, the read that shows its state, and for a late write the read that found it.
 fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
     let shown = verdict.read.and_then(|read| {
-        let is_it = |line: &&ReadBack| (line.check, line.at, line.found) == (read.check, read.at, read.found);
-        lines.read_backs.iter().find(is_it)
+        let is_same_read =
+            |line: &&ReadBack| (line.check, line.at, line.found) == (read.check, read.at, read.found);
+        lines.read_backs.iter().find(is_same_read)
     });
     let found = shown.filter(|_| matches!(verdict.state, State::Late | State::Stale));
     let found = found.and_then(|miss| {
@@ -415,6 +424,7 @@ fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
         let mut later = lines.read_backs.iter().filter(is_later);
         later.find(|line| line.found == Found::Kept)
     });
+
     let mut detail = match shown {
         None => "the run ended before it was read back".to_owned(),
         Some(read) if verdict.state == State::Unread && read.found.is_miss() => {
@@ -426,18 +436,27 @@ fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
         detail += &format!("; found after {:.3} s", found.at as f64 / 1e9);
     }
     if let (Some(miss), State::Missed(_)) = (shown, verdict.state) {
-        let has_it = |line: &&ReadBack| line.check == miss.check && line.found == Found::Kept && !line.early;
+        let has_write =
+            |line: &&ReadBack| line.check == miss.check && line.found == Found::Kept && !line.early;
         let name = |line: &ReadBack| Some(trial.contract.nodes.get(usize::from(line.node?))?.as_str());
-        let others: Vec<&str> = lines.read_backs.iter().filter(has_it).filter_map(name).collect();
+        let others: Vec<&str> = lines
+            .read_backs
+            .iter()
+            .filter(has_write)
+            .filter_map(name)
+            .collect();
         if !others.is_empty() {
             detail += &format!("; the replicas diverge: it is on `{}`", others.join("`, `"));
         }
         let writer = lines.record.as_ref().and_then(|record| record.op.node);
         let writer = writer.and_then(|node| trial.contract.nodes.get(usize::from(node)));
-        if let (Some(writer), true) = (writer, others.is_empty()) {
+        if let Some(writer) = writer
+            && others.is_empty()
+        {
             detail += &format!("; it was written to `{writer}`");
         }
     }
+
     let reads: Vec<_> = shown.into_iter().chain(found).collect();
     Example::new(u64::from(verdict.id), detail, steps(lines, &reads, trial))
 }

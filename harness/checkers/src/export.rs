@@ -36,6 +36,7 @@ pub fn exports(reader: &TrialReader, registry: &Registry) -> Result<Vec<Exported
     };
     let results = registry.check(reader, &options)?.checkers;
     let result = |name: &str| results.iter().find(|result| result.checker == name);
+
     let mut exports = Vec::new();
     for (load, history, is_misread) in models {
         let own = model_result(&load, &check_history(&history, &options, &|| {}), None).doubt;
@@ -44,6 +45,7 @@ pub fn exports(reader: &TrialReader, registry: &Registry) -> Result<Vec<Exported
             .and_then(|result| reservation(result, own.as_deref(), is_misread));
         exports.push(Exported { load, history, doubt });
     }
+
     if let Some(load) = contract.loads.iter().find(|load| load.reads_keys) {
         if let Some(uncertainty) = contract.clock_uncertainty {
             declared.widen(|time| margin(uncertainty, time));

@@ -32,6 +32,7 @@ impl Iterations {
                 "`tally run --once` shows one iteration; `repeat` bounds a loop",
             );
         }
+
         let loads = &trial.contract.loads;
         for (index, load) in loads.iter().enumerate() {
             let ended = self.ended.get(index).copied().unwrap_or(0);
@@ -42,6 +43,7 @@ impl Iterations {
                 );
                 return doubt(cause, "lengthen `phases.measure`, which is their time limit");
             }
+
             let Some(&latest) = self.latest.get(&index) else {
                 continue;
             };
@@ -60,6 +62,7 @@ impl Iterations {
                 return doubt(cause, "lengthen `phases.measure`, which is their time limit");
             }
         }
+
         let is_fixed = !loads.is_empty() && loads.iter().all(|load| load.iterations.is_some());
         // A read-back tests a fault without any load.
         let needs_load = is_fixed && loads.iter().all(|load| load.read_backs.is_empty());

@@ -117,8 +117,10 @@ fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Re
     let history = &recorded.history;
     let mut found = check_history(history, trial.options, &|| {});
     if !trial.contract.has_coverage {
-        (found.undelivered, found.unexplained) = (0, None);
+        found.undelivered = 0;
+        found.unexplained = None;
     }
+
     let (mut examples, cited) = examples(history, &found);
     let lines = trial.fetch(&cited)?;
     let records = lines
@@ -140,6 +142,7 @@ fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Re
             example.detail = format!("{anomaly}: {}", example.detail);
         }
     }
+
     count(&found, examples, report);
     report.reads += found.examined;
     let doubt = recorded.doubt.clone().or_else(|| untested(recorded, trial));
@@ -148,12 +151,15 @@ fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Re
     if found.counts.is_empty() {
         result = result.covering(coverage::of(recorded, &found, trial));
     }
+
     report.undelivered += found.undelivered;
     if found.undelivered > 0 && result.validity == Validity::Valid {
-        report.loss_doubt.get_or_insert_with(|| Doubt::new(format!(
-                "{} acknowledged element(s) of the load `{}` were never delivered, probably because the responses to their dequeues were lost",
-                found.undelivered, recorded.load
-            ), "to decide `lost == 0`, give the load an `ack`"));
+        let cause = format!(
+            "{} acknowledged element(s) of the load `{}` were never delivered, probably because the responses to their dequeues were lost",
+            found.undelivered, recorded.load
+        );
+        let remedy = "to decide `lost == 0`, give the load an `ack`";
+        report.loss_doubt.get_or_insert_with(|| Doubt::new(cause, remedy));
     }
     report.checkers.push(result);
     Ok(())
@@ -195,47 +201,49 @@ fn examples(history: &History, found: &Report) -> (Vec<(Anomaly, Example)>, BTre
 
 /// The doubt if there was nothing to lose before a fault, or nothing to show a loss after it.
 fn untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
-    let (ops, load) = (recorded.history.operations(), &recorded.load);
+    let ops = recorded.history.operations();
+    let load = &recorded.load;
     let written = || ops.iter().filter(|op| op.is_acknowledged_write());
-    trial
-        .untested_fault(written().map(|op| op.end as u64).min()?)
-        .or_else(|| {
-            let cause = match recorded.history.model().kind() {
-                kind if kind.has_holders => {
-                    let last = written()
-                        .filter(|op| op.function() == "acquire")
-                        .map(|op| op.end as u64)
-                        .max()?;
-                    let fault = trial
-                        .faults
-                        .iter()
-                        .find(|fault| fault.effective.as_ref().is_some_and(|effect| last < effect.at))?;
-                    format!(
-                        "the load `{load}` acquired no lock after the fault `{}`",
-                        fault.name
-                    )
-                }
-                kind if kind.needs_final_reads
-                    && ops.iter().filter(|op| op.is_final).count() < recorded.final_reads.len().max(1) =>
-                {
-                    let failed = recorded
-                        .final_reads
-                        .iter()
-                        .rfind(|read| read.done.cause.is_some());
-                    let reply = failed
-                        .map(|read| format!(": {}", step("", &read.op, &read.done).transcript.response));
-                    format!(
-                        "some keys of the load `{load}` could not be read at the end{}",
-                        reply.unwrap_or_default()
-                    )
-                }
-                _ => return None,
-            };
-            Some(Doubt::new(
-                cause,
-                "check that the service recovers, and give it more time after the last fault",
-            ))
-        })
+    let first_write = written().map(|op| op.end as u64).min()?;
+    if let Some(doubt) = trial.untested_fault(first_write) {
+        return Some(doubt);
+    }
+
+    let cause = match recorded.history.model().kind() {
+        kind if kind.has_holders => {
+            let last = written()
+                .filter(|op| op.function() == "acquire")
+                .map(|op| op.end as u64)
+                .max()?;
+            let fault = trial
+                .faults
+                .iter()
+                .find(|fault| fault.effective.as_ref().is_some_and(|effect| last < effect.at))?;
+            format!(
+                "the load `{load}` acquired no lock after the fault `{}`",
+                fault.name
+            )
+        }
+        kind if kind.needs_final_reads
+            && ops.iter().filter(|op| op.is_final).count() < recorded.final_reads.len().max(1) =>
+        {
+            let failed = recorded
+                .final_reads
+                .iter()
+                .rfind(|read| read.done.cause.is_some());
+            let reply =
+                failed.map(|read| format!(": {}", step("", &read.op, &read.done).transcript.response));
+            format!(
+                "some keys of the load `{load}` could not be read at the end{}",
+                reply.unwrap_or_default()
+            )
+        }
+        _ => return None,
+    };
+    Some(Doubt::new(
+        cause,
+        "check that the service recovers, and give it more time after the last fault",
+    ))
 }
 
 /// The name and history of each load with a model, and whether it is misread; and the history of all `reads` and `writes`.
@@ -244,7 +252,8 @@ pub(crate) fn histories(
     plugins: &[&dyn Plugin],
 ) -> Result<(Vec<(String, History, bool)>, History)> {
     let contract = reader.contract()?.unwrap_or_default();
-    let (mut recordings, mut declared) = (Recordings::open(reader, &contract)?, declared::empty());
+    let mut recordings = Recordings::open(reader, &contract)?;
+    let mut declared = declared::empty();
     let tail = read_history(&reader.history_path(), plugins, |line| {
         if let Line::Request(record) = line {
             recordings.add(record);

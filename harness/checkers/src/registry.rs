@@ -113,6 +113,7 @@ impl Registry {
                 checker.observe(line);
             }
         })?;
+
         let mut report = CheckReport {
             schema_version: SCHEMA_VERSION,
             ..CheckReport::default()
@@ -122,6 +123,7 @@ impl Registry {
             let result = checker.finish(&trial, &mut report)?;
             report.checkers.extend(result);
         }
+
         for result in &mut report.checkers {
             if trial.contract.has_coverage {
                 result.require_coverage();
@@ -129,6 +131,7 @@ impl Registry {
                 result.coverage.clear();
             }
         }
+
         report
             .gaps
             .others

@@ -81,7 +81,8 @@ impl Responses {
         let Some(step) = op.step.filter(|_| done.timing.sent.is_some() && is_decided) else {
             return;
         };
-        let (is_ok, is_outside) = (done.outcome == Outcome::Ok, self.is_outside_faults(op, done));
+        let is_ok = done.outcome == Outcome::Ok;
+        let is_outside = self.is_outside_faults(op, done);
         let counts = self.steps.entry((op.load.into(), step.into())).or_default();
         counts.sent += 1;
         counts.sent_before_drain += u64::from(self.measure_end.is_none_or(|end| op.intended < end));
@@ -95,7 +96,10 @@ impl Responses {
         const FAILING: &str =
             "check the causes of its errors; if its status is intended, expect it with a `check`";
         const UNREACHED: &str = "it was never reached: check its `if` or `chance`, or lengthen the measure phase; `optional = true` allows this";
-        let (mut measured, mut skipped, mut missing) = (0, 0, Vec::new());
+
+        let mut measured = 0;
+        let mut skipped = 0;
+        let mut missing = Vec::new();
         for (index, load) in contract
             .loads
             .iter()
@@ -133,6 +137,7 @@ impl Responses {
                 missing.push(Coverage::required(situation, 0, remedy));
             }
         }
+
         let unchecked = self.unchecked.iter();
         let unchecked =
             unchecked.filter(|(load, _)| contract.loads.get(**load).is_some_and(|load| load.has_checks));
@@ -156,18 +161,20 @@ impl Checker for Responses {
         let Line::Request(RequestRecord { op, done }) = line else {
             return;
         };
-        let (word, bit) = (
-            &mut self.ids.entry(op.id / 512).or_default()[(op.id / 64 % 8) as usize],
-            1 << (op.id % 64),
-        );
+
+        let word = &mut self.ids.entry(op.id / 512).or_default()[(op.id / 64 % 8) as usize];
+        let bit = 1 << (op.id % 64);
         if *word & bit != 0 {
             self.malformed.note(op.id, || "recorded twice".into());
         }
         *word |= bit;
+
         let load = usize::from(op.load);
         self.examined.resize(self.examined.len().max(load + 1), 0);
         self.count_step(op, done);
-        let (is_error, failed_check) = (done.cause == Some(Cause::Status), done.failed_check.is_some());
+
+        let is_error = done.cause == Some(Cause::Status);
+        let failed_check = done.failed_check.is_some();
         let is_unmet = failed_check
             && match done.outcome {
                 Outcome::Ok => false,
@@ -181,6 +188,7 @@ impl Checker for Responses {
         } else if is_error && done.observed.is_none() && !done.session_expired {
             *self.unchecked.entry(load).or_default() += 1;
         }
+
         let example = || {
             let step = step("request", op, done);
             let mut line: Vec<&str> = step.transcript.request.split(' ').collect();
@@ -196,12 +204,14 @@ impl Checker for Responses {
                 vec![step],
             )
         };
+
         let checked = self.checked.of(op);
         checked.examined += u64::from(done.outcome == Outcome::Ok || is_unmet);
         if is_unmet {
             checked.too_slow += u64::from(done.too_slow);
             checked.unmet.note_example(op.id, example);
         }
+
         match done.outcome {
             Outcome::Ok => {
                 self.succeeded += 1;
@@ -232,7 +242,8 @@ impl Checker for Responses {
     }
 
     fn finish(self: Box<Self>, trial: &Trial<'_>, report: &mut CheckReport) -> Result<Option<CheckResult>> {
-        let (contract, mut coverage) = (&trial.contract, self.coverage(&trial.contract));
+        let contract = &trial.contract;
+        let mut coverage = self.coverage(&trial.contract);
         let violations = self.checked.judge(&mut coverage);
         report.requests += self
             .ids

@@ -16,7 +16,8 @@ pub(crate) struct Shards {
 impl Shards {
     /// Whether `fault` hit only shards that `load` had not used by its end.
     fn missed(&self, load: usize, fault: &FaultRecord, trial: &Trial<'_>) -> bool {
-        let (contract, end) = (&trial.contract, fault.planned.saturating_add(fault.duration));
+        let contract = &trial.contract;
+        let end = fault.planned.saturating_add(fault.duration);
         let is_victim = |name: &String| fault.scope.victims.iter().any(|victim| victim.node == *name);
         let nodes = contract.nodes.iter().zip(&contract.shards);
         let hit: Vec<_> = nodes

@@ -50,6 +50,7 @@ fn across_faults(recorded: &Recorded, exposure: &Exposure, trial: &Trial<'_>) ->
         .iter()
         .filter(|op| op.is_acknowledged_write());
     let first = written.map(|op| op.end).min()?;
+
     let (mut starts, mut ends): (Vec<_>, Vec<_>) = exposure.retained.iter().copied().unzip();
     starts.sort_unstable();
     ends.sort_unstable();
@@ -69,6 +70,7 @@ fn across_faults(recorded: &Recorded, exposure: &Exposure, trial: &Trial<'_>) ->
         let is_optional = !model.must_retain(healed - begin);
         Some((is_optional, count as u64, &fault.name))
     });
+
     let (is_optional, count, name) = counts.min()?;
     let situation = exposure.across.replace("FAULT", &format!("the fault `{name}`"));
     Some(if is_optional {
@@ -84,7 +86,8 @@ pub(super) fn stall(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     if !trial.contract.has_coverage {
         return None;
     }
-    let (history, ops) = (&recorded.history, recorded.history.operations());
+    let history = &recorded.history;
+    let ops = recorded.history.operations();
     if history.model().kind().has_holders {
         let mut locks = history.by_key().into_iter();
         return locks.find_map(|own| {
@@ -104,6 +107,7 @@ fn stall_of(ops: &[&Operation], recorded: &Recorded, trial: &Trial<'_>) -> Optio
     let last = writes()
         .filter(|op| op.outcome == Outcome::Ok)
         .max_by_key(|op| op.end)?;
+
     let is_lock = recorded.history.model().kind().has_holders;
     let mut releases = ops.iter().filter(|op| is_release(op) && op.client == last.client);
     let free = if is_lock {
@@ -113,11 +117,12 @@ fn stall_of(ops: &[&Operation], recorded: &Recorded, trial: &Trial<'_>) -> Optio
     };
     let healed = trial.faults.iter().filter_map(|fault| fault.healed.as_ref());
     let since = healed.map(|healed| healed.at as i64).fold(free, i64::max);
-    let in_vain: Vec<_> = writes()
+
+    let failed_starts: Vec<_> = writes()
         .map(|op| op.start)
         .filter(|start| *start > since)
         .collect();
-    let end = *in_vain.last()?;
+    let end = *failed_starts.last()?;
     // A service may need a moment to recover after a fault has ended.
     let patience = ((end - ops[0].start) / 4).clamp(SECOND, 5 * SECOND);
     // Each fault may renew the lease of a lock.
@@ -126,20 +131,27 @@ fn stall_of(ops: &[&Operation], recorded: &Recorded, trial: &Trial<'_>) -> Optio
         to: end as u64,
     };
     let ended = trial.faults.iter().filter(|fault| fault.healed.is_some());
-    let calm: u64 = stalled
+    let time_without_faults: u64 = stalled
         .without(ended.filter_map(FaultRecord::active))
         .iter()
         .map(|span| span.length())
         .sum();
-    (in_vain.len() >= STALLED_WRITES && calm as i64 >= patience).then(|| Doubt::new(format!(
-            "the last {} {} of the load `{}` were all unsuccessful; the last success was at {:.1} s",
-            in_vain.len(),
-            if is_lock { "acquires of one lock" } else { "writes" },
-            recorded.load,
-            last.end as f64 / 1e9
-        ), if is_lock {
-            "find out why the lock stays taken; after an unknown outcome, only a `release` that names the owner frees it"
-        } else {
-            "check the causes of the failures; if the service only needs longer to recover, lengthen the run"
-        }))
+
+    if failed_starts.len() < STALLED_WRITES || (time_without_faults as i64) < patience {
+        return None;
+    }
+
+    let cause = format!(
+        "the last {} {} of the load `{}` were all unsuccessful; the last success was at {:.1} s",
+        failed_starts.len(),
+        if is_lock { "acquires of one lock" } else { "writes" },
+        recorded.load,
+        last.end as f64 / 1e9
+    );
+    let remedy = if is_lock {
+        "find out why the lock stays taken; after an unknown outcome, only a `release` that names the owner frees it"
+    } else {
+        "check the causes of the failures; if the service only needs longer to recover, lengthen the run"
+    };
+    Some(Doubt::new(cause, remedy))
 }

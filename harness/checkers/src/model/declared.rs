@@ -120,6 +120,7 @@ impl Checker for Declared {
         if reads == 0 && trial.contract.loads.iter().all(|load| !load.reads_keys) {
             return Ok(None);
         }
+
         let metrics = [Metric::Wrong, Metric::Conflicting];
         let unchecked = |cause: &str, remedy: &str| {
             let doubt = Doubt::new(cause, remedy);
@@ -137,6 +138,7 @@ impl Checker for Declared {
                 "compare `value` of `reads` with the responses: `--once` prints one",
             ));
         }
+
         report.reads += reads;
         history.declare(trial.contract.initial);
         history.sort();
@@ -144,10 +146,9 @@ impl Checker for Declared {
             .operations()
             .iter()
             .filter(|op| op.is_acknowledged_write());
-        let (first, coverage) = (
-            acknowledged.map(|op| op.end as u64).min(),
-            coverage(&history, trial),
-        );
+        let first = acknowledged.map(|op| op.end as u64).min();
+        let coverage = coverage(&history, trial);
+
         if let Some(uncertainty) = trial.contract.clock_uncertainty {
             history.widen(|time| margin(uncertainty, time));
         }
@@ -161,6 +162,7 @@ impl Checker for Declared {
                 *cited = step(if cited.action == "read" { "read" } else { "write" }, op, done);
             }
         }
+
         count(&found, examples, report);
         let doubt = model_result("register", &found, None)
             .doubt

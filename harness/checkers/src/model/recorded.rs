@@ -44,7 +44,8 @@ impl Recorded {
 
     /// A mistake in `applied` or `value` would make a correct service look as if it lost or invented every write.
     fn suspicion(&self) -> Option<Doubt> {
-        let (load, history) = (&self.load, &self.history);
+        let load = &self.load;
+        let history = &self.history;
         let has_read = history.model().has_plausible_reads(history);
         let (cause, key) = match self.applied.iter().find(|(_, is_applied)| !**is_applied) {
             Some((function, _)) => (
@@ -73,7 +74,8 @@ pub(super) struct Recordings {
 impl Recordings {
     pub(super) fn open(reader: &TrialReader, contract: &Contract) -> Result<Self> {
         let by_load = contract.loads.iter().zip(0..).filter_map(|(load, index)| {
-            let (history, deadline) = (History::new(load.model?.model), load.model?.deadline);
+            let history = History::new(load.model?.model);
+            let deadline = load.model?.deadline;
             Some((
                 index,
                 Recorded {
@@ -114,6 +116,7 @@ impl Recordings {
                 .entry(record.op.load)
                 .and_modify(|recorded| recorded.final_reads.push(record));
         }
+
         for recorded in self.by_load.values_mut() {
             recorded.doubt = recorded.doubt.take().or_else(|| recorded.suspicion());
             if recorded.doubt.is_some() {
@@ -162,13 +165,20 @@ pub(super) fn push(
         value: input.value,
         is_final: input.is_final,
     };
+
     if done.may_repeat {
         // A redirect can repeat a declared write within one attempt.
         let attempts = done.attempts.max(if op.register.is_some() { 2 } else { 1 });
-        (1..attempts).try_for_each(|_| history.push(&entry))?;
+        for _ in 1..attempts {
+            history.push(&entry)?;
+        }
     }
+
     match output {
-        Some(ModelOutput::Value(value)) => (entry.outcome, entry.value) = (ModelOutcome::Ok, value),
+        Some(ModelOutput::Value(value)) => {
+            entry.outcome = ModelOutcome::Ok;
+            entry.value = value;
+        }
         Some(ModelOutput::Applied) => entry.outcome = ModelOutcome::Ok,
         Some(ModelOutput::NotApplied) => entry.outcome = ModelOutcome::Mismatch,
         None if done.outcome == Outcome::Fail => entry.outcome = ModelOutcome::Fail,

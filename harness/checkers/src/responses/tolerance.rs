@@ -42,15 +42,12 @@ impl Tolerances {
 
     /// Returns the violations, and adds each share to `coverage`.
     pub(super) fn judge(mut self, coverage: &mut Vec<Coverage>) -> Checked {
-        for (
-            (load, index),
-            Checked {
+        for ((load, index), checked) in self.tolerant {
+            let Checked {
                 examined,
                 unmet,
                 too_slow,
-            },
-        ) in self.tolerant
-        {
+            } = checked;
             let tolerance = &self.loads[load].tolerances[index];
             let exceeds = |count: u64| count * 1_000_000 > examined * u64::from(tolerance.millionths);
             let situation = format!(
@@ -60,6 +57,7 @@ impl Tolerances {
                 f64::from(tolerance.millionths) / 1e4
             );
             coverage.push(Coverage::optional(situation, unmet.count));
+
             if exceeds(unmet.count) {
                 // If only the slow responses make it too many, the whole violation rests on timing.
                 self.strict.too_slow += if exceeds(unmet.count - too_slow) {
