@@ -68,7 +68,8 @@ pub(crate) fn read(
     scaler_table: &str,
     diagnostics: &mut Diagnostics,
 ) -> Compare {
-    let (mut arms, mut changes) = (Vec::new(), Vec::new());
+    let mut arms = Vec::new();
+    let mut changes = Vec::new();
     if let Some(Value::Table(tables)) = table.keys.arms.as_ref().map(|node| &node.value) {
         for arm in tables {
             scope.check_spellings(&arm.node, diagnostics);
@@ -78,6 +79,7 @@ pub(crate) fn read(
     } else {
         arms = table.get("arms", diagnostics).unwrap_or_default();
     }
+
     // A single table is compared with the unchanged file.
     if table.has("arms") && arms.len() < 2 && changes.is_empty() {
         table
@@ -91,6 +93,17 @@ pub(crate) fn read(
             .label("which is the baseline?")
             .help("list the baseline first; an arm without changes is `arms.old = {}`");
     }
+
+    let fail_if = read_gates(table, diagnostics);
+    Compare {
+        arms,
+        changes,
+        order: table.keys.order,
+        fail_if,
+    }
+}
+
+fn read_gates(table: &Table<CompareKeys>, diagnostics: &mut Diagnostics) -> Vec<Gate> {
     let mut fail_if = Vec::new();
     for (text, node) in &table.keys.fail_if {
         match parse_gate(text) {
@@ -107,12 +120,7 @@ pub(crate) fn read(
             }
         }
     }
-    Compare {
-        arms,
-        changes,
-        order: table.keys.order,
-        fail_if,
-    }
+    fail_if
 }
 
 /// What one arm changes, as for `--set`.
@@ -128,6 +136,7 @@ fn changed(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics) -> Ve
             .label("its name")
             .help("1 to 40 letters, digits, `-` and `_`");
     }
+
     let Value::Table(entries) = &arm.node.value else {
         let help = "an arm is a table of changes: `program.orders.command = [\"./orders-1.5\"]`";
         return arm.node.wrong_type(help, diagnostics).unwrap_or_default();
@@ -142,6 +151,7 @@ fn changed(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics) -> Ve
             .label("no effect")
             .help("write it at the top of the file");
     }
+
     let change = |(path, leaf): (Vec<&str>, &Entry)| {
         let key = path.join(".");
         let key = match key.split('.').next().unwrap_or_default() {

@@ -34,6 +34,7 @@ impl Plan {
             ),
             fingerprint: String::new(),
         };
+
         for (index, load) in (0..).zip(&experiment.loads) {
             let before = plan.schedule.len();
             match load.pattern.users() {
@@ -58,6 +59,7 @@ impl Plan {
                 requests: generated + (plan.schedule.len() - before) as u64,
             });
         }
+
         // A stable sort keeps the order of the file for requests that are due at the same time. Each load is already
         // sorted, which this algorithm uses.
         plan.schedule.sort();

@@ -137,11 +137,13 @@ pub(crate) fn read(
         let help = "remove it, or add `abort = true`";
         table.no_effect(&["grace"], "without `abort = true`", help, diagnostics);
     }
+
     let (that, node) = keys.that.as_ref()?;
     let condition = parse_condition(that, metrics)
         .map_err(|all| all.into_iter().for_each(|found| node.report(found, diagnostics)))
         .ok()?;
     let when = when?;
+
     let per_fault = condition
         .metrics()
         .into_iter()
@@ -153,6 +155,7 @@ pub(crate) fn read(
             .label("contains no fault")
             .help("leave `when` out, or write `during` or `after`");
     }
+
     Some(Expectation {
         name: keys.name.as_ref().unwrap_or(that).clone(),
         that: that.clone(),
@@ -197,6 +200,7 @@ fn when(text: &str, place: &Place, faults: &[&str], diagnostics: &mut Diagnostic
             return None;
         }
     };
+
     let (When::During(name) | When::After(name)) = &when else {
         return Some(when);
     };
@@ -209,6 +213,7 @@ fn when(text: &str, place: &Place, faults: &[&str], diagnostics: &mut Diagnostic
         },
         _ => return Some(when),
     };
+
     let message = name.as_ref().map_or_else(
         || "there is no fault".to_owned(),
         |name| format!("there is no fault `{}`", name.escape_debug()),

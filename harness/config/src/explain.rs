@@ -174,6 +174,7 @@ fn timeline(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut Str
         ));
     }
     lines.push((warmup, format!("measure for {}", format_duration(measure))));
+
     for load in &experiment.loads {
         if let Pattern::Burst {
             base,
@@ -190,15 +191,14 @@ fn timeline(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut Str
             ));
         }
     }
+
     let target = format.fault_target(experiment.service());
     for fault in &plan.faults {
         let victims = target
             .map(|target| target.describe(&fault.selector))
             .unwrap_or_default();
-        let (what, details) = (
-            format!("{}: {} {victims}", fault.name, fault.kind.name()),
-            fault.kind.details(),
-        );
+        let what = format!("{}: {} {victims}", fault.name, fault.kind.name());
+        let details = fault.kind.details();
         let line = if details.is_empty() {
             what
         } else {
@@ -207,6 +207,7 @@ fn timeline(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut Str
         lines.push((Duration::from_nanos(fault.start), line));
         lines.push((Duration::from_nanos(fault.end), format!("{}: over", fault.name)));
     }
+
     let stop = warmup.saturating_add(measure);
     lines.push((
         stop,
@@ -216,6 +217,7 @@ fn timeline(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut Str
         ),
     ));
     lines.push((experiment.phases.total(), "end".to_owned()));
+
     lines.sort_by_key(|(at, _)| *at);
     writeln!(out, "\nTimeline of one trial")?;
     for (at, line) in lines {

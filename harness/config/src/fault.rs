@@ -33,7 +33,9 @@ impl Fault {
     /// The start of each occurrence, counted from the start of a measure phase of length `measure`. Repetitions must end before
     /// the phase does; the first occurrence is always included.
     pub fn times(&self, measure: Duration) -> impl Iterator<Item = Duration> + use<> {
-        let (first, length, every) = (self.at, self.span(), self.every);
+        let first = self.at;
+        let length = self.span();
+        let every = self.every;
         let next = move |at: &Duration| at.checked_add(every?);
         let fits = move |at: &Duration| *at == first || at.saturating_add(length) <= measure;
         std::iter::successors(Some(first), next).take_while(fits)

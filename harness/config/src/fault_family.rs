@@ -170,6 +170,7 @@ pub(crate) fn additions(families: &[FaultEntry]) -> [Addition; 2] {
             .collect::<Vec<_>>()
             .leak(),
     };
+
     let mut keys: Vec<Key> = Vec::new();
     for key in families.iter().flat_map(|family| family.keys) {
         match keys.iter_mut().find(|known| known.name == key.name) {
@@ -181,6 +182,7 @@ pub(crate) fn additions(families: &[FaultEntry]) -> [Addition; 2] {
             }),
         }
     }
+
     let kind = required("kind", choice, "What is broken, and how.");
     [(Some("program"), vec![kind]), (None, keys)].map(|(before, keys)| Addition {
         table: "[[fault]]",

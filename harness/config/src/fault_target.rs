@@ -194,6 +194,7 @@ impl FaultTarget for Service {
             }
             known.extend(self.topology.dependencies.0.iter().map(|port| port.name.as_str()));
         }
+
         if let Some(name) = keys.program.iter().find(|name| !known.contains(&name.as_str())) {
             unknown_name(table, "program", ("program", name), &known, diagnostics);
             return Some(Selector::among(Vec::new(), keys.pick));
@@ -203,6 +204,7 @@ impl FaultTarget for Service {
         } else {
             vec![default.to_owned()]
         };
+
         let mut among = Vec::new();
         for name in &names {
             let nodes = self.nodes_of(name);
@@ -227,6 +229,7 @@ impl FaultTarget for Service {
                 .label("nobody to hit")
                 .help("name three or more: `program = [\"a\", \"b\", \"c\"]`");
         }
+
         let node_role = keys.role.and_then(|role| {
             let field = Field {
                 parent: table,
@@ -248,6 +251,7 @@ impl FaultTarget for Service {
         } else if let Some(role) = node_role.as_deref().filter(|role| !roles.contains(role)) {
             unknown_name(table, "role", ("role", role), &roles, diagnostics);
         }
+
         table.only_with(&["successor_within"], "role", diagnostics);
         let mut selector = Selector {
             node_role,

@@ -42,6 +42,7 @@ pub fn parse_gate(text: &str) -> Result<Gate, String> {
             one_of(name, METRICS.map(|(name, ..)| name))
         ));
     };
+
     let fails_above = !matches!(metric, Metric::SuccessRate | Metric::Goodput);
     let example = if fails_above {
         format!("`{name} > +10%` or `{name} > +5ms`")
@@ -54,6 +55,7 @@ pub fn parse_gate(text: &str) -> Result<Gate, String> {
     if load.is_some() && fails_above && metric != Metric::Latency {
         return Err(format!("`{name}` is compared for all loads together"));
     }
+
     let limit = limit.replace(' ', "");
     let (sign, size) = match limit.split_at_checked(1) {
         Some(("+", size)) => (1.0, size),
@@ -75,6 +77,7 @@ pub fn parse_gate(text: &str) -> Result<Gate, String> {
             ));
         }
     };
+
     Ok(Gate {
         text: text.trim().to_owned(),
         load,

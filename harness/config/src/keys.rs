@@ -393,12 +393,14 @@ impl Kind {
 /// Concatenates `parts`. The first must not be empty, and `N` is the total length.
 pub const fn join<T: Copy, const N: usize>(parts: &[&[T]]) -> [T; N] {
     let mut all = [parts[0][0]; N];
-    let (mut part, mut place) = (0, 0);
+    let mut part = 0;
+    let mut place = 0;
     while part < parts.len() {
         let mut entry = 0;
         while entry < parts[part].len() {
             all[place] = parts[part][entry];
-            (place, entry) = (place + 1, entry + 1);
+            place += 1;
+            entry += 1;
         }
         part += 1;
     }

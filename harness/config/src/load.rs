@@ -155,6 +155,7 @@ pub(crate) fn pattern(
     } else {
         named_pattern(table, diagnostics)?
     };
+
     Iterations::check(table, &pattern, diagnostics);
     if table.keys.name.as_ref().is_some_and(|name| name.contains('.')) {
         table
@@ -167,6 +168,7 @@ pub(crate) fn pattern(
             .label("here")
             .help("`LOAD.STEP` names one of its steps");
     }
+
     let mut think = table.keys.think;
     if let Pattern::Closed { think: fixed, .. } = &mut pattern
         && let Some(given) = think.take_if(|think| think.min == think.max)
@@ -188,6 +190,7 @@ pub(crate) fn pattern(
             diagnostics,
         );
     }
+
     if diagnostics.count() == before && pattern.is_silent() {
         table
             .invalid(key, "F0205", "this load never sends anything", diagnostics)
@@ -222,7 +225,9 @@ fn named_pattern(table: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Opti
         );
         return None;
     };
-    let (own, context) = (kind.keys(), format!("for `pattern = \"{}\"`", kind.name()));
+
+    let own = kind.keys();
+    let context = format!("for `pattern = \"{}\"`", kind.name());
     for key in PatternKeys::SECTION.keys {
         let name = key.name;
         if !own.contains(&name) {

@@ -201,6 +201,7 @@ fn set(
             });
             entries.len() - 1
         });
+
     let entry = &mut entries[index];
     if rest.is_empty() {
         entry.node = node;
@@ -240,6 +241,7 @@ fn set_in_list(
         .collect();
     let index = which.parse().ok().filter(|index| *index < items.len());
     let found = index.or_else(|| names.iter().position(|name| name == which));
+
     match found.map(|index| &mut items[index].value) {
         Some(Value::Table(inner)) if !rest.is_empty() => set(inner, scope, rest, node, place, diagnostics),
         Some(value) if rest.is_empty() && !matches!(value, Value::Table(_) | Value::Array(_)) => {

@@ -65,6 +65,7 @@ pub fn parse_variant(
             Diagnostic::new("F0102", message).at(Span::new(0, 0)).help(help),
         ]);
     }
+
     let mut diagnostics = Diagnostics::default();
     let mut document = Document::parse(source, &mut diagnostics);
     let scope = Scope::new(FileKeys::SECTION, &format.additions);
@@ -73,6 +74,7 @@ pub fn parse_variant(
             overrides::apply(document, &scope, key, value, diagnostics);
         }
     };
+
     let mut variants = Vec::new();
     if diagnostics.count() == 0 {
         overrides::imply_target(&mut document);
@@ -91,6 +93,7 @@ pub fn parse_variant(
     if diagnostics.count() > 0 {
         return Err(diagnostics.into_sorted());
     }
+
     let mut experiment = top::read(&document, format, &mut diagnostics);
     for (name, document) in variants {
         // A variant would repeat the file's own diagnostics.

@@ -15,9 +15,12 @@ pub fn schema(format: &Format) -> Value {
 }
 
 fn table(section: &Section, format: &Format) -> Value {
-    let (mut properties, mut required, mut rules) = (Map::new(), Vec::new(), Vec::new());
+    let mut properties = Map::new();
+    let mut required = Vec::new();
+    let mut rules = Vec::new();
     for key in section.all_keys(&format.additions) {
-        let (mut property, aliases) = (of(&key.kind, format), key.aliases());
+        let mut property = of(&key.kind, format);
+        let aliases = key.aliases();
         for alias in &aliases {
             property["description"] = json!(format!("An alias of `{}`.", key.name));
             properties.insert(alias.clone(), property.clone());

@@ -64,6 +64,7 @@ impl Scheme {
             })?,
             None => text.to_owned(),
         };
+
         let refuse = |message: &str, help: &str| {
             Err(ParseError {
                 start: 0,
@@ -76,6 +77,7 @@ impl Scheme {
         if let Some((message, help)) = self.rule.and_then(|rule| rule(&commands)) {
             return refuse(message, help);
         }
+
         for command in commands {
             let begins_with = |name: &str| {
                 name.split(' ').enumerate().all(|(index, part)| {

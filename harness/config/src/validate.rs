@@ -180,6 +180,7 @@ fn statistics(experiment: &Experiment, places: &Places, diagnostics: &mut Diagno
                 "a 95 % interval needs at least {FEWEST_TRIALS}: write `trials = 10`"
             ));
     }
+
     if experiment.loads.iter().any(|load| load.pattern.users().is_some()) {
         return;
     }
@@ -196,6 +197,7 @@ fn statistics(experiment: &Experiment, places: &Places, diagnostics: &mut Diagno
             as_requests(experiment, index, arrivals)
         })
         .fold(0, u64::saturating_add);
+
     for (expectation, place) in experiment.expectations.iter().zip(&places.expectations) {
         for metric in expectation.metrics() {
             let Function::Percentile(hundredths) = metric.function else {

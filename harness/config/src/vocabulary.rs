@@ -144,7 +144,8 @@ impl Meaning {
 const KEYS: &str = "Keys of ";
 
 fn everything(format: &Format) -> Vec<Meaning> {
-    let (mut values, mut keys) = (Vec::new(), Vec::new());
+    let mut values = Vec::new();
+    let mut keys = Vec::new();
     let topics = [TOPICS, format.plugin.map_or(&[], |plugin| plugin.topics())].concat();
     walk(FileKeys::SECTION, "", format, &topics, &mut values, &mut keys);
     // The most frequently used topics come first, the rest in the order of the file.
@@ -217,6 +218,7 @@ fn walk(
             ..Meaning::of(&format!("{KEYS}{}", section.title), &place, (key.name, key.help))
         });
     }
+
     for key in &own {
         for inner in key.kind.tables() {
             walk(

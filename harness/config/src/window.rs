@@ -40,6 +40,7 @@ fn windows(plan: &Plan, when: &When) -> Vec<Window> {
             .iter()
             .filter(move |fault| name.as_ref().is_none_or(|name| fault.is_of(name)))
     };
+
     let mut windows = match when {
         When::Measure => vec![measure],
         When::Always => vec![Window {
@@ -78,6 +79,7 @@ fn windows(plan: &Plan, when: &When) -> Vec<Window> {
             .collect(),
         When::Steady => steady(plan, measure),
     };
+
     windows.retain(|window| window.start < window.end);
     windows.sort_unstable();
     merge(&windows)

@@ -37,6 +37,7 @@ pub(crate) fn metric(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Metri
     if let Some(metric) = metrics.iter().find(|metric| metric.name() == name) {
         return Ok(*metric);
     }
+
     if let Some(own) = metrics
         .iter()
         .find(|metric| metric.as_custom().is_some_and(|(own, _)| own == name))
@@ -62,6 +63,7 @@ pub(crate) fn metric(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Metri
             .label("of what?")
             .help(format!("write `{name}({of})`")));
     }
+
     let names = metrics.iter().map(|metric| metric.name());
     let help = match did_you_mean(name, names.clone()) {
         Some(near) => format!("did you mean `{near}`? `tally explain {near}` shows what it measures"),
@@ -130,6 +132,7 @@ pub(crate) fn fits(metric: MetricRef, span: Span) -> Parsed<()> {
             .label("does not go together")
             .help(help))
     };
+
     match (metric.function, metric.sample) {
         (_, Sample::One(inner)) if inner.as_custom().is_some() => Ok(()),
         (Function::Sum, _) => wrong(

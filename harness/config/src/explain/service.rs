@@ -41,35 +41,8 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
             writeln!(out, "  {} is at {url}", node.name)?;
         }
     }
-    match (
-        service.url.as_ref().filter(|_| service.running.len() < 2),
-        service.workload.as_ref().filter(|_| service.is_balanced()),
-    ) {
-        (Some(url), _) => writeln!(out, "  requests go to {url}")?,
-        (None, Some(workload)) if workload.port_forward => {
-            writeln!(out, "  requests go through a port-forward to its pods")?;
-        }
-        (None, Some(_)) if service.has_containers() => writeln!(out, "  requests go to its Service")?,
-        (None, Some(_)) => writeln!(out, "  requests go to the node port of its Service")?,
-        (None, None) if service.managed.is_some() => {
-            writeln!(out, "  its address is looked up when a trial begins")?;
-        }
-        (None, None) if service.nodes().count() > 1 => {
-            let nodes: Vec<&str> = service.targets().iter().map(|node| node.name.as_str()).collect();
-            let role = service
-                .client
-                .follow
-                .as_ref()
-                .map(|role| format!("the {role} among "));
-            writeln!(
-                out,
-                "  requests go to {}{}",
-                role.unwrap_or_default(),
-                nodes.join(", ")
-            )?;
-        }
-        (None, None) => writeln!(out, "  requests go to the port that Tally assigns to it")?,
-    }
+    write_destination(service, out)?;
+
     if let Some(compose) = &service.compose {
         let nodes: Vec<&str> = service.nodes().map(|node| node.name.as_str()).collect();
         writeln!(
@@ -114,6 +87,7 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
             )?;
         }
     }
+
     for check in &service.checks {
         let about = match (&check.after, &check.load) {
             (Some(after), _) => format!("read back with `{}`", after.request.line()),
@@ -121,6 +95,40 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
             (None, None) => "every response".to_owned(),
         };
         writeln!(out, "  {}: {} ({about})", check.name, check.that.text())?;
+    }
+    Ok(())
+}
+
+/// Says where the requests go.
+fn write_destination(service: &Service, out: &mut String) -> std::fmt::Result {
+    match (
+        service.url.as_ref().filter(|_| service.running.len() < 2),
+        service.workload.as_ref().filter(|_| service.is_balanced()),
+    ) {
+        (Some(url), _) => writeln!(out, "  requests go to {url}")?,
+        (None, Some(workload)) if workload.port_forward => {
+            writeln!(out, "  requests go through a port-forward to its pods")?;
+        }
+        (None, Some(_)) if service.has_containers() => writeln!(out, "  requests go to its Service")?,
+        (None, Some(_)) => writeln!(out, "  requests go to the node port of its Service")?,
+        (None, None) if service.managed.is_some() => {
+            writeln!(out, "  its address is looked up when a trial begins")?;
+        }
+        (None, None) if service.nodes().count() > 1 => {
+            let nodes: Vec<&str> = service.targets().iter().map(|node| node.name.as_str()).collect();
+            let role = service
+                .client
+                .follow
+                .as_ref()
+                .map(|role| format!("the {role} among "));
+            writeln!(
+                out,
+                "  requests go to {}{}",
+                role.unwrap_or_default(),
+                nodes.join(", ")
+            )?;
+        }
+        (None, None) => writeln!(out, "  requests go to the port that Tally assigns to it")?,
     }
     Ok(())
 }

@@ -104,7 +104,8 @@ impl Field<'_> {
         match (&self.node.value, self.kind) {
             (_, Kind::Flat(_)) => Some(self.parent.clone()),
             (Value::Table(entries), _) => {
-                let (place, additions) = (self.node.place.clone(), self.parent.additions.clone());
+                let place = self.node.place.clone();
+                let additions = self.parent.additions.clone();
                 let table = Reader::new(section, entries, place, additions, diagnostics);
                 Some(Reader {
                     scheme: self.parent.scheme,
@@ -170,7 +171,8 @@ impl Reader {
     }
 
     fn unknown(&self, entry: &Entry, section: &Section, diagnostics: &mut Diagnostics) {
-        let (key, title) = (&entry.key, self.title);
+        let key = &entry.key;
+        let title = self.title;
         if let Some((_, hint)) = section.instead.iter().find(|(name, _)| name == key) {
             let message = format!("{title} has no `{key}`");
             diagnostics

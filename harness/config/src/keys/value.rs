@@ -23,7 +23,8 @@ impl<'a> Field<'a> {
     /// The documented name of a value of [`Kind::Choice`].
     pub fn choice(&self, diagnostics: &mut Diagnostics) -> Option<&'static str> {
         let node = self.node.as_text();
-        let (text, key) = (self.element(&node).text(diagnostics)?, self.name);
+        let text = self.element(&node).text(diagnostics)?;
+        let key = self.name;
         let Kind::Choice { of, aliases, instead } = self.kind else {
             return None;
         };
@@ -182,6 +183,7 @@ impl FromValue for String {
             Kind::Text => field.element(&node).text(diagnostics)?,
             _ => field.text(diagnostics)?,
         };
+
         if matches!(field.kind, Kind::Label)
             && (text.trim().is_empty() || text.chars().count() > 100 || text.contains(char::is_control))
         {
@@ -191,6 +193,7 @@ impl FromValue for String {
                 .help("a name has 1 to 100 characters on one line");
             return None;
         }
+
         let is_name = matches!(field.kind, Kind::Name | Kind::Names | Kind::Folder);
         let fits = |b: u8| b.is_ascii_alphanumeric() || b == b'-';
         if is_name && !((1..=40).contains(&text.len()) && text.bytes().all(fits)) {
@@ -337,7 +340,8 @@ impl<T: FromValue> FromValue for Vec<T> {
     const REQUIRED: bool = false;
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        let (name, node) = (field.name, field.node);
+        let name = field.name;
+        let node = field.node;
         let items = match (&node.value, field.kind) {
             (_, Kind::Pairs | Kind::Headers | Kind::Values) => return field.pairs(diagnostics),
             (Value::Array(items), Kind::Counts) => {

@@ -34,6 +34,7 @@ pub(super) fn of(service: Option<&Service>, tables: &[Reader], diagnostics: &mut
                     .help("use two metrics");
             }
             *known = kind.max(*known);
+
             if kinds.len() > MAX_METRICS {
                 table
                     .invalid(
@@ -48,6 +49,7 @@ pub(super) fn of(service: Option<&Service>, tables: &[Reader], diagnostics: &mut
             }
         }
     }
+
     kinds
         .into_iter()
         .map(|(name, kind)| Metric::custom(name, kind))

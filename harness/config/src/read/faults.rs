@@ -51,6 +51,7 @@ pub(super) fn read(
     let info = found.map(|(_, kind)| kind);
     let selector = select(table, keys.victims.0, info, target, format, diagnostics);
     let (family, kind) = found?;
+
     let fault = FaultTable {
         table,
         kind,
@@ -58,6 +59,7 @@ pub(super) fn read(
         capabilities: target.capabilities(),
         service: service.filter(|service| service.has_named_victims()),
     };
+
     let mut foreign: Vec<&str> = format
         .faults
         .iter()
@@ -68,6 +70,7 @@ pub(super) fn read(
     foreign.sort_unstable();
     foreign.dedup();
     fault.refuse_for_kind(&foreign, diagnostics);
+
     let kind = (family.parse)(&fault, diagnostics)?;
     if !kind.is_one_way() && !table.has("for") {
         diagnostics
@@ -103,6 +106,7 @@ fn supported_kind<'a>(
             .find(|kind| kind.name == name && is_supported(kind))?;
         Some((family, *kind))
     });
+
     if found.is_none() {
         let supported = format.fault_kinds().filter(is_supported).map(|kind| kind.name);
         let written = table.node("kind")?.text()?;

@@ -175,7 +175,8 @@ pub(super) fn read(
         )
     });
     let safety = read_safety(&file, keys.safety, service.as_mut(), diagnostics);
-    let (name, phases) = (keys.name.unwrap_or_default(), keys.phases?);
+    let name = keys.name.unwrap_or_default();
+    let phases = keys.phases?;
     let mut experiment = Experiment {
         title: keys.title.unwrap_or_else(|| name.clone()),
         name,
@@ -257,7 +258,9 @@ fn read_loads(
             .label("empty")
             .help("add a `[[load]]` table");
     }
-    let (is_service, mut loads) = (file.has("target"), Vec::new());
+
+    let is_service = file.has("target");
+    let mut loads = Vec::new();
     for table in tables {
         let pattern = load::pattern(table, is_service, diagnostics);
         let extension = match format.plugin {
@@ -271,6 +274,7 @@ fn read_loads(
             table.refuse_all(RequestKeys::SECTION, NEEDS_TARGET, diagnostics);
             None
         };
+
         let (Some(name), Some((pattern, think)), Some(extension)) =
             (table.keys.name.clone(), pattern, extension)
         else {
@@ -315,6 +319,7 @@ fn read_safety(
         ),
         (_, None) => {}
     }
+
     match (&mut service, &table) {
         (Some(service), _) => service.hosts = keys.hosts,
         (None, Some(table)) => table.refuse(&["hosts", "max_rate"], NEEDS_TARGET, diagnostics),
@@ -325,6 +330,7 @@ fn read_safety(
     {
         table.no_effect(&["recreate_autoscaler"], "with `pods`", "remove it", diagnostics);
     }
+
     let mut table = table;
     if let Some(service) = service.as_mut().filter(|service| service.workload.is_none()) {
         service.agent_contexts.clone_from(&keys.workload.0.contexts);

@@ -120,23 +120,23 @@ pub(crate) fn read_checks(
             ..Content::default()
         };
         let request = content.complete(keys.request.as_ref(), table, diagnostics);
+
         if keys.when == Moment::Response {
-            let (only_after, help) = (
-                [
-                    "request",
-                    "count",
-                    "within",
-                    "read_your_writes",
-                    "atomic",
-                    "nodes",
-                ],
-                "add `when = \"after\"`, or remove it",
-            );
+            let only_after = [
+                "request",
+                "count",
+                "within",
+                "read_your_writes",
+                "atomic",
+                "nodes",
+            ];
+            let help = "add `when = \"after\"`, or remove it";
             table.no_effect(&only_after, "for responses to the load", help, diagnostics);
         } else if !table.has("request") {
             let help = "add the read-back request: `request = \"GET /orders/{{ id }}\"`";
             table.lacks("`request` is missing for `when = \"after\"`", help, diagnostics);
         }
+
         let (Some(name), Some(that)) = (keys.name.clone(), that) else {
             continue;
         };

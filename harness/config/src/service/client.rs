@@ -193,6 +193,7 @@ impl ClientKeys {
             follow_deposed: self.follow_deposed,
             ..Client::default()
         };
+
         self.check_protocol(file.scheme, target, url, diagnostics);
         if file.scheme.is_none() || target.has("driver") {
             target.refuse(
@@ -210,7 +211,8 @@ impl ClientKeys {
             }
             return client;
         }
-        // A mistake in it was reported with the key.
+
+        // An invalid URL was already reported when its key was read.
         let parts = DatabaseUrl::of(target).and_then(Result::ok);
         if let Some(parts) = &parts {
             client.apply(parts, target);
@@ -223,6 +225,7 @@ impl ClientKeys {
                 diagnostics,
             );
         }
+
         let part = |name: &str| Some(Template::literal(parts.as_ref()?.get(name)?));
         for (key, value) in [
             ("username", self.username.clone().or_else(|| part("user"))),
@@ -262,6 +265,7 @@ impl ClientKeys {
         };
         let fits = |name: &str| scheme.map_or(is_of_http(name), |scheme| scheme.names.contains(&name));
         let is_http_url = url.is_some_and(|url| url.scheme.is_none());
+
         if target.has("driver") {
             target.no_effect(
                 &["protocol", "ca", "cert", "insecure"],

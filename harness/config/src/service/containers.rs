@@ -120,6 +120,7 @@ impl Service {
             }
             return;
         }
+
         target.refuse(
             &["program", "dependencies", "links"],
             "it applies to programs that Tally starts: remove it",
@@ -156,6 +157,7 @@ fn ports(
             diagnostics,
         );
     }
+
     let Some(loaded) = loaded else { return ports };
     match (
         ports.iter().position(|port| port.is_called(loaded)),
@@ -243,6 +245,7 @@ fn compose_nodes(
             return Vec::new();
         }
     };
+
     let names: Vec<&str> = all.iter().map(|service| service.name.as_str()).collect();
     if keys.services.is_empty() && all.len() > 1 {
         let help = format!(
@@ -265,6 +268,7 @@ fn compose_nodes(
         unknown_name(target, "services", ("service", pattern), &names, diagnostics);
         return Vec::new();
     }
+
     let is_loaded = |service: &&ComposeService| {
         all.len() == 1
             || keys
@@ -274,9 +278,11 @@ fn compose_nodes(
     };
     let (loaded, others): (Vec<_>, Vec<_>) = all.iter().partition(is_loaded);
     let cluster = (loaded.len() > 1).then(|| cluster_name(&loaded, &names));
+
     let mut nodes: Vec<(String, Program)> = Vec::new();
     for service in others.into_iter().chain(loaded) {
-        let (name, is_scaled) = (node_name(&service.name), service.replicas > 1);
+        let name = node_name(&service.name);
+        let is_scaled = service.replicas > 1;
         let cluster = cluster
             .as_deref()
             .filter(|_| is_loaded(&service))

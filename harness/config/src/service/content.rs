@@ -78,11 +78,13 @@ impl Content {
                 diagnostics,
             );
         }
+
         let mut bodies = BODIES.into_iter().filter(|key| table.has(key));
         if let (Some(first), Some(second)) = (bodies.next(), bodies.next()) {
             let message = format!("a request has `{first}` or `{second}`, not both");
             table.not_both([first, second], &message, "leave one of them out", diagnostics);
         }
+
         request.headers = self.headers.clone();
         request.body = self.body.as_ref().map(|body| body.0.clone()).or(request.body);
         request.body_file = self.body_file.clone();
@@ -99,6 +101,7 @@ impl Content {
                 .collect();
             request.body = Template::form(&fields).ok();
         }
+
         let is_type = |(name, value): &(String, Template), kind: &str| {
             name.eq_ignore_ascii_case("content-type") && value.text().starts_with(kind)
         };

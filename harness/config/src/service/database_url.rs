@@ -141,6 +141,7 @@ impl DatabaseUrl {
                 "in a password, write `/` as `%2F` and `?` as `%3F`",
             );
         }
+
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
         let (host, port) = server
             .rsplit_once(':')
@@ -156,6 +157,7 @@ impl DatabaseUrl {
         ] {
             parts.insert(name.to_owned(), decode(value)?);
         }
+
         for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
             let (Some((name, value)), true) = (parameter.split_once('='), is_libpq) else {
                 return problem("the URL has an unsupported parameter", "remove it");
@@ -170,6 +172,7 @@ impl DatabaseUrl {
             parts.insert(name, value);
         }
         parts.retain(|_, value| !value.is_empty());
+
         let mut url = Self {
             address: String::new(),
             parts,

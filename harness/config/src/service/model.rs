@@ -220,6 +220,7 @@ impl Operation {
                 .label("this operation")
                 .help(help.to_owned());
         };
+
         for &variable in variables() {
             let declared = function
                 .variables
@@ -237,6 +238,7 @@ impl Operation {
                 _ => {}
             }
         }
+
         let text = self.request.body.as_ref().map_or("", Template::text);
         if name == "acquire"
             && self.request.syntax == Some(Syntax::Sql)
@@ -260,6 +262,7 @@ impl Operation {
             );
             refuse(format!("`applied` is missing in `{name}`"), &help);
         }
+
         let check = |key: &str, of: fn(&OperationKeys) -> &Option<Check>, diagnostics: &mut Diagnostics| {
             let table = self.table.as_ref()?;
             if !function.results.contains(&key) {
@@ -288,6 +291,7 @@ impl ModelKeys {
         load.only_with(&foreign, "model", diagnostics);
         let model = self.model?.with(&self.promises(load));
         let kind = model.kind();
+
         let others: Vec<_> = outer
             .all_keys(&[])
             .iter()
@@ -300,6 +304,7 @@ impl ModelKeys {
             "each operation has its own request; common headers go into [target]",
             diagnostics,
         );
+
         let chosen = kind.forms.iter().rfind(|(required, _)| load.has(required[0]));
         let (required, optional) = *chosen.or(kind.forms.first())?;
         let context = format!("for `model = \"{}\"`", kind.name);
@@ -319,7 +324,9 @@ impl ModelKeys {
             );
         }
         self.check_combinations(load, diagnostics);
-        let (mut operations, mut requests) = (Vec::<OperationSpec>::new(), Vec::new());
+
+        let mut operations = Vec::<OperationSpec>::new();
+        let mut requests = Vec::new();
         for function in kind.functions {
             let Some(operation) = self.functions.0.get(function.name) else {
                 continue;
@@ -329,6 +336,7 @@ impl ModelKeys {
             operations.push(operation.to_spec(function, has_capture, load, diagnostics));
             requests.push(operation.request.clone());
         }
+
         let spec = ModelSpec {
             model,
             operations,

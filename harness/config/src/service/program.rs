@@ -251,7 +251,8 @@ pub(super) fn read_programs(
     let read = |table| Some((table, Layout::read(table, diagnostics)?));
     let (tables, layouts): (Vec<&Reader>, Vec<Layout>) = tables.iter().filter_map(read).unzip();
     let mut programs: Vec<(&Reader, Program)> = Vec::new();
-    let (mut nodes, mut ports) = (0, 0);
+    let mut nodes = 0;
+    let mut ports = 0;
     for (table, layout) in tables.into_iter().zip(&layouts) {
         nodes += layout.count;
         ports += layout.count * layout.ports_of(0).len();
@@ -269,6 +270,7 @@ pub(super) fn read_programs(
                 ));
             break;
         }
+
         layout.check(table, &layouts, diagnostics);
         let before = diagnostics.count();
         for index in 0..layout.count {
@@ -283,6 +285,7 @@ pub(super) fn read_programs(
             let Some(node) = read_node(&expanded, layout, index, diagnostics) else {
                 continue;
             };
+
             let clashes = |other: &Program| {
                 (node.cluster.is_some() || other.cluster.is_some())
                     && ([&other.name, other.group()].contains(&node.name.as_str())
@@ -294,6 +297,7 @@ pub(super) fn read_programs(
             programs.push((table, Program { uses_host, ..node }));
         }
     }
+
     target.only_with(&["user", "files", "init"], own, diagnostics);
     if target.has(own) {
         // Its keys have been reported on already.
@@ -305,6 +309,7 @@ pub(super) fn read_programs(
             programs.push((target, process.into_program("service".to_owned(), command)));
         }
     }
+
     let (tables, programs): (Vec<&Reader>, Vec<Program>) = programs.into_iter().unzip();
     let mut reported = Vec::new();
     for (table, program) in tables.into_iter().zip(&programs) {
@@ -312,7 +317,9 @@ pub(super) fn read_programs(
         if !reported.contains(&program.group()) {
             port::check_references(table, program, &programs, dependencies, diagnostics);
         }
-        reported.extend((diagnostics.count() > before).then(|| program.group()));
+        if diagnostics.count() > before {
+            reported.push(program.group());
+        }
     }
     programs
 }

@@ -267,6 +267,7 @@ impl RequestKeys {
                 ..RequestSpec::default()
             });
         }
+
         load.only_with(&["on_failure"], "steps", diagnostics);
         load.only_with(&["relogin"], "login", diagnostics);
         load.only_with(&["rows", "columns"], "data", diagnostics);
@@ -277,6 +278,7 @@ impl RequestKeys {
                 diagnostics,
             );
         }
+
         let data = self.data.clone().map(|file| Data {
             file,
             order: self.rows,
@@ -304,6 +306,7 @@ impl RequestKeys {
         } else {
             self.to_plain_spec(load, diagnostics)?
         };
+
         Some(RequestSpec {
             data,
             iterations: self.iterations.0,
@@ -330,6 +333,7 @@ impl RequestKeys {
                     .complete(table.keys.request.as_ref(), table, diagnostics),
             );
         }
+
         let mut sources = ["request", "requests", "targets"]
             .into_iter()
             .filter(|key| load.has(key));
@@ -356,6 +360,7 @@ impl RequestKeys {
                 .label("empty")
                 .help("write `[[load.requests]]` with `request = \"GET /\"` below it");
         }
+
         load.not_both(
             ["writes", "reads"],
             "a request reads a key or writes it, not both",

@@ -99,6 +99,7 @@ impl Service {
                 )
             }));
         }
+
         for node in &self.programs {
             ports.extend(node.ports.iter().map(|port| (node.name.as_str(), port.clone())));
             let mut references = self.programs.iter().flat_map(|other| other.port_references());
@@ -112,6 +113,7 @@ impl Service {
                 ));
             }
         }
+
         ports.extend(
             self.topology
                 .dependencies
@@ -137,13 +139,15 @@ impl Service {
 
     /// The links from the load and from every node to every declared port.
     pub fn declared_links(&self) -> Vec<Link> {
-        let (ports, targets) = (self.ports(), self.targets());
+        let ports = self.ports();
+        let targets = self.targets();
         let link = |from: &str, to: &str, port: &Port, can_redirect| Link {
             from: from.to_owned(),
             to: to.to_owned(),
             port: port.clone(),
             can_redirect,
         };
+
         let listed = self.nodes().filter(|node| node.url.is_some());
         let mut links: Vec<Link> = listed
             .map(|node| link(LOAD, &node.name, &Port::default(), true))
@@ -162,16 +166,15 @@ impl Service {
         if !links.iter().any(|link| link.can_redirect) {
             links.insert(0, link(LOAD, self.asked(), &Port::default(), true));
         }
+
         for from in self.nodes().filter(|node| node.url.is_none()) {
             links.extend(
                 self.outsiders()
                     .iter()
                     .map(|to| link(&from.name, to, &Port::default(), false)),
             );
-            let (peers, references) = (
-                self.nodes_of(from.group()),
-                from.port_references().collect::<Vec<_>>(),
-            );
+            let peers = self.nodes_of(from.group());
+            let references = from.port_references().collect::<Vec<_>>();
             for (to, port) in ports.iter().filter(|(to, _)| *to != from.name) {
                 // The nodes of a cluster compare and exchange addresses, so all of them must know the same ones.
                 let is_peer = peers.iter().any(|peer| peer.name == *to);
@@ -210,10 +213,10 @@ impl Service {
             let help = "a workload is already running, so Tally starts no programs: remove it";
             return table.refuse(&["program", "dependencies", "links"], help, diagnostics);
         }
-        for other in ["url", "command", "container"]
+
+        if let Some(other) = ["url", "command", "container"]
             .into_iter()
-            .filter(|key| table.has(key))
-            .take(1)
+            .find(|key| table.has(key))
         {
             let help = format!("`{other}` already says where the load goes: remove one of them");
             table.refuse(&["program", "port"], &help, diagnostics);
@@ -232,8 +235,9 @@ impl Service {
             );
             table.refuse(&["links"], &help, diagnostics);
         }
+
         let names = self.program_names();
-        for twice in self
+        for duplicate in self
             .topology
             .dependencies
             .0
@@ -243,9 +247,10 @@ impl Service {
             diagnostics.same_name(
                 &table.place_of("dependencies"),
                 "program or dependency",
-                &twice.name,
+                &duplicate.name,
             );
         }
+
         let targets = self.targets();
         let ports = targets.iter().take(1).flat_map(|node| &node.ports);
         let ports: Vec<&str> = ports.map(|port| port.name.as_str()).collect();

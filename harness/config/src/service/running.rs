@@ -43,6 +43,7 @@ impl FromValue for Urls {
         if !(1..=MAX_NODES).contains(&items.len()) {
             return field.out_of_bounds(&format!("1 to {MAX_NODES} URLs"), diagnostics);
         }
+
         let login = |table: &Reader| Some(DatabaseUrl::of(table)?.ok()?.without_server());
         let mut urls: Vec<Url> = Vec::new();
         for node in items {
@@ -60,6 +61,7 @@ impl FromValue for Urls {
                 },
                 diagnostics,
             )?;
+
             let first = urls.first().unwrap_or(&url);
             let (message, help) = if urls.contains(&url) {
                 ("this node is listed twice", "remove it")

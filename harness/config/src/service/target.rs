@@ -101,6 +101,7 @@ pub(crate) fn read_target(
     if let (Some(_), Some(program), Ok(port)) = (driver, programs.last_mut(), Template::parse("{{ port }}")) {
         program.environment.push((DRIVER_PORT_VARIABLE.to_owned(), port));
     }
+
     target.only_with(&["connect_to"], "url", diagnostics);
     let workload = workload::read(&keys.workload.0, target, diagnostics);
     let managed = runtime::read(&keys.runtime.0, file, target, diagnostics);
@@ -113,27 +114,15 @@ pub(crate) fn read_target(
         let help = "add `url = \"http://127.0.0.1:8080\"`, or a `[[program]]` that starts it";
         target.lacks("[target] does not say where the service is", help, diagnostics);
     }
-    if keys.cert.is_some() != keys.key.is_some() {
-        let (one, other) = if keys.key.is_some() {
-            ("key", "cert")
-        } else {
-            ("cert", "key")
-        };
-        diagnostics
-            .at(
-                &target.key_place(one),
-                "F0202",
-                format!("`{one}` needs `{other}`"),
-            )
-            .label("alone")
-            .help(format!("add `{other} = \"client.pem\"`"));
-    }
+    check_identity(target, diagnostics);
+
     let is_grpc = is_grpc(file, target, diagnostics);
     let wait = default_ready_timeout(target, !programs.is_empty());
     let urls = keys.url.as_ref().map_or(&[][..], |urls| &urls.0);
     if urls.len() > 1 {
         target.no_effect(&["connect_to"], "with several URLs", "remove it", diagnostics);
     }
+
     let mut service = Service {
         url: urls.first().cloned(),
         running: Vec::new(),
@@ -174,6 +163,7 @@ pub(crate) fn read_target(
         agent_image: None,
         agent_pod: keys.workload.0.agent_pod.clone(),
     };
+
     service.url_path = written_path(target);
     service.read_containers(&keys.containers.0, file, target, diagnostics);
     if service.has_containers() && service.running.is_empty() {
@@ -187,6 +177,26 @@ pub(crate) fn read_target(
     service.check_topology(target, diagnostics);
     service.check_follow(target, diagnostics);
     (service, is_grpc)
+}
+
+/// Reports a client certificate without its key, or the reverse.
+fn check_identity(target: &Table<TargetKeys>, diagnostics: &mut Diagnostics) {
+    let keys = &target.keys;
+    if keys.cert.is_some() != keys.key.is_some() {
+        let (one, other) = if keys.key.is_some() {
+            ("key", "cert")
+        } else {
+            ("cert", "key")
+        };
+        diagnostics
+            .at(
+                &target.key_place(one),
+                "F0202",
+                format!("`{one}` needs `{other}`"),
+            )
+            .label("alone")
+            .help(format!("add `{other} = \"client.pem\"`"));
+    }
 }
 
 /// See [`Service::url_path`].
@@ -254,6 +264,7 @@ fn is_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diagnost
         }
         return false;
     }
+
     if let Some(other) = others.first() {
         diagnostics
             .at(

@@ -60,6 +60,7 @@ impl Url {
         let Ok(uri) = whole.parse::<http::Uri>() else {
             return wrong("this is not a valid URL", example);
         };
+
         let other = other.filter(|(name, _)| uri.scheme_str() == Some(name));
         let secure = match uri.scheme_str() {
             _ if other.is_some() => false,
@@ -72,6 +73,7 @@ impl Url {
                 );
             }
         };
+
         let Some(authority) = uri.authority() else {
             return wrong("this URL has no host", example);
         };
@@ -89,17 +91,21 @@ impl Url {
         if host.is_empty() {
             return wrong("this URL has no host", example);
         }
-        let usual = other.map_or(if secure { 443 } else { 80 }, |(_, port)| port);
-        let has_port = authority
+
+        let default_port = other.map_or(if secure { 443 } else { 80 }, |(_, port)| port);
+        let after_brackets = authority
             .as_str()
             .rsplit_once(']')
             .map_or(authority.as_str(), |(_, rest)| rest);
         let port = match authority.port_u16() {
-            None if usual == 0 => return wrong("this URL has no port", "write `nats://127.0.0.1:4222`"),
-            None if !has_port.contains(':') => usual,
+            None if default_port == 0 => {
+                return wrong("this URL has no port", "write `nats://127.0.0.1:4222`");
+            }
+            None if !after_brackets.contains(':') => default_port,
             None | Some(0) => return wrong("a port is from 1 to 65535", example),
             Some(port) => port,
         };
+
         let path = uri.path_and_query().map_or("/", http::uri::PathAndQuery::as_str);
         Ok(Self {
             scheme: other.map(|(name, _)| name.to_owned()),

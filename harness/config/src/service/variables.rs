@@ -53,7 +53,8 @@ pub(super) fn built_in(load: &Reader) -> Vec<String> {
 
 /// The variables that these keys declare, and the counters that they use.
 fn names_in<'a>(mut open: Vec<(&'a str, &'a Node)>) -> (Vec<String>, Vec<String>) {
-    let (mut declared, mut used) = (Vec::new(), Vec::new());
+    let mut declared = Vec::new();
+    let mut used = Vec::new();
     while let Some((key, node)) = open.pop() {
         match &node.value {
             Value::Array(items) => open.extend(items.iter().map(|item| (key, item))),
@@ -97,13 +98,12 @@ fn names_in<'a>(mut open: Vec<(&'a str, &'a Node)>) -> (Vec<String>, Vec<String>
             _ => {}
         }
     }
+
     let counters = COUNTERS.map(str::to_owned).into_iter();
-    (
-        declared,
-        counters
-            .filter(|name| used.contains(&Name::Variable(name.clone())))
-            .collect(),
-    )
+    let used_counters = counters
+        .filter(|name| used.contains(&Name::Variable(name.clone())))
+        .collect();
+    (declared, used_counters)
 }
 
 /// `parsed`, unless `unknown` finds a variable in it that is not declared in the file of `table`.

@@ -122,6 +122,7 @@ pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagn
         );
         return None;
     }
+
     target.refuse(&["command"], STARTS_NOTHING, diagnostics);
     if !target.has("driver") {
         target.refuse(&["environment", "working_dir"], STARTS_NOTHING, diagnostics);
@@ -133,6 +134,7 @@ pub(super) fn read(keys: &WorkloadKeys, target: &Reader, diagnostics: &mut Diagn
             target.refuse(&["port"], help, diagnostics);
         }
     }
+
     let object = keys.workload.clone()?;
     let autoscalers = ["scaler", "manifest", "patch"]
         .into_iter()
@@ -246,6 +248,7 @@ impl WorkloadName {
                 name: labels.to_owned(),
             });
         }
+
         let parts: Vec<&str> = text.split('/').collect();
         let [namespace, kind, name] = parts[..] else {
             return wrong(format!("`{}` is not a workload name", text.escape_debug()));
@@ -263,6 +266,7 @@ impl WorkloadName {
         if let Some(bad) = [namespace, name].into_iter().find(|part| !is_name(part)) {
             return wrong(format!("`{}` is not a valid Kubernetes name", bad.escape_debug()));
         }
+
         Ok(Self {
             namespace: namespace.to_owned(),
             kind,

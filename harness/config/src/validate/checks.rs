@@ -22,6 +22,7 @@ pub(super) fn check(
         let Some(table) = places.checks.iter().find(is_own) else {
             continue;
         };
+
         let mut names = Vec::new();
         for (load, spec) in loads() {
             let steps = spec
@@ -58,6 +59,7 @@ pub(super) fn check(
                 _ => {}
             }
         }
+
         if let Some(load) = check.load.as_ref().filter(|load| !names.contains(load)) {
             let message = format!(
                 "check `{}` refers to the load `{}`, which does not exist",
@@ -86,7 +88,21 @@ pub(super) fn check(
                 .help("give the load `set.key = \"{{ uuid }}\"`, and write `{{ key }}` in both requests");
         }
     }
-    for ((load, spec), table) in loads().zip(&places.loads).filter(|_| is_complete) {
+
+    if is_complete {
+        report_unchecked_loads(experiment, service, places, diagnostics);
+    }
+}
+
+/// Reports `tolerate` and `effect` in loads that lack the check they need.
+fn report_unchecked_loads(
+    experiment: &Experiment,
+    service: &Service,
+    places: &Places,
+    diagnostics: &mut Diagnostics,
+) {
+    let loads = experiment.loads.iter().map(|load| &load.name).zip(&service.loads);
+    for ((load, spec), table) in loads.zip(&places.loads) {
         let is_own = |check: &ServiceCheck| {
             check.after.is_none()
                 && check
@@ -102,6 +118,7 @@ pub(super) fn check(
                 diagnostics,
             );
         }
+
         let has_effects = spec.scenario.as_ref().is_some_and(has_effects) && table.has("steps");
         if has_effects && service.checks_of(load, true).next().is_none() {
             table
@@ -150,6 +167,7 @@ fn read_back(
             .help("give the steps that change the item `effect = \"write\"` or `effect = \"delete\"`");
         return;
     }
+
     let before = diagnostics.count();
     require_in_request(table, &scenario.at_effects, diagnostics);
     require_in_conditions(&["that", "count"], table, &scenario.at_effects, diagnostics);

@@ -17,11 +17,13 @@ pub(super) fn check(
     tables: &[Reader],
     diagnostics: &mut Diagnostics,
 ) {
-    let (all, measure) = (&experiment.faults, experiment.phases.measure);
+    let all = &experiment.faults;
+    let measure = experiment.phases.measure;
     for (index, (fault, table)) in all.iter().zip(tables).enumerate() {
         within_limits(fault, experiment, table, diagnostics);
         repetition(fault, measure, table, diagnostics);
         schedule(fault, all, measure, table, diagnostics);
+
         let overlap = all[..index]
             .iter()
             .filter(|other| !fault.shares_schedule(other) && !target.may_overlap(fault, other))
@@ -49,11 +51,9 @@ pub(super) fn check(
 }
 
 fn within_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnostics: &mut Diagnostics) {
-    let (name, measure, longest) = (
-        &fault.name,
-        experiment.phases.measure,
-        experiment.safety.max_fault,
-    );
+    let name = &fault.name;
+    let measure = experiment.phases.measure;
+    let longest = experiment.safety.max_fault;
     let [at, phase, left] = [fault.at, measure, measure.saturating_sub(fault.at)].map(format_duration);
     if fault.at >= measure {
         table
@@ -81,6 +81,7 @@ fn within_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnos
                 None => format!("at most {left} are left after `at`"),
             });
     }
+
     if fault.length > longest {
         table
             .invalid(
@@ -127,7 +128,8 @@ fn repetition(fault: &Fault, measure: Duration, table: &Reader, diagnostics: &mu
 fn schedule(fault: &Fault, all: &[Fault], measure: Duration, table: &Reader, diagnostics: &mut Diagnostics) {
     let Some(name) = &fault.schedule else { return };
     let (members, slots) = fault.slots(all, measure);
-    let (first, count) = (members[0], members.len());
+    let first = members[0];
+    let count = members.len();
     let slots = slots.take(count).count();
     let (message, help) = if count == 1 {
         (

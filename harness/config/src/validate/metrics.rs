@@ -15,6 +15,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
     let lacks_roles = experiment
         .service()
         .is_some_and(|service| service.nodes().all(|node| node.roles.is_empty()));
+
     for (expectation, place) in experiment.expectations.iter().zip(&places.expectations) {
         let mut metrics = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
         let early = expectation.abort || expectation.when == When::Before;
@@ -28,6 +29,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 .label("cannot stop the trial")
                 .help("leave out `abort` and `when = \"before\"`");
         }
+
         let has_stop = experiment
             .faults
             .iter()
@@ -49,6 +51,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                     "add a fault with `kind = \"stop\"`"
                 });
         }
+
         let is_of_failover =
             |metric: &Metric| [Metric::TimeToNewLeader, Metric::TimeToFirstWrite].contains(metric);
         if let Some(metric) = metrics
@@ -69,6 +72,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 ));
             continue;
         }
+
         let unchecked = |metric| Some((metric, missing_check(experiment.service()?, metric)?));
         if let Some((metric, help)) = metrics.clone().find_map(unchecked) {
             let message = format!(
@@ -80,6 +84,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 .label("cannot fail")
                 .help(help);
         }
+
         let Some(foreign) = metrics.find(|metric| !metric.is_available_for(subject)) else {
             continue;
         };

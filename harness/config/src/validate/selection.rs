@@ -36,6 +36,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
             diagnostics,
         );
     }
+
     for (expectation, table) in experiment.expectations.iter().zip(&places.expectation_tables) {
         let Some(service) = experiment.service() else {
             table.refuse(&["load", "node", "status"], NEEDS_TARGET, diagnostics);
@@ -54,6 +55,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 .label("a step")
                 .help("name its load");
         }
+
         must_exist(
             "load or step",
             selection.load.as_deref(),
@@ -83,6 +85,7 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 .label("no response can have it")
                 .help("write `503` or `5xx`; outside HTTP also a code such as `UNAVAILABLE` or `40001`");
         }
+
         for key in ["load", "node", "status"]
             .into_iter()
             .filter(|key| table.has(key))

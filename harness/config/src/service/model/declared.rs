@@ -9,7 +9,8 @@ use crate::diagnose::Diagnostics;
 use crate::keys::{Field, FromValue, Key, Kind, Section, optional};
 
 const MODELS: [(&str, &str); KINDS.len()] = {
-    let (mut all, mut at) = ([("", ""); KINDS.len()], 0);
+    let mut all = [("", ""); KINDS.len()];
+    let mut at = 0;
     while at < all.len() {
         all[at] = (KINDS[at].name, KINDS[at].help);
         at += 1;
@@ -19,7 +20,9 @@ const MODELS: [(&str, &str); KINDS.len()] = {
 
 /// The keys and their number. More operations than fit do not compile.
 const OPERATIONS: &([Key; 64], usize) = &{
-    let (mut keys, mut count, mut kinds) = ([optional("", Operation::KIND, ""); 64], 0, KINDS);
+    let mut keys = [optional("", Operation::KIND, ""); 64];
+    let mut count = 0;
+    let mut kinds = KINDS;
     while let [kind, other_kinds @ ..] = kinds {
         let mut functions = kind.functions;
         while let [function, others @ ..] = functions {

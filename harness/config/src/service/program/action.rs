@@ -143,6 +143,7 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
         table.scheme = None;
     }
     let keys = ActionKeys::read(&table, diagnostics)?;
+
     let calls = ["request", "http", "command"]
         .iter()
         .filter(|key| table.has(key))
@@ -174,6 +175,7 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
             diagnostics,
         );
     }
+
     let complete = |request: Request| Request {
         headers: keys.headers,
         body: keys.body.or(request.body),
@@ -198,6 +200,7 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
             NodeCall::Command(command)
         }
     };
+
     let on = keys.on.and_then(|on| match on.as_str() {
         "first" => None,
         "all" => Some(SetupNodes::All),

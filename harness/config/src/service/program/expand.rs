@@ -142,7 +142,8 @@ impl Layout {
         all: &[Self],
         diagnostics: &mut Diagnostics,
     ) -> (Reader, bool) {
-        let (added, uses_host) = (Cell::new(0), Cell::new(false));
+        let added = Cell::new(0);
+        let uses_host = Cell::new(false);
         let value = |name: &str| match self.vars().iter().find(|(known, _)| known == name) {
             Some(_) if added.get() > MAX_EXPANSION => Some(String::new()),
             Some((_, variable)) => Some(self.value_of(variable, index, all, &uses_host))
@@ -150,6 +151,7 @@ impl Layout {
             None if name == "port" => None,
             None => self.built_in(name, index, all, &uses_host),
         };
+
         let expanded = table.map_entries(|entry| {
             let is_own = Self::SECTION.keys.iter().any(|key| key.is_called(&entry.key));
             if !is_own {
@@ -160,6 +162,7 @@ impl Layout {
             }
             !is_own
         });
+
         if added.get() > MAX_EXPANSION {
             table
                 .invalid(
@@ -271,6 +274,7 @@ pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &
         let port = node.ports.iter().find(|port| port.name == name)?;
         inside(port).or_else(|| Some(placeholder(port.key.clone())))
     };
+
     let other = |name: &str| service.nodes_of(name).first().copied();
     let value = |name: &str| match name.split('.').collect::<Vec<_>>()[..] {
         ["node"] => Some(node.name.clone()),
@@ -288,6 +292,7 @@ pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &
         ["port", owner, name] => named_port(other(owner)?, name),
         _ => None,
     };
+
     table.map_entries(|entry| {
         if keys.contains(&entry.key.as_str()) {
             rewrite(&mut entry.node, &value);
@@ -359,7 +364,8 @@ fn rewrite_conditions(node: &mut Node, value: &dyn Fn(&str) -> Option<String>) {
 /// Replaces the names that `value` knows in a condition, outside its strings.
 fn substitute_names(condition: &str, value: &dyn Fn(&str) -> Option<String>) -> String {
     let is_part = |c: char| c.is_alphanumeric() || "_.-".contains(c);
-    let (mut out, mut rest) = (String::new(), condition);
+    let mut out = String::new();
+    let mut rest = condition;
     while let Some(first) = rest.chars().next() {
         let length = match first {
             '\'' | '"' => string_length(rest, first),

@@ -174,6 +174,7 @@ pub(super) fn check_references(
         .chain(all.iter().map(|node| node.name.as_str()))
         .chain(ports.map(|port| port.key.as_str()))
         .collect();
+
     let mut reported = std::collections::BTreeSet::new();
     for (key, template) in program.keyed_words() {
         for name in template.names() {

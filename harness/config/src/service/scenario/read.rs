@@ -49,7 +49,8 @@ pub(crate) fn read(
     load: &Reader,
     diagnostics: &mut Diagnostics,
 ) -> (Scenario, Vec<Request>) {
-    let (keys, content) = (own.scenario, own.content);
+    let keys = own.scenario;
+    let content = own.content;
     let help = "a scenario has `steps`, each with `request`, `capture.NAME` and `effect`";
     load.no_effect(
         &["requests", "targets", "reads", "writes", "capture"],
@@ -68,6 +69,7 @@ pub(crate) fn read(
             diagnostics,
         );
     }
+
     let mut builder = Builder {
         scenario: Scenario {
             headers: content.headers.clone(),
@@ -86,6 +88,7 @@ pub(crate) fn read(
         load,
         diagnostics,
     };
+
     builder.scenario.counters = counters(load);
     let (setup, _) = builder.list("setup", keys.setup.as_ref());
     let after_setup = builder.known.clone();
@@ -99,6 +102,7 @@ pub(crate) fn read(
     builder.scenario.teardown = steps.start;
     builder.scenario.other_flows =
         Some([setup, login, teardown]).filter(|all| !all.iter().all(|one| flow::is_plain(one)));
+
     if load.has("steps") {
         builder.usable.extend(builder.scenario.at_effects.iter().cloned());
         let usable = Vec::from_iter(builder.usable);
@@ -140,7 +144,8 @@ struct Builder<'a> {
 impl Builder<'_> {
     /// Adds the steps of `setup`, `login` or `teardown`.
     fn list(&mut self, key: &'static str, steps: Option<&Steps>) -> (Flow, Range<usize>) {
-        let (tables, start) = (steps.map_or(&[][..], |steps| &steps.0), self.requests.len());
+        let tables = steps.map_or(&[][..], |steps| &steps.0);
+        let start = self.requests.len();
         self.has_sent = false;
         let flow = (1..).zip(tables).map(|(number, table)| {
             let name = if tables.len() == 1 {
@@ -160,7 +165,9 @@ impl Builder<'_> {
 
     /// Adds the steps of an iteration.
     fn iteration(&mut self, own: &OwnKeys<'_>) {
-        let (keys, load, start) = (own.scenario, self.load, self.requests.len());
+        let keys = own.scenario;
+        let load = self.load;
+        let start = self.requests.len();
         self.around = Around {
             continues: keys.on_failure == Some(OnFailure::Continue),
             ..Around::default()
@@ -179,6 +186,7 @@ impl Builder<'_> {
                 .flow
                 .push(vec![Branch::plain(start..self.requests.len())]);
         }
+
         load.no_effect(
             &[&["request", "stream"][..], &BODIES].concat(),
             "beside `steps`",
@@ -192,6 +200,7 @@ impl Builder<'_> {
         for step in &mut self.scenario.steps[start..] {
             step.metrics.extend(metrics.clone());
         }
+
         // The history records an iteration with its last request, so one that is scheduled or counted needs a request.
         let has_users = |stages: &Node| stages.elements().iter().any(|stage| stage.get("users").is_some());
         let is_closed = load.has("users") || load.node("stages").is_some_and(has_users);
@@ -209,6 +218,7 @@ impl Builder<'_> {
             .label("here")
             .help("add a step that always sends one, or run `users` for a time");
         }
+
         let steps = &self.scenario.steps;
         if steps.iter().any(|step| step.continues) && steps.iter().any(|step| step.effect.is_some()) {
             load.invalid(
@@ -331,7 +341,8 @@ impl Builder<'_> {
     }
 
     fn add(&mut self, mut step: Step, request: Option<&Addressed>, content: &Content, table: &Reader) {
-        let (scenario, diagnostics) = (&mut self.scenario, &mut *self.diagnostics);
+        let scenario = &mut self.scenario;
+        let diagnostics = &mut *self.diagnostics;
         self.has_sent = true;
         step.origin = request.and_then(|own| own.other_origin(self.target)).cloned();
         if step.origin.is_some() {

@@ -102,11 +102,13 @@ impl FromValue for Addressed {
                 request: Request::from_value(field, diagnostics)?,
             });
         };
+
         let host = text.find("://")? + 3;
         let end = text[host..]
             .find(['/', '?'])
             .map_or(text.len(), |length| host + length);
         let origin = located(Template::parse(&text[start..end]), field.node, diagnostics)?;
+
         let problem = if origin
             .names()
             .any(|name| !matches!(name, Name::Environment(_) | Name::Port(_)))
@@ -126,6 +128,7 @@ impl FromValue for Addressed {
                 .label("here")
                 .help(help);
         }
+
         // Blanks in place of the origin keep the positions of mistakes in the path.
         let path = text[end..].strip_prefix('/').unwrap_or(&text[end..]);
         let line = format!(
@@ -144,6 +147,7 @@ impl FromValue for Addressed {
                 .label("here")
                 .help("name only the method");
         }
+
         Some(Self {
             origin: Some(origin),
             request: Request {

@@ -40,8 +40,10 @@ impl Builder<'_> {
 
     /// An entry without its `weight`.
     fn drawn(&mut self, entry: &Entry) -> Vec<Branch> {
-        let (before, start) = (self.certain(), self.requests.len());
-        let (choice, has_else) = (self.choice(entry), entry.has("else") && !entry.has("if"));
+        let before = self.certain();
+        let start = self.requests.len();
+        let choice = self.choice(entry);
+        let has_else = entry.has("else") && !entry.has("if");
         let chance = entry.keys.chance.map(|chance| chance.0);
         let Some(weight) = chance.filter(|chance| *chance < CERTAIN) else {
             if has_else {
@@ -60,6 +62,7 @@ impl Builder<'_> {
                 .label("here")
                 .help("write at least 0.000001");
         }
+
         let middle = self.requests.len();
         let skipped = if has_else {
             let body = self.otherwise(entry, &before);
@@ -85,7 +88,8 @@ impl Builder<'_> {
 
     /// Goes into an entry, and returns what applied around it.
     fn enter(&mut self, entry: &Entry) -> Around {
-        let (keys, outer) = (&entry.keys, self.around.clone());
+        let keys = &entry.keys;
+        let outer = self.around.clone();
         self.around.depth += 1;
         self.around.continues = keys
             .on_failure
@@ -107,7 +111,9 @@ impl Builder<'_> {
 
     /// An entry without its `chance` and `weight`.
     fn choice(&mut self, entry: &Entry) -> Vec<Branch> {
-        let (keys, outer, start) = (&entry.keys, self.enter(entry), self.requests.len());
+        let keys = &entry.keys;
+        let outer = self.enter(entry);
+        let start = self.requests.len();
         if let Some(part) = outer.part {
             let unused: &[&str] = if part == "login" {
                 &["effect"]
@@ -117,6 +123,7 @@ impl Builder<'_> {
             entry.no_effect(unused, &format!("in `{part}`"), "remove it", self.diagnostics);
         }
         entry.only_with(&["parallel"], "steps", self.diagnostics);
+
         self.around.name = keys.name.clone().or_else(|| outer.name.clone());
         let before = self.certain();
         let condition = if self.refuse_loop_variable(entry) {
@@ -132,7 +139,9 @@ impl Builder<'_> {
         if entry.has("if") {
             block.otherwise = self.otherwise(entry, &before);
         }
-        let (steps, mut body) = (start..self.requests.len(), std::mem::take(&mut block.body));
+
+        let steps = start..self.requests.len();
+        let mut body = std::mem::take(&mut block.body);
         match block == Block::default() {
             true if flow::is_plain(&body) => vec![Branch::plain(steps)],
             true if body.len() == 1 => body.remove(0),
@@ -217,13 +226,16 @@ impl Builder<'_> {
 
     /// The loop of an entry, with its body.
     fn passes(&mut self, entry: &Entry) -> Block {
-        let (keys, before, start) = (&entry.keys, self.certain(), self.requests.len());
+        let keys = &entry.keys;
+        let before = self.certain();
+        let start = self.requests.len();
         entry.not_both(
             ["each", "repeat"],
             "a loop has `each` or `repeat`, not both",
             "nest one in the `steps` of the other",
             self.diagnostics,
         );
+
         let mut block = Block {
             repeat: keys.repeat,
             each: self.set(&keys.each).pop(),
@@ -246,6 +258,7 @@ impl Builder<'_> {
                 .label("here")
                 .help(help);
         }
+
         let was_unordered = self.around.is_unordered;
         self.around.is_unordered |= block.is_loop() || entry.has("until") || keys.parallel;
         let is_group = entry.has("steps") || entry.has("one_of");
@@ -261,8 +274,10 @@ impl Builder<'_> {
                 self.diagnostics,
             );
         }
+
         if is_group || is_bare {
-            (block.set, block.think) = (self.set(&keys.set), keys.think);
+            block.set = self.set(&keys.set);
+            block.think = keys.think;
             if !is_group && entry.has("metric") {
                 block.metrics = self.samples(entry);
             }
@@ -273,6 +288,7 @@ impl Builder<'_> {
             block.body = vec![vec![Branch::plain(start..self.requests.len())]];
         }
         self.around.is_unordered = was_unordered;
+
         block.until = self.test(keys.until.as_ref(), entry);
         if entry.has("while")
             || matches!(block.repeat, Some(Repeat::Times(0, _)))
@@ -307,11 +323,14 @@ impl Builder<'_> {
             "nest one in the other",
             self.diagnostics,
         );
-        let (keys, before) = (&entry.keys, self.certain());
+        let keys = &entry.keys;
+        let before = self.certain();
         if entry.has("one_of") {
-            let (mut branches, mut common) = (Vec::new(), (self.load.variables.to_vec(), true));
+            let mut branches = Vec::new();
+            let mut common = (self.load.variables.to_vec(), true);
             for table in &self.nested("one_of", keys.one_of.as_ref(), entry) {
-                let (start, choice) = (self.requests.len(), self.drawn(table));
+                let start = self.requests.len();
+                let choice = self.drawn(table);
                 branches.push(branch(table.keys.weight, choice, start..self.requests.len()));
                 let (known, has_sent) = self.rewind(&before);
                 common.0.retain(|name| known.contains(name));
@@ -320,7 +339,9 @@ impl Builder<'_> {
             self.rewind(&common);
             return vec![branches];
         }
-        let (mut body, mut captured) = (Vec::new(), Vec::new());
+
+        let mut body = Vec::new();
+        let mut captured = Vec::new();
         for table in &self.nested("steps", keys.steps.as_ref(), entry) {
             body.push(self.entry(table));
             if keys.parallel {
