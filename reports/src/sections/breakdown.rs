@@ -36,15 +36,19 @@ pub(super) fn traffic(doc: &mut Document, window: &WindowSummary) {
     let Some(throughput) = throughput(window) else {
         return;
     };
+
     let mut parts = vec![throughput];
     for (bytes, verb) in [
         (window.counts.bytes_sent, "sent"),
         (window.counts.bytes_received, "received"),
     ] {
-        let pace = unit::bytes((bytes as f64 * 1e9 / window.length as f64) as u64);
-        parts.extend((bytes > 0).then(|| format!("{} {verb} ({pace}/s)", unit::bytes(bytes))));
+        if bytes > 0 {
+            let pace = unit::bytes((bytes as f64 * 1e9 / window.length as f64) as u64);
+            parts.push(format!("{} {verb} ({pace}/s)", unit::bytes(bytes)));
+        }
     }
     doc.paragraph(parts.join(", "));
+
     if !window.statuses.is_empty() {
         doc.paragraph(format!(
             "statuses: {}",
@@ -83,7 +87,9 @@ fn counted(mut counts: Vec<(String, u64)>, most: usize) -> String {
         .map(|(name, count)| format!("{name} ({})", unit::count(*count)))
         .collect();
     let others: u64 = counts.iter().skip(most).map(|(_, count)| count).sum();
-    parts.extend((others > 0).then(|| format!("others ({})", unit::count(others))));
+    if others > 0 {
+        parts.push(format!("others ({})", unit::count(others)));
+    }
     parts.join(", ")
 }
 
@@ -102,6 +108,7 @@ pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, time: &Timeline,
         (false, true) => (loads, &[]),
         (false, false) => (loads, endpoints),
     };
+
     for (by, groups, series) in [
         ("load", loads_shown, &loads[..]),
         ("endpoint", endpoints, &[]),
@@ -161,10 +168,12 @@ pub(super) fn table(doc: &mut Document, by: &str, groups: &[Group]) {
         sorted
             .sort_by_key(|group| std::cmp::Reverse(group.counts.sent.saturating_sub(group.counts.answered)));
     }
+
     let has_one_name = groups.iter().all(|group| group.name == groups[0].name);
     let short = |name: &str| shortened(name, doc.limit(38, 200));
     let rows = sorted.into_iter().map(|group| {
-        let (counts, latency) = (&group.counts, &group.latency);
+        let counts = &group.counts;
+        let latency = &group.latency;
         let is_named = by != "endpoint" || group.name.contains('.');
         let name = match (is_named, has_one_name) {
             _ if group.is_unnamed_step() && !group.request.is_empty() => {
@@ -184,6 +193,7 @@ pub(super) fn table(doc: &mut Document, by: &str, groups: &[Group]) {
         } else {
             share.into()
         };
+
         let mut row = row![
             name,
             unit::count(counts.offered),
@@ -192,7 +202,9 @@ pub(super) fn table(doc: &mut Document, by: &str, groups: &[Group]) {
         ];
         let times = [(0.5, latency.p50), (0.95, latency.p95), (0.99, latency.p99)];
         row.extend(times.map(|(share, nanos)| phrase::percentile(latency.count, share, nanos).into()));
-        row.extend(full.then(|| unit::bytes(counts.bytes_received).into()));
+        if full {
+            row.push(unit::bytes(counts.bytes_received).into());
+        }
         let errors = group
             .failures
             .iter()
@@ -202,6 +214,7 @@ pub(super) fn table(doc: &mut Document, by: &str, groups: &[Group]) {
         row.push(counted(outcomes.collect(), doc.limit(3, 8)).into());
         row
     });
+
     let head = [by, "requests", "rate", "succeeded", "p50", "p95", "p99"]
         .into_iter()
         .chain(full.then_some("received"))

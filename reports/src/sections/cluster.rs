@@ -32,6 +32,7 @@ pub(super) fn cluster(doc: &mut Document, cluster: &ClusterSummary) {
         ],
         rows,
     ));
+
     let same = |a: &RolePeriod, b: &RolePeriod| a.until.is_some() && a.seen.holders == b.seen.holders;
     let terms: Vec<_> = cluster
         .roles
@@ -47,6 +48,7 @@ pub(super) fn cluster(doc: &mut Document, cluster: &ClusterSummary) {
     let omitted = unusual.len().saturating_sub(shown);
     doc.lines(unusual.into_iter().take(shown));
     doc.omitted(omitted, "roles.jsonl");
+
     if !cluster.roles.is_empty() {
         doc.note("Roles are what the nodes say when they are probed, so a change is seen up to one probe late, and a write may be acknowledged before it. \
              A leader that is cut off may claim its role until it notices; only the checkers can tell whether that did harm.");
@@ -55,7 +57,8 @@ pub(super) fn cluster(doc: &mut Document, cluster: &ClusterSummary) {
 
 /// `no leader from 10.020 s for 1.3 s`.
 fn describe(term: &[RolePeriod]) -> String {
-    let (seen, until) = (&term[0].seen, term[term.len() - 1].until);
+    let seen = &term[0].seen;
+    let until = term[term.len() - 1].until;
     let who = match &seen.holders[..] {
         [] => format!("no {}", seen.role),
         [only] => format!("{only} was {}", seen.role),

@@ -47,11 +47,12 @@ pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Ar
     let system = sections_of_arms(arms, plugins);
     let trials = valid_trials(arms, plugins);
     let charted = &trials[..trials.len().min(doc.charted(24))];
+
     doc.title(&comparison.title);
     // The last sentence is about correctness; a violation comes before any speed.
     let is_violated = comparison.arms.iter().any(|arm| arm.unsafe_answers > Some(0));
     let mut sentences = comparison.sentences.iter();
-    let violation = is_violated.then(|| sentences.next_back()).flatten();
+    let violation = if is_violated { sentences.next_back() } else { None };
     for sentence in violation.into_iter().chain(sentences.next()) {
         doc.lead(sentence);
     }
@@ -62,16 +63,20 @@ pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Ar
     {
         doc.paragraph(caveat);
     }
+
     // A page is read from the top; in a terminal, the end stays on the screen.
     if doc.shows(Full) {
         gates(doc, comparison);
     }
     doc.chart(|| overview_chart(arms, plugins));
-    sentences.for_each(|sentence| doc.paragraph(sentence));
+    for sentence in sentences {
+        doc.paragraph(sentence);
+    }
     if doc.shows(Full) {
         doc.facts(facts(comparison, arms));
         doc.section(Full, "caveats", |doc| doc.warnings(&comparison.notes));
     }
+
     let baseline = comparison.arms.first().map_or("", |arm| arm.label.as_str());
     doc.section(Brief, format!("differences from {baseline}"), |doc| {
         differences(doc, comparison, baseline);
@@ -80,6 +85,7 @@ pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Ar
     doc.section(Brief, "expectations by arm", |doc| expectations(doc, comparison));
     doc.section(Full, "latency", |doc| latency(doc, charted, trials.len()));
     system.comparison(doc, comparison, charted);
+
     doc.section(Summary, "settings that differ", |doc| {
         differing(
             doc,
@@ -96,6 +102,7 @@ pub(crate) fn comparison(doc: &mut Document, comparison: &Comparison, arms: &[Ar
             "None: all arms ran on the same machine and build of Tally.",
         );
     });
+
     doc.section(Full, "trials", |doc| doc.table(trial_table(comparison)));
     let method = METHOD.iter().chain(system.subject().comparison_method);
     doc.section(Full, "method", |doc| doc.definitions(method.copied()));
@@ -217,7 +224,8 @@ fn expectations(doc: &mut Document, comparison: &Comparison) {
             scope if scope.is_empty() => Text::code(&expected.text),
             scope => Text::code(&expected.text).then(format!(" ({scope})")),
         };
-        let (mut rows, mut held_on) = (Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut held_on = Vec::new();
         for (index, arm) in comparison.arms.iter().enumerate() {
             let held = expected.held(index);
             // A short report names all arms on which it held in one row.
@@ -233,10 +241,14 @@ fn expectations(doc: &mut Document, comparison: &Comparison) {
                 ]);
             }
         }
-        let arms = format!("on {}", unit::list(&held_on));
-        rows.extend((!held_on.is_empty()).then(|| row![Text::badge(Tone::Good, "held"), name, arms, ""]));
+
+        if !held_on.is_empty() {
+            let arms = format!("on {}", unit::list(&held_on));
+            rows.push(row![Text::badge(Tone::Good, "held"), name, arms, ""]);
+        }
         rows
     };
+
     let rows: Vec<Vec<Text>> = comparison.expectations.iter().flat_map(rows_of).collect();
     doc.table(Table::new(["result", "expectation", "arm", "measured"], rows).layout(Layout::Words));
 }

@@ -21,24 +21,23 @@ pub(super) fn causes(doc: &mut Document, window: &WindowSummary) {
                 unit::count(cause.count),
                 unit::share(cause.count, window.counts.offered)
             ];
-            row.extend(has_responses.then(|| match cause.response.as_str() {
-                "" => Text::from("none"),
-                response => Text::code(response),
-            }));
+            if has_responses {
+                row.push(match cause.response.as_str() {
+                    "" => Text::from("none"),
+                    response => Text::code(response),
+                });
+            }
             row
         });
+
         let head = ["cause of error", "requests", "share"]
             .into_iter()
             .chain(has_responses.then_some("one response"));
-        let table = Table::new(head, rows);
-        doc.short_table(
-            if has_responses {
-                table.layout(Layout::Details)
-            } else {
-                table
-            },
-            "causes",
-        );
+        let mut table = Table::new(head, rows);
+        if has_responses {
+            table = table.layout(Layout::Details);
+        }
+        doc.short_table(table, "causes");
     } else if !window.failures.is_empty() {
         let counted: Vec<_> = causes
             .map(|cause| format!("{}: {}", cause.label(), unit::count(cause.count)))

@@ -112,6 +112,7 @@ pub(super) fn all(doc: &mut Document, found: &Correctness, faults: &[FaultRecord
     for gap in found.gaps.iter().take(doc.limit(5, 64)) {
         doc.paragraph(Text::badge(Tone::Doubtful, "gap in the history").then(gap));
     }
+
     for (index, violation) in found
         .violations
         .iter()
@@ -133,6 +134,7 @@ pub(super) fn all(doc: &mut Document, found: &Correctness, faults: &[FaultRecord
             }
         });
     }
+
     // The first examples repeat the violations.
     let shown = match found.violations.len() {
         0 if is_featured && found.is_violated() => OPENING_EXAMPLES,

@@ -15,7 +15,8 @@ pub(super) const LOST_WRITES: &str = "writes lost or corrupted";
 const NOT_OBSERVED: &str = "(not observed)";
 
 pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
-    let (full, found) = (doc.shows(Full), trial.correctness.as_ref());
+    let full = doc.shows(Full);
+    let found = trial.correctness.as_ref();
     let is_terminal = doc.shows(Summary) && !full;
     let has_losses = found.is_some_and(|found| found.suspects().next().is_some());
     let has_problems = trial.faults.iter().any(|fault| problem(fault).is_some());
@@ -23,6 +24,7 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
         let evidence = step.filter(|_| full).map_or("", |step| step.evidence.as_str());
         Text::from(since_effect(fault, step)).note(evidence)
     };
+
     let columns: [(&str, bool, &dyn Fn(&FaultRecord) -> Text); 9] = [
         ("planned", full || has_problems, &|fault| {
             format!(
@@ -64,6 +66,7 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
             problem => problem.unwrap_or_default().into(),
         }),
     ];
+
     let columns = || columns.iter().filter(|(_, is_shown, _)| *is_shown);
     let rows = trial.faults.iter().enumerate().map(|(index, fault)| {
         let (tone, word) = standing(fault);
@@ -78,6 +81,7 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
             .note(phrase::fault(fault));
         named_row(name, columns().map(|(_, _, cell)| cell(fault)))
     });
+
     let head = ["fault"].into_iter().chain(columns().map(|(name, ..)| *name));
     doc.table(
         Table::new(head, rows)

@@ -32,7 +32,9 @@ fn reason(report: &RunReport) -> (String, &str) {
             .filter(|line| line.held == result)
             .count()
     };
-    let (all, failed) = (report.expectations.len(), count(Some(false)));
+    let all = report.expectations.len();
+    let failed = count(Some(false));
+
     let reason = match (report.verdict.as_str(), all) {
         _ if report.trials.is_empty() => "nothing was measured".to_owned(),
         ("PASS", 0) => "no expectations, and no violation found".to_owned(),
@@ -73,7 +75,9 @@ fn service(doc: &mut Document, report: &RunReport) {
         (count, _) => count,
     };
     let mut facts = vec![("url", breakdown.url.clone())];
-    facts.extend((nodes > 1).then(|| ("nodes", nodes.to_string())));
+    if nodes > 1 {
+        facts.push(("nodes", nodes.to_string()));
+    }
     if let [only] = &breakdown.endpoints[..] {
         facts.push((
             "request",

@@ -220,7 +220,9 @@ fn next_steps(doc: &mut Document, report: &RunReport) {
         let mut lines: Vec<Text> = report.data.iter().map(|path| line("data:  ", path)).collect();
         if doc.shows(Summary) {
             lines.extend(report.next.iter().map(|command| line("next:  ", command)));
-            lines.extend((!report.repro.is_empty()).then(|| line("repro: ", &report.repro)));
+            if !report.repro.is_empty() {
+                lines.push(line("repro: ", &report.repro));
+            }
         }
         doc.lines(lines);
     });
@@ -300,8 +302,10 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
         let windows = report.trials.iter().filter_map(|trial| trial.summary.window(""));
         windows.map(|window| of(&window.counts)).sum::<u64>()
     };
-    let (offered, succeeded) = (sum(|counts| counts.offered), sum(|counts| counts.answered));
+    let offered = sum(|counts| counts.offered);
+    let succeeded = sum(|counts| counts.answered);
     let counted = format!("{} of {} requests", unit::count(succeeded), unit::count(offered));
+
     let mut tiles = vec![
         (
             "p50 latency",
@@ -328,6 +332,7 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
             Text::from(unit::share(succeeded, offered)).note(counted),
         ),
     ];
+
     let checked = report
         .trials
         .iter()
@@ -338,6 +343,7 @@ fn tiles(report: &RunReport, subject: &Subject) -> Vec<(&'static str, Text)> {
         let place = if count > 0 { 0 } else { tiles.len() };
         tiles.insert(place, (faults::LOST_WRITES, unit::count(count).into()));
     }
+
     if report.trials.iter().any(|trial| !trial.faults.is_empty()) {
         for metric in subject.fault_metrics.iter().chain(&FAULT_METRICS) {
             let mut tile = over_trials(report, "not observed", metric.of, duration);

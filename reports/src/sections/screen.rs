@@ -31,10 +31,12 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
             });
             run::expectations(doc, &lines);
             doc.more(more, "expectation");
+
             if report.trials.len() > 1 {
                 doc.paragraph(format!("trial {} of {}:", worst.number, report.trials.len()));
             }
             system.trial(doc, Slot::Correctness, worst);
+
             let (shown, more) = worst_of(&worst.faults, MAX_FAULTS, |fault| {
                 let mut suspects = worst.correctness.iter().flat_map(crate::Correctness::suspects);
                 (
@@ -49,6 +51,7 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
             doc.more(more, "fault");
             evidence::first_violation(doc, worst, width);
         });
+
         doc.section(Brief, "", |doc| match &report.trials[..] {
             [only] => {
                 trial::invalid(doc, only, system.subject(), "");
@@ -117,12 +120,14 @@ fn results(doc: &mut Document, trial: &TrialReport, width: usize) {
     let Some(whole) = summary.window("") else {
         return;
     };
+
     let mut rows = vec![row("total", &whole.counts, &whole.latency)];
     let windows = ["steady", "during"]
         .into_iter()
         .filter_map(|name| summary.window(name));
     let windows = windows.filter(|window| !trial.faults.is_empty() && window.counts.offered > 0);
     rows.extend(windows.map(|window| row(&phrase::window(&window.name), &window.counts, &window.latency)));
+
     let endpoints = summary.breakdown.as_ref().map(|all| &all.endpoints[..]);
     let endpoints = endpoints.filter(|all| all.len() > 1).unwrap_or_default();
     let (shown, more) = worst_of(endpoints, MAX_ROWS, |Group { counts, latency, .. }| {
@@ -139,6 +144,7 @@ fn results(doc: &mut Document, trial: &TrialReport, width: usize) {
     }));
     doc.table(table(rows));
     doc.more(more, "endpoint");
+
     if let Some(throughput) = breakdown::throughput(whole) {
         let sent = if trial.generator.valid {
             "; sent on time"

@@ -241,7 +241,8 @@ fn table(first: &'static str, rows: Vec<(String, &WindowSummary)>) -> Table {
 
 /// The row of [`COLUMNS`].
 fn numbers(name: String, window: &WindowSummary) -> Vec<Text> {
-    let (counts, latency) = (&window.counts, &window.latency);
+    let counts = &window.counts;
+    let latency = &window.latency;
     let shares = [counts.answered, counts.refused + counts.failed + counts.timeout];
     let shares = shares.map(|count| unit::share(count, counts.offered));
     let times = [
@@ -306,6 +307,7 @@ fn generator(doc: &mut Document, facts: &GeneratorFacts) {
     } else {
         ""
     };
+
     let lags = [
         facts.lag_p50,
         facts.lag_p99,
@@ -320,6 +322,7 @@ fn generator(doc: &mut Document, facts: &GeneratorFacts) {
     if let Some(cost) = cost(facts) {
         doc.note(cost);
     }
+
     if !facts.agents.is_empty() {
         let count = facts.agents.len();
         doc.paragraph(format!(

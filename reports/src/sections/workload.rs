@@ -89,34 +89,37 @@ fn notes(summary: &WorkloadSummary) -> Vec<String> {
     if summary.rises.iter().any(|rise| rise.decision_after_fault) {
         notes.push("A fault was active before a decision, and may have caused that scale-up.".to_owned());
     }
+
     let none_ready = summary
         .sizes
         .iter()
-        .find(|(_, [_, there, ready])| *there > 0 && *ready == 0);
-    if let (Some((at, _)), Some(_)) = (none_ready, &summary.autoscaler) {
+        .find(|(_, [_, existing, ready])| *existing > 0 && *ready == 0);
+    if let Some((at, _)) = none_ready
+        && summary.autoscaler.is_some()
+    {
         notes.push(format!("No pod was ready at {}. An HPA on CPU ignores new pods that fail their readiness probe, even if overload is the cause.", unit::moment(*at)));
     }
     if summary.autoscaler.is_none() {
         notes.push("The workload has no autoscaler, so no metric was observed.".to_owned());
     }
-    let errors = summary.metric_errors.iter().take(REASONS);
-    notes.extend(errors.map(|why| format!("The autoscaler could not read its metric: {why}")));
-    let undecided = summary.undecided.iter().take(REASONS);
-    notes.extend(undecided.map(|why| format!("Your autoscaler did not decide: {why}")));
-    notes.extend(
-        summary
-            .stuck
-            .iter()
-            .take(REASONS)
-            .map(|why| format!("A pod was stuck: {why}")),
-    );
+
+    for why in summary.metric_errors.iter().take(REASONS) {
+        notes.push(format!("The autoscaler could not read its metric: {why}"));
+    }
+    for why in summary.undecided.iter().take(REASONS) {
+        notes.push(format!("Your autoscaler did not decide: {why}"));
+    }
+    for why in summary.stuck.iter().take(REASONS) {
+        notes.push(format!("A pod was stuck: {why}"));
+    }
     notes
 }
 
 /// What was tested and what it cost, in one sentence.
 pub(super) fn sentence(summary: &WorkloadSummary) -> String {
     let sizes = || summary.sizes.iter().map(|(_, [_, there, _])| *there);
-    let (first, most) = (sizes().next().unwrap_or(0), sizes().max().unwrap_or(0));
+    let first = sizes().next().unwrap_or(0);
+    let most = sizes().max().unwrap_or(0);
     let turns = match summary.flaps {
         0 => "never changed direction".to_owned(),
         1 => "changed direction once".to_owned(),
