@@ -115,7 +115,7 @@ fn result(answer: &AnswerMessage) -> HttpResponse {
     located(answer.id, ApiError::new(status, failure.name(), message))
 }
 
-/// Adds where the answer and its certificate are, and keeps browsers from taking a guest's text for a page.
+/// Adds the location of the answer and its certificate, and stops browsers from rendering a guest's text as a page.
 fn located(id: RequestId, response: impl IntoResponse) -> HttpResponse {
     let headers = [
         (header::LOCATION, format!("/v1/expressions/{id}")),

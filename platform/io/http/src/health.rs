@@ -42,6 +42,7 @@ pub async fn serve_health(
         .route("/livez", get(liveness))
         .route("/healthz", get(liveness))
         .route("/readyz", get(readiness));
+
     let listen = Listen {
         service,
         limits,

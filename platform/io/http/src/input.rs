@@ -54,6 +54,7 @@ pub(crate) async fn bytes(
             return Err(too_large(limit));
         }
     }
+
     let bytes = tokio::time::timeout(limits.body_timeout, Limited::new(body, limit).collect())
         .await
         .map_err(|_| {
@@ -84,19 +85,19 @@ fn form(headers: &HeaderMap) -> Result<Form, ApiError> {
             message,
         ))
     };
+
     if headers
         .get(header::CONTENT_ENCODING)
         .is_some_and(|value| value != "identity")
     {
         return unsupported("compressed bodies are not accepted; send the body as it is");
     }
-    let kind = headers
+
+    let content_type = headers
         .get(header::CONTENT_TYPE)
-        .and_then(|value| value.to_str().ok());
-    let (kind, parameters) = kind
-        .unwrap_or_default()
-        .split_once(';')
-        .unwrap_or((kind.unwrap_or_default(), ""));
+        .and_then(|value| value.to_str().ok())
+        .unwrap_or_default();
+    let (media_type, parameters) = content_type.split_once(';').unwrap_or((content_type, ""));
     let parameters = parameters.trim().to_ascii_lowercase();
     if !matches!(
         parameters.as_str(),
@@ -104,7 +105,8 @@ fn form(headers: &HeaderMap) -> Result<Form, ApiError> {
     ) {
         return unsupported("the only charset is utf-8");
     }
-    match kind.trim().to_ascii_lowercase().as_str() {
+
+    match media_type.trim().to_ascii_lowercase().as_str() {
         "application/json" => Ok(Form::Json),
         "text/plain" => Ok(Form::Text),
         _ => unsupported("send `Content-Type: application/json` or `text/plain`"),

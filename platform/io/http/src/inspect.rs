@@ -69,6 +69,7 @@ pub(crate) async fn status(State(app): State<App>) -> Json<Value> {
         config.scaling.forecast = None;
         config
     });
+
     Json(json!({
         "ready": gauge.ready,
         "pending": gauge.pending,

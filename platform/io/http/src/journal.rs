@@ -75,7 +75,7 @@ impl Journal {
         ring.first + ring.entries.len() as u64
     }
 
-    /// A page from `from` on, as soon as there is one.
+    /// Waits for entries at or after `from`, and returns a page of them.
     pub(crate) async fn page(&self, from: u64) -> Page {
         let mut next = self.next.subscribe();
         // The sender lives in `self`, so waiting cannot fail.

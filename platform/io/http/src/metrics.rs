@@ -41,6 +41,7 @@ fn answers(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
             get(count)
         )?;
     }
+
     writeln!(text, "# HELP tally_responses HTTP responses by status.")?;
     writeln!(text, "# TYPE tally_responses counter")?;
     for (status, count) in STATUSES.iter().zip(&metrics.statuses) {
@@ -108,6 +109,7 @@ fn gateway_metrics(text: &mut String, handle: &GatewayHandle) -> std::fmt::Resul
         "Requests in a handler.",
         load(&metrics.active),
     )?;
+
     count(text, "tally_accepted", "Requests accepted.", gauge.accepted)?;
     count(
         text,
@@ -154,7 +156,9 @@ fn layers(text: &mut String, handle: &GatewayHandle) -> std::fmt::Result {
         "# HELP tally_queue_depth Messages of a layer.\n# TYPE tally_queue_depth gauge"
     )?;
     for layer in &status.layers {
-        let (name, visible, in_flight) = (layer.operation, layer.visible, layer.in_flight);
+        let name = layer.operation;
+        let visible = layer.visible;
+        let in_flight = layer.in_flight;
         writeln!(
             text,
             "tally_queue_depth{{queue=\"layer-{name}\",state=\"visible\"}} {visible}"
@@ -164,18 +168,22 @@ fn layers(text: &mut String, handle: &GatewayHandle) -> std::fmt::Result {
             "tally_queue_depth{{queue=\"layer-{name}\",state=\"in_flight\"}} {in_flight}"
         )?;
     }
+
     writeln!(
         text,
         "# HELP tally_sets Worker sets of an operation.\n# TYPE tally_sets gauge"
     )?;
     for layer in &status.layers {
-        let (name, ready, starting) = (layer.operation, layer.ready, layer.starting);
+        let name = layer.operation;
+        let ready = layer.ready;
+        let starting = layer.starting;
         writeln!(text, "tally_sets{{operation=\"{name}\",state=\"ready\"}} {ready}")?;
         writeln!(
             text,
             "tally_sets{{operation=\"{name}\",state=\"starting\"}} {starting}"
         )?;
     }
+
     count(text, "tally_faults", "Faults raised.", status.faults)?;
     if let Some(bytes) = status.rss_bytes {
         write_gauge(text, "tally_resident_memory_bytes", "Resident memory.", bytes)?;

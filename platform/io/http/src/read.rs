@@ -35,6 +35,7 @@ pub(crate) async fn read(
             _ => return Err(unknown(&name, "`wait=5s` and `certificate=true`")),
         }
     }
+
     let response = match wait {
         None => app.handle.lookup(id).await,
         Some(wait) => {
@@ -42,10 +43,8 @@ pub(crate) async fn read(
             app.handle.wait(id, until).await
         }
     };
-    render(
-        response.map_err(|_| gateway_unavailable(&app.handle))?,
-        certificate,
-    )
+    let response = response.map_err(|_| gateway_unavailable(&app.handle))?;
+    render(response, certificate)
 }
 
 /// The id in a path.

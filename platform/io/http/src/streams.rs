@@ -10,6 +10,7 @@ use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use futures::stream::{self, Stream, StreamExt};
 use serde_json::json;
+use tally_model::RequestId;
 use tally_roles::gateway::Response;
 use tokio_util::sync::CancellationToken;
 
@@ -44,30 +45,33 @@ pub(crate) async fn events(
     if !matches!(known, Response::Pending { .. } | Response::Answered { .. }) {
         return read::render(known, false);
     }
+
     let accepted = Event::default()
         .event("accepted")
         .data(json!({"id": id}).to_string());
-    let done = stream::once(async move {
-        let mut response = known;
-        loop {
-            match response {
-                Response::Answered { answer } => {
-                    let data = read::done(&answer, false).to_string();
-                    return Some(Event::default().event("done").data(data));
-                }
-                Response::Pending { .. } => {}
-                // The client reconnects and asks again.
-                _ => return None,
-            }
-            let until = (app.handle.inner.now)() + app.handle.inner.limits.wait;
-            response = tokio::select! {
-                () = app.stop.cancelled() => return None,
-                response = app.handle.wait(id, until) => response.ok()?,
-            };
-        }
-    });
-    let done = done.filter_map(|event| async { event });
+    let done = stream::once(done_event(app, id, known)).filter_map(|event| async { event });
     Ok(sse(stream::once(async { accepted }).chain(done)))
+}
+
+/// Waits for the answer to a request whose lookup gave `response`. Returns `None` if the stream should end without it.
+async fn done_event(app: App, id: RequestId, mut response: Response) -> Option<Event> {
+    loop {
+        match response {
+            Response::Answered { answer } => {
+                let data = read::done(&answer, false).to_string();
+                return Some(Event::default().event("done").data(data));
+            }
+            Response::Pending { .. } => {}
+            // The client reconnects and asks again.
+            _ => return None,
+        }
+
+        let until = (app.handle.inner.now)() + app.handle.inner.limits.wait;
+        response = tokio::select! {
+            () = app.stop.cancelled() => return None,
+            response = app.handle.wait(id, until) => response.ok()?,
+        };
+    }
 }
 
 fn lost(count: u64) -> Event {
@@ -88,6 +92,7 @@ pub(crate) async fn answers(State(app): State<App>, uri: Uri) -> Result<HttpResp
         }
     }
     let tag = tag.ok_or_else(|| ApiError::bad_request("a tag is required: `?tag=NAME`"))?;
+
     let subscription = app.handle.inner.subscribers.subscribe(tag);
     let items = stream::unfold((subscription, app.stop), |(mut subscription, stop)| async move {
         let item = tokio::select! {
@@ -120,10 +125,10 @@ pub(crate) async fn observations(
     if let Some(last) = last.and_then(|text| text.parse::<u64>().ok()) {
         from = last.saturating_add(1);
     }
+
     let pages = stream::unfold((app, from), |(app, from)| async move {
-        let page = page(&app, from, &app.stop).await?;
-        let next = page.1;
-        Some((stream::iter(page.0), (app, next)))
+        let (events, next) = page(&app, from, &app.stop).await?;
+        Some((stream::iter(events), (app, next)))
     });
     Ok(sse(pages.flatten()))
 }

@@ -23,7 +23,7 @@ const WORK_KEY: HeaderName = HeaderName::from_static("tally-work-key");
 pub(crate) const MAX_KEY_LEN: usize = 200;
 /// Longest tag.
 pub(crate) const MAX_TAG_LEN: usize = 100;
-/// The message of a submission for which there is no room.
+/// The error message for a submission that is refused because the gateway is full.
 pub(crate) const BUSY: &str =
     "too many requests have no outcome yet; this one was not accepted and will not be executed";
 
@@ -37,10 +37,12 @@ pub(crate) async fn submit(
     let tag = input::token(&headers, &TAG, MAX_TAG_LEN)?;
     let work_key = input::number(&headers, &WORK_KEY)?;
     let expression = input::expression(&app.handle.inner.limits, &headers, body).await?;
+
     // Kept to show error positions; the gateway gets the other copy.
     let text = expression.clone();
     let functions = resolve(&app.handle, &expression).await?;
     let response = app.handle.submit(expression, functions, key, tag, work_key).await;
+
     match response.map_err(|_| read::gateway_unavailable(&app.handle))? {
         Response::Accepted { id } => {
             let location = format!("/v1/expressions/{id}");
@@ -85,28 +87,30 @@ pub(crate) async fn parse(
     let text = input::expression(&app.handle.inner.limits, &headers, body).await?;
     let parsed = tally_expression::parse_with_calls(&text);
     let expression = parsed.map_err(|error| refusal(&text, error.failure, &error.diagnostics))?;
+
     let dag = expression.dag();
-    let task = |task: &tally_expression::Task| {
-        let mut value = json!({
-            "index": task.index,
-            "operation": task.operation,
-            "left": operand(&task.left),
-            "right": operand(&task.right),
-            "level": task.level,
-            "span": task.span,
-        });
-        if task.operation == Operation::Call {
-            value["arguments"] = task.arguments.iter().map(operand).collect();
-        }
-        value
-    };
     Ok(Json(json!({
         "expression": expression.to_string(),
-        "tasks": dag.tasks.iter().map(task).collect::<Vec<_>>(),
+        "tasks": dag.tasks.iter().map(task_json).collect::<Vec<_>>(),
         "root": operand(&dag.root),
         "work": dag.work(),
         "critical_path": dag.critical_path(),
     })))
+}
+
+fn task_json(task: &tally_expression::Task) -> Value {
+    let mut value = json!({
+        "index": task.index,
+        "operation": task.operation,
+        "left": operand(&task.left),
+        "right": operand(&task.right),
+        "level": task.level,
+        "span": task.span,
+    });
+    if task.operation == Operation::Call {
+        value["arguments"] = task.arguments.iter().map(operand).collect();
+    }
+    value
 }
 
 fn operand(operand: &Operand) -> Value {
