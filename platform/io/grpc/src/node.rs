@@ -101,6 +101,7 @@ impl Node for NodeServer {
                 "only members of this platform can do that",
             ));
         }
+
         for fault in request.into_inner().harms {
             let duration = Duration::from_millis(fault.for_millis);
             match &fault.what {
@@ -120,15 +121,15 @@ impl Node for NodeServer {
                 None => return Err(Status::invalid_argument("unknown kind of fault")),
             }
         }
+
         let byzantine_counts = self.byzantine.iter().flat_map(|byzantine| byzantine.counts());
-        Ok(Response::new(HarmReply {
-            counts: self
-                .streams
-                .fault_counts()
-                .into_iter()
-                .chain(byzantine_counts)
-                .collect(),
-        }))
+        let counts = self
+            .streams
+            .fault_counts()
+            .into_iter()
+            .chain(byzantine_counts)
+            .collect();
+        Ok(Response::new(HarmReply { counts }))
     }
 }
 

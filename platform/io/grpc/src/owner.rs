@@ -26,6 +26,7 @@ pub fn incoming_of_owner(listener: TcpListener) -> impl Stream<Item = Result<Tcp
         let (Ok(peer), Ok(server)) = (stream.peer_addr(), stream.local_addr()) else {
             return None;
         };
+
         let owner = tokio::task::spawn_blocking(move || owner(peer, server)).await;
         let owner = owner.ok().flatten();
         if owner.is_some_and(|owner| owner == geteuid() || owner == Uid::ROOT) {

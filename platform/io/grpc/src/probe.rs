@@ -110,6 +110,7 @@ impl Probe {
             node: node.to_string(),
             incarnation,
         });
+
         let request = async {
             let mut client = NodeClient::new(self.channel(address)?);
             let reply = client
@@ -128,6 +129,7 @@ impl Probe {
                 rss: reply.rss,
             })
         };
+
         tokio::time::timeout(timeout, request)
             .await
             .map_err(|_| Error::Late { call })?

@@ -152,7 +152,7 @@ impl Streams {
         }
     }
 
-    /// One stream from opening to end; true if it was up.
+    /// Opens a stream and reads it until it ends. Returns whether it was ever up.
     async fn exchange(&self, node: NodeId, address: &str) -> bool {
         let Ok(endpoint) = Endpoint::from_shared(format!("http://{address}")) else {
             return false;
@@ -161,6 +161,7 @@ impl Streams {
         let Ok(channel) = endpoint.connect().await else {
             return false;
         };
+
         let mut client = NodeClient::new(channel).max_decoding_message_size(FRAME_BYTES);
         let (outgoing, packets) = packet_channel();
         let mut request = Request::new(frames(self.shared.me, packets));
@@ -170,6 +171,7 @@ impl Streams {
         let Ok(response) = client.exchange(request).await else {
             return false;
         };
+
         self.shared.peers.dialed(node, Some(outgoing));
         if self.shared.events.send(StreamEvent::Up(node)).await.is_err() {
             return true;
@@ -245,7 +247,8 @@ pub(crate) fn authenticated_request<T>(message: T, secret: Option<&str>) -> Requ
 
 /// Compares in constant time.
 fn constant_time_eq(presented: &AsciiMetadataValue, secret: &AsciiMetadataValue) -> bool {
-    let (presented, secret) = (presented.as_encoded_bytes(), secret.as_encoded_bytes());
+    let presented = presented.as_encoded_bytes();
+    let secret = secret.as_encoded_bytes();
     let differing = presented.iter().zip(secret).fold(0, |all, (a, b)| all | (a ^ b));
     presented.len() == secret.len() && differing == 0
 }
@@ -317,6 +320,7 @@ fn frames<T: FromFrame>(
             };
             return Some((T::from_frame(frame), (None, packets)));
         }
+
         let mut burst = Vec::new();
         if packets.recv_many(&mut burst, MAX_FRAME_PACKETS).await == 0 {
             return None;

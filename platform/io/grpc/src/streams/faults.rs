@@ -75,6 +75,7 @@ impl FaultInjector {
         let Some(injector) = shared.injector.get() else {
             return;
         };
+
         let mut event_queue = EventQueue::new();
         loop {
             let due = event_queue
@@ -91,6 +92,7 @@ impl FaultInjector {
                 Some((at, message)) = delayed.recv(), if event_queue.len() < MAX_DELAYED => event_queue.push(at, message),
                 () = next => {}
             }
+
             while let Some((_, message)) = event_queue.pop(injector.now()) {
                 if !message.inbound {
                     shared.send_to_peer(message);
@@ -147,14 +149,16 @@ impl Streams {
                 "a fault must last more than 0 and at most 10 minutes",
             ));
         }
+
         let now = injector.now();
         let started = injector.with(|state| {
             state.random = ChaCha8Rng::seed_from_u64(seed);
             state.faults.begin(name, fault, now, now + duration)
         });
-        started
-            .then_some(())
-            .ok_or_else(|| Status::resource_exhausted("too many faults are active"))
+        if !started {
+            return Err(Status::resource_exhausted("too many faults are active"));
+        }
+        Ok(())
     }
 
     /// The effects of each fault so far.
