@@ -33,6 +33,7 @@ pub async fn drive<M: Machine>(
     shutdown: CancellationToken,
 ) {
     start.into_iter().for_each(&mut execute);
+
     let mut batch = Vec::with_capacity(MAX_BATCH);
     let mut commands = Vec::new();
     loop {
@@ -56,6 +57,7 @@ pub async fn drive<M: Machine>(
             }
             () = wake => {}
         }
+
         // A busy inbox must not keep a machine from its deadline.
         let now = clock.now();
         if machine.deadline().is_some_and(|deadline| deadline.at <= now) {

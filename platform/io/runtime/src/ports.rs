@@ -79,7 +79,9 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
 
     /// Takes a boxed future: a separate task type for each command made the build slow.
     fn spawn_boxed(&self, work: Pin<Box<dyn Future<Output = Option<PortEvent>> + Send>>) {
-        let (inbox, wrap, shutdown) = (self.inbox.clone(), self.wrap, self.shutdown.clone());
+        let inbox = self.inbox.clone();
+        let wrap = self.wrap;
+        let shutdown = self.shutdown.clone();
         self.tasks.spawn(async move {
             let deliver = async {
                 if let Some(event) = work.await {
@@ -188,7 +190,8 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
     /// Keeps a watch open forever; after reopening it, reports the keys that were deleted meanwhile.
     fn watch(&self, prefix: String) {
         let store = Arc::clone(&self.ports.metadata);
-        let (inbox, wrap) = (self.inbox.clone(), self.wrap);
+        let inbox = self.inbox.clone();
+        let wrap = self.wrap;
         self.spawn(async move {
             let mut known = BTreeSet::new();
             loop {
@@ -230,7 +233,8 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
 
     fn watch_pods(&self) {
         let cluster = Arc::clone(&self.ports.cluster);
-        let (inbox, wrap) = (self.inbox.clone(), self.wrap);
+        let inbox = self.inbox.clone();
+        let wrap = self.wrap;
         self.spawn(async move {
             loop {
                 match cluster.watch_pods().await {
@@ -281,17 +285,9 @@ async fn follow<M: MetadataStore, E>(
     loop {
         let mut changes = watch.next().await?;
         if std::mem::take(&mut first) {
-            let present: BTreeSet<&String> = changes.iter().map(|change| &change.key).collect();
-            let missed: Vec<Change> = known
-                .iter()
-                .filter(|key| !present.contains(key))
-                .map(|key| Change {
-                    key: key.clone(),
-                    value: None,
-                })
-                .collect();
-            changes.extend(missed);
+            add_missed_deletions(known, &mut changes);
         }
+
         for change in &changes {
             if change.value.is_some() {
                 known.insert(change.key.clone());
@@ -299,14 +295,26 @@ async fn follow<M: MetadataStore, E>(
                 known.remove(&change.key);
             }
         }
-        if inbox
-            .send(wrap(PortEvent::Changed(prefix.to_owned(), changes)))
-            .await
-            .is_err()
-        {
+
+        let event = PortEvent::Changed(prefix.to_owned(), changes);
+        if inbox.send(wrap(event)).await.is_err() {
             return Ok(());
         }
     }
+}
+
+/// Adds a deletion for each known key that is absent from the first `changes` of a reopened watch.
+fn add_missed_deletions(known: &BTreeSet<String>, changes: &mut Vec<Change>) {
+    let present: BTreeSet<&String> = changes.iter().map(|change| &change.key).collect();
+    let missed: Vec<Change> = known
+        .iter()
+        .filter(|key| !present.contains(key))
+        .map(|key| Change {
+            key: key.clone(),
+            value: None,
+        })
+        .collect();
+    changes.extend(missed);
 }
 
 fn into_port_error(error: impl Failure) -> PortError {
