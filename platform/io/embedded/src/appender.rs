@@ -48,8 +48,10 @@ impl Appender {
     }
 
     fn start_checkpoint(&mut self) -> std::io::Result<()> {
-        let (storage, health) = (Arc::clone(&self.storage), Arc::clone(&self.health));
-        let (sealed, salt) = (storage.seal(), self.log.salt());
+        let storage = Arc::clone(&self.storage);
+        let health = Arc::clone(&self.health);
+        let sealed = storage.seal();
+        let salt = self.log.salt();
         let thread = std::thread::Builder::new().name("tally-checkpoint".to_owned());
         self.checkpoint = Some(thread.spawn(move || {
             storage.checkpoint(&sealed, Some(salt)).inspect_err(|error| {

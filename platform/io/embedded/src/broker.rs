@@ -99,6 +99,7 @@ impl Broker {
                 touched.push(queue);
             }
         }
+
         for queue in touched {
             state.notify(queue);
         }
@@ -120,6 +121,7 @@ impl Broker {
             tokio::pin!(arrival);
             // From here on no wakeup is missed.
             arrival.as_mut().enable();
+
             let (deliveries, deadline) = self.change(queue, |queues, now| {
                 let deliveries = match lease {
                     Some(lease) => queues.receive_for(now, queue, limit, lease),
@@ -130,6 +132,7 @@ impl Broker {
             if !deliveries.is_empty() || limit == 0 || TokioInstant::now() >= end {
                 return deliveries;
             }
+
             let until = deadline.map_or(end, |deadline| end.min(self.to_tokio_instant(deadline)));
             tokio::select! {
                 () = arrival => {}

@@ -109,6 +109,7 @@ pub(crate) fn commit(
     for work in batch {
         transaction.apply(work)?;
     }
+
     let Transaction {
         mut changes,
         mut outcome,
@@ -119,6 +120,7 @@ pub(crate) fn commit(
     for &(id, placement) in moved {
         changes.place(id.0, placement.map(|to| (to.queue.0, to.received)));
     }
+
     if outcome.force_commit || !changes.is_empty() {
         appender.append(changes)?;
     }

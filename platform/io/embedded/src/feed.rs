@@ -72,6 +72,7 @@ impl Feed {
             }
         }
         drop(pending);
+
         if reported {
             self.changed.notify_waiters();
         }

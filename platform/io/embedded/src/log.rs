@@ -77,15 +77,18 @@ impl Log {
         if serde_json::to_writer(&mut json, &(self.count, changes)).is_err() {
             return Ok(false);
         }
+
         let length = json.position();
         let json = &room[..length as usize];
         header[..8].copy_from_slice(&self.salt.to_le_bytes());
         header[8..16].copy_from_slice(&length.to_le_bytes());
         header[16..].copy_from_slice(blake3::hash(json).as_bytes());
+
         let bytes = HEADER + json.len();
         self.file
             .write(start(self.salt) + self.end as u64, &self.buffer[..bytes])?;
         self.file.sync_data()?;
+
         self.end += bytes.next_multiple_of(SECTOR);
         self.count += 1;
         Ok(true)
@@ -96,12 +99,15 @@ impl Log {
         if self.file.len()? != LENGTH {
             return Err(damaged("has its last writes, but is missing or incomplete"));
         }
-        let (first, second) = (self.read(salt)?, self.read(salt.wrapping_add(1))?);
+
+        let first = self.read(salt)?;
+        let second = self.read(salt.wrapping_add(1))?;
         if let Some((next, _)) = second.first()
             && first.last().is_none_or(|(last, _)| last + 1 != *next)
         {
             return Err(damaged(&format!("is damaged before record {next}")));
         }
+
         Ok(first
             .into_iter()
             .chain(second)
@@ -112,12 +118,14 @@ impl Log {
     /// The records of one segment.
     fn read(&mut self, salt: u64) -> Result<Vec<(u64, Changes)>, redb::Error> {
         self.file.read(start(salt), &mut self.buffer)?;
-        let (mut records, mut end) = (Vec::new(), 0);
+        let mut records = Vec::new();
+        let mut end = 0;
         while let Some(json) = record(&self.buffer[end..], salt) {
             records
                 .push(serde_json::from_slice(json).map_err(|_| damaged("has a record of another layout"))?);
             end += (HEADER + json.len()).next_multiple_of(SECTOR);
         }
+
         if (end..SEGMENT_BYTES)
             .step_by(SECTOR)
             .any(|later| record(&self.buffer[later..], salt).is_some())

@@ -15,7 +15,8 @@ impl Embedded {
     /// All keys with a prefix at one revision, read on a thread that may block.
     async fn snapshot(&self, prefix: &str, limit: usize) -> Result<(u64, Vec<(String, Versioned)>), Error> {
         self.check()?;
-        let (storage, prefix) = (Arc::clone(&self.0.parts.storage), prefix.to_owned());
+        let storage = Arc::clone(&self.0.parts.storage);
+        let prefix = prefix.to_owned();
         let read = move || storage.list(&prefix, limit).map_err(Error::read);
         let read = tokio::task::spawn_blocking(read).await;
         read.unwrap_or_else(|error| {
@@ -56,7 +57,8 @@ impl MetadataStore for Embedded {
 
     async fn delete(&self, key: &str, when: Precondition) -> Result<bool, Error> {
         check_size("key", key.len(), KEY_LIMIT)?;
-        let (key, bytes) = (key.to_owned(), key.len());
+        let bytes = key.len();
+        let key = key.to_owned();
         let work = |done| Work::Delete { key, when, done };
         self.0.writer.submit(bytes, work, || ()).await
     }
@@ -122,6 +124,7 @@ impl Watch for EmbeddedWatch {
                 }
                 continue;
             };
+
             let pending = tokio::select! {
                 pending = self.feed.take() => pending,
                 error = self.store.broken() => return Err(error),
@@ -131,6 +134,7 @@ impl Watch for EmbeddedWatch {
                 self.snapshot_revision = None;
                 continue;
             };
+
             let changes = self.apply_pending(pending, snapshot_revision);
             if !changes.is_empty() {
                 return Ok(changes);

@@ -46,6 +46,7 @@ pub(crate) fn open(file: &Path, settings: Settings, disk: &Disk) -> Result<(Stor
         _ => Path::new("."),
     };
     fs::create_dir_all(directory).map_err(io)?;
+
     // redb trusts its checksums, but a damaged file can still lead it to an assertion.
     let opened = catch_unwind(AssertUnwindSafe(|| {
         let database = create(file, disk)?;
@@ -130,14 +131,17 @@ fn load(database: Database, mut log: Log, settings: Settings) -> Result<(Storage
         }
         tables.set_salt(Some(log.salt()))?;
         tables.counters.insert(OPENINGS_KEY, openings)?;
+
         // redb notices a damaged page only when it reads it. In a larger file that may be later, and ends the process then.
         for row in tables.metadata.iter()?.take(FULL_CHECK_MAX_ROWS as usize) {
             row?;
         }
+
         let mut queues = Queues::persisted(settings, openings);
         tables.load(|id, placement, bytes| queues.restore_evicted(id, placement, bytes))?;
         (queues, tables.is_large()?)
     };
+
     transaction.set_quick_repair(is_large);
     transaction.commit()?;
     Ok((Storage::new(database)?, log, queues))

@@ -58,6 +58,7 @@ impl Embedded {
         for body in &bodies {
             check_size("body", body.len(), BODY_LIMIT)?;
         }
+
         let bytes = bodies.iter().map(String::len).sum();
         let broker = &self.0.parts.broker;
         let messages = broker.reserve(bodies);
@@ -94,6 +95,7 @@ impl Embedded {
             deliveries = self.0.parts.broker.receive(queue.into(), limit, wait, lease) => deliveries,
             error = self.broken() => return Err(error),
         };
+
         let on_disk = self.0.parts.broker.evicted_id(&deliveries);
         if on_disk.iter().any(Option::is_some) {
             deliveries = self.load_bodies(deliveries, on_disk).await?;
@@ -110,13 +112,15 @@ impl Embedded {
         deliveries: Vec<Delivery>,
         on_disk: Vec<Option<MessageId>>,
     ) -> Result<Vec<Delivery>, Error> {
-        let count = |done| Work::Send {
+        // An empty send waits for the next commit, which includes the receive counts.
+        let empty_send = |done| Work::Send {
             queue: QueueId::from(QueueName::Dead),
             messages: Vec::new(),
             deferrable: false,
             done,
         };
-        self.0.writer.submit(0, count, || ()).await?;
+        self.0.writer.submit(0, empty_send, || ()).await?;
+
         let storage = Arc::clone(&self.0.parts.storage);
         let ids: Vec<MessageId> = on_disk.iter().flatten().copied().collect();
         let read = tokio::task::spawn_blocking(move || {
@@ -126,6 +130,7 @@ impl Embedded {
         let bodies = read.await.map_err(|error| Error::Read {
             detail: error.to_string(),
         })??;
+
         let mut bodies = bodies.into_iter();
         let filled = deliveries
             .into_iter()

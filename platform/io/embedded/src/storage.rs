@@ -67,7 +67,8 @@ impl Storage {
         limit: usize,
     ) -> Result<(u64, Vec<(String, Versioned)>), redb::Error> {
         let view = self.view();
-        let (tables, revision) = (Arc::clone(&view.tables), view.logged.revision);
+        let tables = Arc::clone(&view.tables);
+        let revision = view.logged.revision;
         let logged: Vec<_> = view
             .newest_first()
             .rev()
@@ -81,6 +82,7 @@ impl Storage {
             .map(|(key, row)| (key.clone(), row.clone()))
             .collect();
         drop(view);
+
         let deleted = logged.iter().filter(|(_, row)| row.is_none()).count();
         let mut listed = BTreeMap::from_iter(tables.list(prefix, limit.saturating_add(deleted))?);
         for (key, row) in logged {

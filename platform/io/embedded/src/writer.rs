@@ -59,6 +59,7 @@ impl Writer {
         let thread = std::thread::Builder::new()
             .name("tally-writer".to_owned())
             .spawn(move || work.run())?;
+
         let permits = Arc::new(Semaphore::new(MAX_PERMITS));
         Ok(Self {
             requests: Some(requests),
@@ -81,6 +82,7 @@ impl Writer {
         let units = (1 + bytes / PERMIT_BYTES).min(MAX_PERMITS) as u32;
         // The semaphore is never closed; without a permit the work would merely not be counted.
         let permit = Arc::clone(&self.permits).acquire_many_owned(units).await.ok();
+
         let (done, wait) = oneshot::channel();
         let request = Request {
             work: work(done),
@@ -89,6 +91,7 @@ impl Writer {
         if self.enqueue(request) {
             on_enqueued();
         }
+
         match wait.await {
             Ok(reply) => Ok(reply),
             // Only a failure drops a waiter; it is recorded at the latest when the thread ends.
@@ -136,9 +139,11 @@ impl Thread {
             health: Arc::clone(&self.parts.health),
             clean_exit: false,
         };
+
         while let Ok(first) = self.receiver.recv() {
             let mut batch = vec![first];
             gather(&self.receiver, &mut batch);
+
             // Cleared before the changes are taken, so that a later change requests another flush.
             self.flushing.store(false, Ordering::Release);
             // Taken before the rest of the batch. A message can be deleted as soon as it was handed over, so these changes
@@ -149,6 +154,7 @@ impl Thread {
                 return;
             }
         }
+
         guard.clean_exit = self.write(Vec::new(), &self.parts.broker.take_changes());
         if guard.clean_exit
             && let Err(error) = self.appender.close()
@@ -162,6 +168,7 @@ impl Thread {
         if moved.is_empty() && batch.iter().all(|request| matches!(request.work, Work::Flush)) {
             return true;
         }
+
         let (batch, permits): (Vec<Work>, Vec<_>) = batch
             .into_iter()
             .map(|request| (request.work, request.permit))

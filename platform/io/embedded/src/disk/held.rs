@@ -54,15 +54,18 @@ impl Overlay {
         if end > self.len {
             return Err(IoError::from(ErrorKind::UnexpectedEof));
         }
+
         let available = self.valid_len.saturating_sub(offset).min(out.len() as u64) as usize;
         let (old, zeroed) = out.split_at_mut(available);
         if available > 0 {
             file.read(offset, old)?;
         }
         zeroed.fill(0);
+
         let first = offset - offset % BLOCK as u64;
         for (block, bytes) in self.blocks.range(first..end) {
-            let (from, to) = (offset.max(*block), end.min(block + BLOCK as u64));
+            let from = offset.max(*block);
+            let to = end.min(block + BLOCK as u64);
             out[(from - offset) as usize..(to - offset) as usize]
                 .copy_from_slice(&bytes[(from - block) as usize..(to - block) as usize]);
         }
@@ -72,6 +75,7 @@ impl Overlay {
     pub(super) fn write(&mut self, file: &impl StorageBackend, offset: u64, data: &[u8]) -> IoResult<()> {
         let end = offset + data.len() as u64;
         self.len = self.len.max(end);
+
         let mut block = offset - offset % BLOCK as u64;
         while block < end {
             if !self.blocks.contains_key(&block) {
@@ -81,7 +85,8 @@ impl Overlay {
                 self.blocks.insert(block, bytes);
             }
             if let Some(bytes) = self.blocks.get_mut(&block) {
-                let (from, to) = (offset.max(block), end.min(block + BLOCK as u64));
+                let from = offset.max(block);
+                let to = end.min(block + BLOCK as u64);
                 bytes[(from - block) as usize..(to - block) as usize]
                     .copy_from_slice(&data[(from - offset) as usize..(to - offset) as usize]);
             }
