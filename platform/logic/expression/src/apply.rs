@@ -44,7 +44,8 @@ pub fn compute(job: &Job) -> Outcome {
 }
 
 fn try_apply(operation: Operation, left: &str, right: &str) -> Result<String, Failure> {
-    let (left, right) = (Rational::read(left)?, Rational::read(right)?);
+    let left = Rational::read(left)?;
+    let right = Rational::read(right)?;
     match small(operation, &left, &right) {
         Some(result) => result.map(write_wide),
         None => left.combine(operation, &right).map(|value| value.to_string()),
@@ -69,15 +70,18 @@ pub fn canonical(text: &str) -> Option<String> {
     if Rational::read(text).is_ok() {
         return Some(text.to_owned());
     }
+
     let (numerator, denominator) = text.split_once('/').unwrap_or((text, "1"));
     let (negative, magnitude) = match numerator.strip_prefix('-') {
         Some(magnitude) => (true, magnitude),
         None => (false, numerator),
     };
-    let (numerator, denominator) = (natural(magnitude)?, natural(denominator)?);
+    let numerator = natural(magnitude)?;
+    let denominator = natural(denominator)?;
     if denominator.is_zero() {
         return None;
     }
+
     let value = BigRational::new(if negative { -numerator } else { numerator }, denominator);
     Rational::from_big(value).ok().map(|value| value.to_string())
 }

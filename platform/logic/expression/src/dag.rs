@@ -83,6 +83,7 @@ impl Dag {
         let Some(last) = self.tasks.last() else {
             return self;
         };
+
         let nothing = || Operand::Literal(String::new());
         let whole = Task {
             index: 0,
@@ -168,6 +169,7 @@ impl Expression {
             };
             stack.push(part);
         }
+
         let (root, _) = pop(&mut stack).into_operand();
         Dag { tasks, root }
     }

@@ -29,6 +29,7 @@ pub(crate) fn read(whole: &str, fraction: &str) -> Result<Rational, Failure> {
             denominator: denominator / divisor,
         });
     }
+
     // With its trailing zeros gone, a fraction of F digits has a reduced denominator of at least 2^F. So what cannot
     // fit is refused before any big number is built.
     if whole.len() > MAX_DIGITS || fraction.len() as u64 > MAX_BITS {
@@ -52,6 +53,7 @@ pub(crate) fn write(value: &Rational, f: &mut std::fmt::Formatter<'_>) -> std::f
     {
         return write!(f, "{numerator}");
     }
+
     let value = value.to_big();
     let places = places(value.denom());
     let scaled = value.numer() * BigInt::from(10).pow(places) / value.denom();
@@ -59,6 +61,7 @@ pub(crate) fn write(value: &Rational, f: &mut std::fmt::Formatter<'_>) -> std::f
     if places == 0 {
         return f.write_str(&digits);
     }
+
     let padding = (places + 1).saturating_sub(digits.len());
     let digits = format!("{}{digits}", "0".repeat(padding));
     let (whole, fraction) = digits.split_at(digits.len() - places);

@@ -89,6 +89,7 @@ impl Expression {
             };
             stack.push(value);
         }
+
         match pop(&mut stack) {
             Ok(value) => Outcome::Value(value.to_string()),
             Err(failure) => Outcome::Error(failure),
@@ -99,22 +100,22 @@ impl Expression {
     pub(crate) fn values(&self) -> Vec<Result<Rational, Failure>> {
         let mut values: Vec<Result<Rational, Failure>> = Vec::with_capacity(self.nodes.len());
         for node in &self.nodes {
-            let of = |index: u32| {
+            let value_of = |index: u32| {
                 values
                     .get(index as usize)
                     .ok_or(Failure::Internal)?
                     .as_ref()
-                    .map_err(|e| *e)
+                    .map_err(|failure| *failure)
             };
             let value = match &node.kind {
                 NodeKind::Literal(value) => Ok(value.clone()),
                 NodeKind::Text(_) | NodeKind::Call { .. } => Err(Failure::Internal),
-                NodeKind::Negate { operand } => of(*operand).map(Rational::negated),
+                NodeKind::Negate { operand } => value_of(*operand).map(Rational::negated),
                 NodeKind::Binary {
                     operation,
                     left,
                     right,
-                } => of(*left).and_then(|left| left.combine(*operation, of(*right)?)),
+                } => value_of(*left).and_then(|left| left.combine(*operation, value_of(*right)?)),
             };
             values.push(value);
         }

@@ -33,7 +33,7 @@ pub struct ReadyTask {
 pub struct Frontier {
     dag: Dag,
     progress: Vec<Progress>,
-    /// Dependents of task `i` are `dependents[first[i]..first[i + 1]]`.
+    /// Dependents of task `i` are `dependents[offsets[i]..offsets[i + 1]]`.
     dependents: Vec<u16>,
     offsets: Vec<usize>,
     /// Tasks whose operands are known and that were not handed out yet.
@@ -84,6 +84,7 @@ impl Frontier {
                 progress.demand += 1;
             }
         }
+
         let mut frontier = Self {
             dag,
             progress,
@@ -178,9 +179,10 @@ impl Frontier {
             }
             progress.outcome = Some(outcome);
             self.release_operands(index);
-            let range = self.offsets.get(index).copied().unwrap_or(0)
-                ..self.offsets.get(index + 1).copied().unwrap_or(0);
-            for position in range {
+
+            let start = self.offsets.get(index).copied().unwrap_or(0);
+            let end = self.offsets.get(index + 1).copied().unwrap_or(0);
+            for position in start..end {
                 let Some(dependent) = self.dependents.get(position).map(|d| usize::from(*d)) else {
                     continue;
                 };
@@ -201,6 +203,7 @@ impl Frontier {
             if std::mem::replace(&mut progress.released, true) {
                 continue;
             }
+
             let Some(task) = self.dag.tasks.get(index) else {
                 continue;
             };
@@ -300,27 +303,31 @@ fn negated_text(text: &str) -> String {
     }
 }
 
-/// For every task the tasks that read it, in one list with the start of each task's part.
+/// Returns the `offsets` and `dependents` of a [`Frontier`].
 fn dependents_of(dag: &Dag) -> (Vec<usize>, Vec<u16>) {
     let mut edges: Vec<(u16, u16)> = Vec::with_capacity(dag.tasks.len());
-    for (reader, task) in dag.tasks.iter().enumerate() {
+    for (dependent, task) in dag.tasks.iter().enumerate() {
         for operand in task.operands() {
             if let Operand::Task { index, .. } = operand
-                && usize::from(*index) < reader
+                && usize::from(*index) < dependent
             {
-                edges.push((*index, reader as u16));
+                edges.push((*index, dependent as u16));
             }
         }
     }
     edges.sort_unstable();
+
     let mut offsets = vec![0; dag.tasks.len() + 1];
-    for (read, _) in &edges {
-        if let Some(count) = offsets.get_mut(usize::from(*read) + 1) {
+    for (dependency, _) in &edges {
+        if let Some(count) = offsets.get_mut(usize::from(*dependency) + 1) {
             *count += 1;
         }
     }
     for index in 1..offsets.len() {
         offsets[index] += offsets[index - 1];
     }
-    (offsets, edges.into_iter().map(|(_, reader)| reader).collect())
+    (
+        offsets,
+        edges.into_iter().map(|(_, dependent)| dependent).collect(),
+    )
 }

@@ -29,14 +29,15 @@ pub fn lint(expression: &Expression) -> Vec<Diagnostic> {
     if !expression.nodes().iter().any(|node| divides(&node.kind)) {
         return Vec::new();
     }
+
     let values = expression.values();
-    let zero = |index: u32| {
+    let is_zero = |index: u32| {
         values
             .get(index as usize)
-            .is_some_and(|v| v.as_ref().is_ok_and(Rational::is_zero))
+            .is_some_and(|value| value.as_ref().is_ok_and(Rational::is_zero))
     };
     let divisors = expression.nodes().iter().filter_map(|node| match &node.kind {
-        NodeKind::Binary { right, .. } if divides(&node.kind) && zero(*right) => Some(*right),
+        NodeKind::Binary { right, .. } if divides(&node.kind) && is_zero(*right) => Some(*right),
         _ => None,
     });
     divisors

@@ -46,21 +46,22 @@ impl Display for Subtree<'_> {
     fn fmt(&self, f: &mut Formatter<'_>) -> Result {
         let mut steps = vec![Step::Subtree(self.root, Binding::Sum)];
         while let Some(step) = steps.pop() {
-            let (index, least) = match step {
+            let (index, min_binding) = match step {
                 Step::Symbol(symbol) => {
                     f.write_char(symbol)?;
                     continue;
                 }
-                Step::Subtree(index, least) => (index, least),
+                Step::Subtree(index, min_binding) => (index, min_binding),
             };
             let Some(node) = self.expression.nodes().get(index as usize) else {
                 continue;
             };
             let own = binding(&node.kind);
-            if own < least {
+            if own < min_binding {
                 f.write_char('(')?;
                 steps.push(Step::Symbol(')'));
             }
+
             match &node.kind {
                 NodeKind::Literal(value) => decimal::write(value, f)?,
                 NodeKind::Text(text) => f.write_str(&crate::call::quote(text))?,
@@ -84,12 +85,12 @@ impl Display for Subtree<'_> {
                     right,
                 } => {
                     // Left associative: an equal operation on the right needs its parentheses.
-                    let right_least = if own == Binding::Sum {
+                    let right_binding = if own == Binding::Sum {
                         Binding::Product
                     } else {
                         Binding::Negation
                     };
-                    steps.push(Step::Subtree(*right, right_least));
+                    steps.push(Step::Subtree(*right, right_binding));
                     steps.push(Step::Symbol(operation.symbol()));
                     steps.push(Step::Subtree(*left, own));
                 }

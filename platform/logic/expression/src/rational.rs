@@ -103,7 +103,8 @@ impl Rational {
         if let Some(result) = small(operation, self, right) {
             return result.map(Self::from_wide);
         }
-        let (left, right) = (self.to_big(), right.to_big());
+        let left = self.to_big();
+        let right = right.to_big();
         Self::from_big(match operation {
             Operation::Add => left + right,
             Operation::Sub => left - right,
@@ -124,14 +125,15 @@ impl Rational {
             Some((numerator, denominator)) => (numerator, Some(denominator)),
         };
         let magnitude = numerator.strip_prefix('-').unwrap_or(numerator);
-        let integer = magnitude == "0" && numerator.len() == 1 && denominator.is_none();
-        if !integer && !is_term(magnitude) || denominator.is_some_and(|d| d == "1" || !is_term(d)) {
+        let is_zero = magnitude == "0" && numerator.len() == 1 && denominator.is_none();
+        if !is_zero && !is_term(magnitude) || denominator.is_some_and(|d| d == "1" || !is_term(d)) {
             return Err(Failure::Syntax);
         }
         let denominator = denominator.unwrap_or("1");
         if magnitude.len() > MAX_DIGITS || denominator.len() > MAX_DIGITS {
             return Err(Failure::Overflow);
         }
+
         if let (Ok(numerator), Ok(denominator)) = (numerator.parse::<i64>(), denominator.parse::<i64>()) {
             let reduced = denominator == 1 || numerator.unsigned_abs().gcd(&denominator.unsigned_abs()) == 1;
             let value = Self::Small {
@@ -140,6 +142,7 @@ impl Rational {
             };
             return if reduced { Ok(value) } else { Err(Failure::Syntax) };
         }
+
         let (Ok(numerator), Ok(denominator)) = (numerator.parse::<BigInt>(), denominator.parse::<BigInt>())
         else {
             return Err(Failure::Syntax);
@@ -176,7 +179,8 @@ pub(crate) fn small(
     else {
         return None;
     };
-    let (a, b, c, d) = (i128::from(*a), i128::from(*b), i128::from(*c), i128::from(*d));
+
+    let [a, b, c, d] = [*a, *b, *c, *d].map(i128::from);
     Some(Ok(match operation {
         Operation::Add if b == 1 && d == 1 => (a + c, 1),
         Operation::Sub if b == 1 && d == 1 => (a - c, 1),
@@ -192,7 +196,8 @@ pub(crate) fn small(
 
 /// Lowest terms, denominator positive; `denominator` is not 0 and neither is `i128::MIN`.
 fn lowest(numerator: i128, denominator: i128) -> Wide {
-    let (n, d) = (numerator.unsigned_abs(), denominator.unsigned_abs());
+    let n = numerator.unsigned_abs();
+    let d = denominator.unsigned_abs();
     let divisor = match (u64::try_from(n), u64::try_from(d)) {
         (Ok(n), Ok(d)) => i128::from(n.gcd(&d)),
         _ => n.gcd(&d) as i128,

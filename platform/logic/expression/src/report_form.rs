@@ -30,12 +30,14 @@ pub fn parse_report_form(text: &str) -> Result<&str, Diagnostic> {
             "write the string here",
         ));
     };
+
     let length = name
         .find(['"', '\n', '\r'])
         .filter(|found| name[*found..].starts_with('"'));
     let Some(length) = length else {
         return Err(error_at("the string is not closed", text, at, "opened here"));
     };
+
     let rest = trimmed(&name[length + 1..]);
     let at = end - rest.len();
     let Some(rest) = rest.strip_prefix(':') else {
@@ -46,6 +48,7 @@ pub fn parse_report_form(text: &str) -> Result<&str, Diagnostic> {
             "write `:` here",
         ));
     };
+
     let part = trimmed(rest);
     if part.is_empty() {
         return Err(error_at(

@@ -83,6 +83,7 @@ impl<'t> Lexer<'t> {
                 return Some(Err(ParseError::new(Failure::Syntax, diagnostic)));
             }
         };
+
         self.position = start + 1;
         Some(Ok(Token {
             kind,
@@ -181,16 +182,15 @@ impl<'t> Lexer<'t> {
                 .help(help);
             return Err(ParseError::new(Failure::UnsupportedNumber, diagnostic));
         }
+
         self.position = end;
         let span = Span::new(start, end);
         let literal = self.text.get(start..end).unwrap_or_default();
-        let (whole, fraction) = match literal.split_once('.') {
-            None => (literal, "0"),
-            Some(parts) => parts,
-        };
+        let (whole, fraction) = literal.split_once('.').unwrap_or((literal, "0"));
         if whole.is_empty() || fraction.is_empty() || fraction.contains('.') {
             return Err(self.misplaced_point(span, whole, fraction));
         }
+
         let value = decimal::read(whole, fraction).map_err(|failure| {
             let message = format!("this number needs more than {MAX_BITS} bits");
             let diagnostic = Diagnostic::new(code::OVERFLOW, message)
@@ -207,27 +207,28 @@ impl<'t> Lexer<'t> {
 
     /// A known notation for numbers that is not supported: where it ends, its name and the suggested fix.
     fn unsupported_notation(&self, start: usize, end: usize) -> Option<(usize, &'static str, &'static str)> {
-        let word = |from: usize| self.skip(from, |byte| byte.is_ascii_alphanumeric() || byte == b'_');
-        let second = self.byte(end)?.to_ascii_lowercase();
-        let zero = end == start + 1 && self.byte(start) == Some(b'0');
-        if second == b'_' {
-            return Some((word(end), "digit separators", "write the digits without `_`"));
+        let word_end = |from: usize| self.skip(from, |byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        let next_byte = self.byte(end)?.to_ascii_lowercase();
+        let is_zero = end == start + 1 && self.byte(start) == Some(b'0');
+        if next_byte == b'_' {
+            return Some((word_end(end), "digit separators", "write the digits without `_`"));
         }
-        if zero && matches!(second, b'x' | b'o' | b'b') {
+        if is_zero && matches!(next_byte, b'x' | b'o' | b'b') {
             return Some((
-                word(end),
+                word_end(end),
                 "other bases than ten",
                 "write the number in decimal digits",
             ));
         }
-        let sign = usize::from(matches!(self.byte(end + 1), Some(b'+' | b'-')));
-        if second == b'e'
+
+        let sign_len = usize::from(matches!(self.byte(end + 1), Some(b'+' | b'-')));
+        if next_byte == b'e'
             && self
-                .byte(end + 1 + sign)
+                .byte(end + 1 + sign_len)
                 .is_some_and(|byte| byte.is_ascii_digit())
         {
             return Some((
-                word(end + 1 + sign),
+                word_end(end + 1 + sign_len),
                 "exponents",
                 "write all digits, `1500` for `1.5e3`",
             ));
@@ -247,8 +248,8 @@ impl<'t> Lexer<'t> {
                 "remove the other points".to_owned(),
             )
         } else if whole.is_empty() {
-            let whole = format!("write `0{}`", self.excerpt(span.start, span.end));
-            ("a number starts with a digit", whole)
+            let help = format!("write `0{}`", self.excerpt(span.start, span.end));
+            ("a number starts with a digit", help)
         } else {
             let whole = self.excerpt(span.start, span.end - 1);
             (
@@ -256,6 +257,7 @@ impl<'t> Lexer<'t> {
                 format!("write `{whole}` or `{whole}.0`"),
             )
         };
+
         let diagnostic = Diagnostic::new(code::SYNTAX, message)
             .at(span)
             .label(format!("`{}`", self.excerpt(span.start, span.end)))
@@ -277,6 +279,7 @@ impl<'t> Lexer<'t> {
                 .help("write a finite number");
             return ParseError::new(Failure::UnsupportedNumber, diagnostic);
         }
+
         let help = if self.has_seen_call {
             "put a string in double quotes"
         } else if self.allows_calls {
