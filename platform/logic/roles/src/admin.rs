@@ -161,10 +161,11 @@ impl Admin {
             };
             let record = change
                 .value
-                .and_then(|v| serde_json::from_str::<SetRecord>(&v.value).ok());
+                .and_then(|stored| serde_json::from_str::<SetRecord>(&stored.value).ok());
             // The fleet watches the members of sets that are starting. It stops those of a draining set, and repairs none.
             let record =
                 record.filter(|record| !matches!(record.state, SetState::Starting | SetState::Draining));
+
             let members: Vec<Member> = record.iter().flat_map(SetRecord::members).cloned().collect();
             self.probed
                 .retain(|node, _| node.set() != Some(id) || members.iter().any(|m| m.node == *node));
@@ -264,6 +265,7 @@ impl Admin {
             self.on_probe_missed(now, node, incarnation, REFUSAL_WEIGHT, out);
             return;
         }
+
         let known = self.probed.get_mut(&node);
         let probed = known.filter(|probed| probed.incarnation == incarnation);
         let interval = if self.activity.is_idle() {
@@ -318,6 +320,7 @@ impl Admin {
         let Some(probed) = known.filter(|probed| probed.incarnation == incarnation) else {
             return;
         };
+
         let (misses, evidence) = probed.record_miss(now, self.config.interval, evidence);
         if !probed.is_raised() {
             let missed = Observation::new(now, Step::ProbeMissed)
@@ -325,6 +328,7 @@ impl Admin {
                 .with_value(f64::from(misses));
             out.push(Command::Observe(missed));
         }
+
         let enough = evidence >= self.config.misses.saturating_mul(REFUSAL_WEIGHT);
         if !enough {
             probed.confirm_exit(now);
@@ -353,6 +357,7 @@ impl Admin {
         let Ok(body) = serde_json::to_string(&event) else {
             return;
         };
+
         if let Some(probed) = self.probed.get_mut(&node) {
             probed.raise(now);
         }
@@ -393,6 +398,7 @@ impl Admin {
                 timed_out.push((node, probed.incarnation));
                 continue;
             }
+
             probed.probe(now, &self.config);
             out.push(Command::Probe {
                 node,
@@ -401,6 +407,7 @@ impl Admin {
                 timeout: self.config.timeout,
             });
         }
+
         // A probe without an answer is a miss.
         for (node, incarnation) in timed_out {
             self.on_probe_timeout(now, node, incarnation, out);

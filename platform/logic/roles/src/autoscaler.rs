@@ -119,6 +119,7 @@ impl Autoscaler {
             config.bounds.max = 64;
         }
         let config = &config;
+
         let rules = config.scaling_rules();
         let call_rules = config.of_layer(Operation::Call).scaling_rules();
         let call_policy = PolicySet::with_active(
@@ -167,12 +168,17 @@ impl Autoscaler {
 
     /// Begins to decide once sets and earlier decisions have been read.
     fn begin(&mut self, now: Instant, out: &mut Vec<Command>) {
-        let (Some(previous), true, false) = (self.previous, self.sets.is_some(), self.deciding) else {
+        let Some(previous) = self.previous else {
             return;
         };
+        if self.sets.is_none() || self.deciding {
+            return;
+        }
+
         if previous[Operation::Call.index()].is_some() {
             self.activate_calls(now, out);
         }
+
         self.deciding = true;
         self.tick = now + self.interval;
         for layer in &mut self.layers {
@@ -208,11 +214,12 @@ impl Autoscaler {
             };
             let record = change
                 .value
-                .and_then(|v| serde_json::from_str::<SetRecord>(&v.value).ok());
+                .and_then(|stored| serde_json::from_str::<SetRecord>(&stored.value).ok());
             let Some(record) = record else {
                 sets.remove(&id);
                 continue;
             };
+
             let before = sets.insert(id, record.state);
             if let (None | Some(SetState::Starting), Some(ready)) = (before, record.ready)
                 && let Some(layer) = self.layers.get_mut(id.operation.index())
@@ -220,6 +227,7 @@ impl Autoscaler {
                 layer.record_startup(ready.since(record.created));
             }
         }
+
         for layer in self.layers.iter_mut().chain(&mut self.dormant) {
             let states = || sets.iter().filter(|(id, _)| id.operation == layer.operation());
             let ready = states().filter(|(_, state)| **state == SetState::Ready).count();
@@ -239,6 +247,7 @@ impl Autoscaler {
         else {
             return;
         };
+
         let report = serde_json::from_str::<LoadReport>(&text.value).map_err(|error| error.to_string());
         let earlier = match &report {
             Ok(report) => self.report.replace(*report),
@@ -249,6 +258,7 @@ impl Autoscaler {
             (Ok(report), Some(earlier)) => report.since(&earlier),
             (Err(error), _) => Err(format!("the report cannot be read: {error}")),
         };
+
         for layer in &mut self.layers {
             layer.on_load_report(&intervals);
         }

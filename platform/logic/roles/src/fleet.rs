@@ -170,6 +170,7 @@ impl Fleet {
         if std::mem::replace(&mut self.started, true) {
             return;
         }
+
         let prefixes = [
             SETS_PREFIX,
             FLEET_PREFIX,
@@ -189,6 +190,7 @@ impl Fleet {
                 endpoints: Vec::new(),
             })
         });
+
         let commands = watches
             .into_iter()
             .chain([PortCommand::WatchPods])
@@ -205,7 +207,8 @@ impl Fleet {
                 }
                 let adopting = self.snapshot.is_some();
                 for pod in pods {
-                    let (node, owned) = (pod.node, adopting || self.owns_pod(pod.node, pod.incarnation));
+                    let node = pod.node;
+                    let owned = adopting || self.owns_pod(pod.node, pod.incarnation);
                     if self.pods.on_watch_event(pod, owned) == PodTransition::Gone {
                         out.push(Command::Observe(
                             Observation::new(now, Step::PodGone).with_node(node),
@@ -255,7 +258,7 @@ impl Fleet {
         for change in changes {
             let name = change.key.strip_prefix(SCALE_PREFIX);
             let value = change.value.as_ref();
-            let target = value.and_then(|v| serde_json::from_str::<ScaleTarget>(&v.value).ok());
+            let target = value.and_then(|stored| serde_json::from_str::<ScaleTarget>(&stored.value).ok());
             // A target that is deleted or cannot be read changes nothing.
             if let (Some(operation), Some(target)) = (name.and_then(Operation::from_name), target) {
                 self.targets[operation.index()] = Some(target.wanted);
@@ -270,7 +273,8 @@ impl Fleet {
             .and_then(|n| n.parse().ok());
         match (node, &change.value) {
             (Some(node), Some(value)) => {
-                let (version, incarnation) = (value.version, incarnation_in(&value.value));
+                let version = value.version;
+                let incarnation = incarnation_in(&value.value);
                 match incarnation {
                     Some(incarnation) => {
                         self.repairs.insert(node, ReplaceRequest { version, incarnation });
@@ -376,10 +380,11 @@ impl Fleet {
         let Some(mut snapshot) = self.snapshot.take_if(|snapshot| snapshot.is_complete()) else {
             return;
         };
+
         for (node, _) in self.pods.occupants() {
-            node.set()
-                .into_iter()
-                .for_each(|id| snapshot.mark_number_used(id));
+            if let Some(id) = node.set() {
+                snapshot.mark_number_used(id);
+            }
         }
         self.next = snapshot.next;
         for operation in Operation::ALL {
@@ -388,6 +393,7 @@ impl Fleet {
         if self.next[Operation::Call.index()] > 1 {
             self.persist_next_number(Operation::Call);
         }
+
         let (cx, parts) = self.split_borrow(now, out);
         for &id in snapshot
             .locks
@@ -417,6 +423,7 @@ impl Fleet {
             let Some(target) = self.targets[operation.index()] else {
                 continue;
             };
+
             let bounds = self.set_config.bounds;
             let min = if operation == Operation::Call {
                 0
@@ -430,11 +437,13 @@ impl Fleet {
                 .filter(|(_, set)| set.state() != SetState::Draining)
                 .map(|(&id, _)| id)
                 .collect();
+
             // Draining sets still hold pods; together they never exceed twice the maximum.
             let room = (bounds.max as usize * 2).saturating_sub(total);
             for _ in active.len()..wanted.min(active.len() + room) {
                 self.create(operation, now);
             }
+
             let (mut cx, parts) = self.split_borrow(now, out);
             for id in active.iter().rev().take(active.len().saturating_sub(wanted)) {
                 if let Some(set) = parts.sets.get_mut(id) {

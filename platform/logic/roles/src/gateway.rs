@@ -125,14 +125,7 @@ impl Gateway {
                 self.collector.on_deleted(now, result, &mut self.ledger);
             }
             PortEvent::Depth(QueueName::Inbound, result) => match result {
-                Ok(depth) => {
-                    if !self.ledger.gauge.ready {
-                        // Requests that this process sent are counted already.
-                        let own = self.ledger.pending.len() as u64;
-                        self.ledger.inherited = (depth.visible + depth.in_flight).saturating_sub(own);
-                    }
-                    self.ledger.gauge.ready = true;
-                }
+                Ok(depth) => self.on_inbound_depth(depth.visible + depth.in_flight),
                 Err(_) => {
                     self.ledger.gauge.port_errors += 1;
                     self.depth_at = Some(now + DEPTH_RETRY);
@@ -182,6 +175,16 @@ impl Gateway {
         }
     }
 
+    /// Counts the requests that an earlier process left in `inbound`, which makes the gateway ready.
+    fn on_inbound_depth(&mut self, messages: u64) {
+        if !self.ledger.gauge.ready {
+            // Requests that this process sent are counted already.
+            let own = self.ledger.pending.len() as u64;
+            self.ledger.inherited = messages.saturating_sub(own);
+        }
+        self.ledger.gauge.ready = true;
+    }
+
     fn on_get(
         &mut self,
         now: Instant,
@@ -229,6 +232,7 @@ impl Gateway {
             transient: false,
             message: format!("the stored answer cannot be read: {error}"),
         })?;
+
         let since = self.ledger.retention_start(answer.folded, stored.version);
         if self.ledger.is_expired(now, since) {
             start_removal(id, &self.admission, &mut self.ledger, out);
@@ -293,18 +297,14 @@ impl Gateway {
             out.push(GatewayCommand::Observe(observation.with_note(note)));
             return;
         }
+
         if first == second && self.ledger.recent.get(first.id).is_none() {
             // This gateway's own earlier write, whose confirmation was lost.
             return;
         }
+
         self.ledger.gauge.duplicates += 1;
-        if self.reported.insert(first.id) {
-            self.reported_order.push_back(first.id);
-            if self.reported_order.len() > MAX_REPORTED
-                && let Some(oldest) = self.reported_order.pop_front()
-            {
-                self.reported.remove(&oldest);
-            }
+        if self.mark_reported(first.id) {
             let note = if first == second {
                 "the same message again"
             } else if first.outcome != second.outcome {
@@ -315,6 +315,21 @@ impl Gateway {
             let observation = Observation::new(now, Step::DuplicateOutcome).with_request(first.id);
             out.push(GatewayCommand::Observe(observation.with_note(note)));
         }
+    }
+
+    /// Remembers that a duplicate of `id` was reported. Returns false if it is among the last `MAX_REPORTED` already.
+    fn mark_reported(&mut self, id: RequestId) -> bool {
+        if !self.reported.insert(id) {
+            return false;
+        }
+
+        self.reported_order.push_back(id);
+        if self.reported_order.len() > MAX_REPORTED
+            && let Some(oldest) = self.reported_order.pop_front()
+        {
+            self.reported.remove(&oldest);
+        }
+        true
     }
 
     /// Called after every event: keeps the collector busy and reports changes.

@@ -231,6 +231,7 @@ impl Liar {
             | Lie::Giant
             | Lie::Tamper => falsified != [original.clone()],
         };
+
         // Twins that answer the scheduler say the same.
         let is_false_result = matches!(original.packet, Packet::Done(_)) && !matches!(self.lie, Lie::Twin(_));
         let counts = original.to != NodeId::Control || is_false_result;
@@ -252,7 +253,8 @@ impl Liar {
         from_twin: bool,
         peers: &Peers,
     ) -> Vec<SentPacket> {
-        let (from, to) = (original.from, original.to);
+        let from = original.from;
+        let to = original.to;
         let dropped = match self.lie {
             Lie::Mute => true,
             Lie::Censor(mask) => mask & bit(to) != 0,
@@ -264,6 +266,7 @@ impl Liar {
         if dropped {
             return Vec::new();
         }
+
         let mut original = original;
         let more = match self.lie {
             Lie::Flood => return flood(&original, random_bits),
@@ -310,11 +313,12 @@ impl Liar {
         if !random_bits.is_multiple_of(3) {
             return None;
         }
-        let (first, packet) = self.history[(random_bits >> 8) as usize % self.history.len()].clone();
+
+        let (receiver, packet) = self.history[(random_bits >> 8) as usize % self.history.len()].clone();
         let to = match random_bits >> 6 & 3 {
-            0 | 1 => first,
+            0 | 1 => receiver,
             2 => peers.random_replica(original.from, random_bits >> 16),
-            _ => peers.non_member.unwrap_or(first),
+            _ => peers.non_member.unwrap_or(receiver),
         };
         Some(SentPacket {
             from: original.from,

@@ -110,6 +110,7 @@ impl LoadReport {
         if self.at < earlier.at {
             return Err("the report is older than the one before".to_owned());
         }
+
         let length = self.at.since(earlier.at);
         let mut intervals = [Interval::default(); Operation::LAYERS.len()];
         let layers = self.all_layers().into_iter().zip(earlier.all_layers());

@@ -113,7 +113,7 @@ impl ReplicaRole {
         incarnation: u32,
         keys: Keys,
     ) -> Result<Self, Unsupported> {
-        Ok(Self(if config.protocol.has_worker() {
+        let kind = if config.protocol.has_worker() {
             let identity = MemberIdentity {
                 cluster,
                 node,
@@ -123,14 +123,10 @@ impl ReplicaRole {
             };
             Kind::Agreeing(Box::new(AgreeingReplica::new(identity)?))
         } else {
-            Kind::Direct(Box::new(WorkerRole::new(
-                config,
-                cluster,
-                node,
-                incarnation,
-                keys,
-            )?))
-        }))
+            let worker = WorkerRole::new(config, cluster, node, incarnation, keys)?;
+            Kind::Direct(Box::new(worker))
+        };
+        Ok(Self(kind))
     }
 
     /// The signatures made and verified so far.

@@ -272,6 +272,7 @@ impl Scheduler {
         self.next_lease = now + visibility / 3;
         let until = now + visibility * 2 / 3;
         let renewed = now + visibility;
+
         let mut extend = |queue, receipts: Vec<_>| {
             if !receipts.is_empty() {
                 out.push(Command::Port(PortCommand::Extend {
@@ -281,6 +282,7 @@ impl Scheduler {
                 }));
             }
         };
+
         let (inbound, mut dead) = self.requests.renew(until, renewed);
         dead.extend(self.suspects.renew(until, renewed));
         extend(QueueName::Inbound, inbound);

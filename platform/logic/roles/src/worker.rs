@@ -227,12 +227,14 @@ impl WorkerRole {
             let Some((arrived, task)) = self.waiting.pop_front() else {
                 return;
             };
+
             let waited = now.since(arrived);
             let Some(service) = service::service(&self.config, &task.job, task.work_key) else {
                 let worked = Duration::ZERO;
                 self.compute(now, task, None, TaskDurations { waited, worked }, out);
                 continue;
             };
+
             self.announce(&task, out);
             let until = if service.spin.is_zero() {
                 Some(now + service.delay)
@@ -306,15 +308,12 @@ impl WorkerRole {
         if let Some(client) = &mut self.client {
             self.proposed.insert(job.task, Proposed { own, durations });
             let mut events = Vec::new();
-            client.submit(
-                now,
-                Item {
-                    job,
-                    work_key,
-                    result,
-                },
-                &mut events,
-            );
+            let item = Item {
+                job,
+                work_key,
+                result,
+            };
+            client.submit(now, item, &mut events);
             self.handle_client_events(now, events, out);
         } else {
             let done = TaskDone {
@@ -349,11 +348,13 @@ impl WorkerRole {
     }
 
     fn complete(&mut self, done: TaskDone, out: &mut Vec<WorkerCommand>) {
-        let (id, done) = (done.job.task, Box::new(done));
+        let id = done.job.task;
+        let done = Box::new(done);
         self.known.remove(&id);
         if self.done.insert(id, done.clone()).is_none() {
             self.done_order.push_back(id);
         }
+
         while self.done_order.len() > self.config.limits.in_flight * 2 {
             if let Some(old) = self.done_order.pop_front() {
                 self.done.remove(&old);
@@ -459,6 +460,7 @@ impl WorkerRole {
             certified.text()
         );
         out.push(self.observe(now, Step::CertificateRefused, None, Some(note.clone())));
+
         if !self.reported_own_fault {
             self.reported_own_fault = true;
             out.push(to_control(Packet::Suspect(FaultEvent {

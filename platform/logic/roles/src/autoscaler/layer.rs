@@ -212,6 +212,7 @@ impl Layer {
             ready: self.ready,
             starting: self.starting,
         };
+
         if let Some(depth) = depth {
             self.depth = depth;
         }
@@ -220,11 +221,13 @@ impl Layer {
         if let Some(backlog) = backlog {
             self.check_threshold(now, pending_poll, backlog, out);
         }
+
         let decisions = self.policies.decide(&signal);
         if let Some(backlog) = backlog.filter(|_| Some(decisions.active.wanted) > self.wanted) {
             self.record_scale_up(now, backlog, out);
         }
         self.apply_decisions(now, decisions, out);
+
         if backlog == Some(0) {
             self.busy_since = (self.arrivals > 0).then_some(now);
             if self.episode.take().is_some() {
@@ -295,6 +298,7 @@ impl Layer {
                 out.push(Command::Observe(shadow));
             }
         }
+
         let decision = decisions.active;
         self.record_hold(now, &decision, out);
         if Some(decision.wanted) != self.wanted {
@@ -332,6 +336,7 @@ impl Layer {
         if self.writing.is_some() || self.stored == Some(wanted) {
             return;
         }
+
         let target = ScaleTarget {
             wanted,
             why: self.why.clone(),
@@ -340,6 +345,7 @@ impl Layer {
         let Ok(value) = serde_json::to_string(&target) else {
             return;
         };
+
         *last_token += 1;
         self.writing = Some((*last_token, wanted));
         out.push(Command::Port(PortCommand::Put {

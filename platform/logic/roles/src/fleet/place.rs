@@ -124,11 +124,13 @@ impl MemberSlot {
             }
             return false;
         };
+
         let deadline = *self.since.get_or_insert(now) + timeout;
         if pod.phase == PodPhase::Gone || cx.requeue.due(now, deadline, "start timeout") {
             self.vacate_failed(now);
             return true;
         }
+
         let address = pod.address.clone().filter(|_| pod.phase == PodPhase::Running);
         if let Some(address) = address {
             self.request_identity(address, cx);

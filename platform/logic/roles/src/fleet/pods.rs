@@ -112,6 +112,7 @@ impl PodCache {
                 out.push(PortCommand::DeletePod(name.clone()));
             }
         }
+
         self.slots
             .retain(|_, slot| slot.pod.is_some() || slot.create.is_some() || slot.delete.is_some());
     }
@@ -122,6 +123,7 @@ impl PodCache {
         if gone && !owned && !self.slots.contains_key(&pod.name) {
             return PodTransition::Unchanged;
         }
+
         let slot = self.slots.entry(pod.name.clone()).or_insert_with(|| CachedPod {
             node: pod.node,
             incarnation: pod.incarnation,

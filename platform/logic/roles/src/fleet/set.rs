@@ -81,6 +81,7 @@ impl Set {
         if all.replicas.len() < record.replicas.len() {
             all.replicas.resize(record.replicas.len(), 0);
         }
+
         let mut set = Self {
             slots: all.slots(record.id, set_config.has_worker),
             deletion: DeletionStage::NotStarted(now),
@@ -89,6 +90,7 @@ impl Set {
             is_unready: false,
             record,
         };
+
         for index in 0..set.slots.len() {
             let slot = &set.slots[index];
             let newest = set.member(slot.node).map_or(0, |member| member.incarnation);
@@ -98,6 +100,7 @@ impl Set {
                 set.slots[index].vacate();
             }
         }
+
         set.dirty = incarnations != Some(Incarnations::of(&set.slots));
         set
     }
@@ -210,14 +213,18 @@ impl Set {
         else {
             return;
         };
+
         self.record.epoch = Epoch(self.record.epoch.0.saturating_add(1));
-        let led = set_config.redraws_leader
+        let needs_election = set_config.redraws_leader
             && matches!(node, NodeId::Replica(_, index) if index == self.record.leader);
-        if led && self.member(node).is_some() {
-            let (id, epoch, failed) = (self.record.id, self.record.epoch, self.record.leader);
+        if needs_election && self.member(node).is_some() {
+            let id = self.record.id;
+            let epoch = self.record.epoch;
+            let failed = self.record.leader;
             let replicas = (self.slots.len() - 1) as u8;
             self.record.leader = draw_leader(set_config.seed, id, epoch, replicas, Some(failed));
         }
+
         self.join(Member {
             node,
             incarnation,
@@ -259,7 +266,8 @@ impl Set {
         let leader = self.member(NodeId::Replica(id, self.record.leader));
         match leader.filter(|_| set_config.locks && self.dirty && self.deletion != DeletionStage::Record) {
             Some(leader) => {
-                let (key, holder) = (lock_key(id), lock_holder(leader));
+                let key = lock_key(id);
+                let holder = lock_holder(leader);
                 // A write of the record that names the current leader may still be in flight.
                 let may_change = cx.store.is_synced(&record_key(id));
                 (may_change || cx.store.wants(&key, &holder)) && cx.store.lock(key, holder)
@@ -277,8 +285,10 @@ impl Set {
             && cx.store.exists(&record_key(id))
             && cx.store.is_synced(&places_key(id))
             && cx.store.is_synced(&next_key(id.operation));
+
         for index in 0..self.slots.len() {
-            let (up, slot) = (self.is_up(index), &mut self.slots[index]);
+            let up = self.is_up(index);
+            let slot = &mut self.slots[index];
             if !up {
                 self.dirty |= slot.fill(may_create, &set_config.pod_config, set_config.start_timeout, cx);
             } else if self.record.state == SetState::Starting {
@@ -290,6 +300,7 @@ impl Set {
                 }
             }
         }
+
         if set_config.max_faulty > 0
             && self.record.founded.is_some()
             && self.missing() > set_config.max_faulty
@@ -299,6 +310,12 @@ impl Set {
             self.drain(cx);
             return;
         }
+
+        self.update_state(set_config, cx.now);
+    }
+
+    /// Makes the set ready once it is available, and fences a ready set that no longer is.
+    fn update_state(&mut self, set_config: &SetConfig, now: Instant) {
         let state = if self.is_available(set_config.max_faulty) && !self.is_unready {
             SetState::Ready
         } else if self.record.state == SetState::Ready {
@@ -310,7 +327,7 @@ impl Set {
             self.record.state = state;
             self.dirty = true;
             if state == SetState::Ready {
-                self.record.ready.get_or_insert(cx.now);
+                self.record.ready.get_or_insert(now);
                 self.record.founded.get_or_insert(self.record.epoch);
             }
         }
@@ -338,10 +355,8 @@ impl Set {
         if self.deletion == DeletionStage::Record || !std::mem::take(&mut self.dirty) {
             return;
         }
-        let (record, slots) = (
-            serde_json::to_string(&self.record),
-            serde_json::to_string(&Incarnations::of(&self.slots)),
-        );
+        let record = serde_json::to_string(&self.record);
+        let slots = serde_json::to_string(&Incarnations::of(&self.slots));
         if let (Ok(record), Ok(slots)) = (record, slots) {
             cx.store.write(record_key(self.record.id), Some(record));
             cx.store.write(places_key(self.record.id), Some(slots));
@@ -357,6 +372,7 @@ impl Set {
         {
             return;
         }
+
         let (epoch, state) = std::mem::replace(&mut self.announced, current);
         let id = self.record.id;
         if self.record.epoch > epoch {

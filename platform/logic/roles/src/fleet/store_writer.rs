@@ -110,6 +110,12 @@ impl StoreWriter {
     pub(super) fn flush(&mut self, now: Instant, requeue: &mut RequeueTimer, out: &mut Vec<PortCommand>) {
         self.entries
             .retain(|_, entry| !(entry.is_synced() && entry.wanted.is_none()));
+
+        self.flush_entries(now, requeue, out);
+        self.flush_deletes(now, requeue, out);
+    }
+
+    fn flush_entries(&mut self, now: Instant, requeue: &mut RequeueTimer, out: &mut Vec<PortCommand>) {
         for (key, entry) in &mut self.entries {
             if entry.is_synced()
                 || entry.in_flight.is_some()
@@ -117,10 +123,12 @@ impl StoreWriter {
             {
                 continue;
             }
+
             self.last_token += 1;
             let (value, when) = entry.next();
             entry.in_flight = Some((self.last_token, value.clone()));
-            let (token, key) = (self.last_token, key.clone());
+            let token = self.last_token;
+            let key = key.clone();
             out.push(match value {
                 Some(value) => PortCommand::Put {
                     token,
@@ -135,6 +143,9 @@ impl StoreWriter {
                 },
             });
         }
+    }
+
+    fn flush_deletes(&mut self, now: Instant, requeue: &mut RequeueTimer, out: &mut Vec<PortCommand>) {
         for ((key, version), delete) in &mut self.deletes {
             if delete.in_flight.is_none() && requeue.due(now, delete.backoff.until(), "delete again") {
                 self.last_token += 1;
@@ -158,7 +169,10 @@ impl StoreWriter {
             },
             PortEvent::PutDone(token, Err(error)) => self.on_write_result(now, *token, Some(error)),
             PortEvent::KeyDeleted(token, result) => {
-                let key = self.deletes.iter().find(|(_, e)| e.in_flight == Some(*token));
+                let key = self
+                    .deletes
+                    .iter()
+                    .find(|(_, delete)| delete.in_flight == Some(*token));
                 let Some(key) = key.map(|(key, _)| key.clone()) else {
                     self.on_write_result(now, *token, result.as_ref().err());
                     return None;

@@ -44,7 +44,7 @@ struct Admitting {
     message: RequestMessage,
     calls: Vec<CallId>,
     stage: Stage,
-    /// The response unless it was accepted before: a function that it calls is not deployed now.
+    /// Set if it calls a function that is not deployed. This is the response, unless the request was accepted earlier.
     refusal: Option<Response>,
     /// Its answer came before the store confirmed its record.
     answered: bool,
@@ -68,7 +68,7 @@ pub(crate) struct Admission {
     admitting: BTreeMap<RequestId, Admitting>,
     /// The submissions in `admitting` that are in [`Stage::New`].
     unsent: Pending,
-    /// Queries in flight about submissions for which there is no room.
+    /// Lookups in flight for submissions that cannot be admitted now.
     lookups: usize,
     outbox: VecDeque<RequestId>,
     sends: usize,
@@ -89,28 +89,31 @@ impl Admission {
         let id = request_id(&submission);
         let digest = body_digest(&submission);
         let call = submission.call;
+
         if let Some(admitting) = self.admitting.get_mut(&id) {
             if admitting.digest == digest {
                 admitting.calls.push(call);
             } else {
-                let same = admitting.message.expression == submission.expression;
-                respond_all([call], &key_conflict(id, same), out);
+                let same_expression = admitting.message.expression == submission.expression;
+                respond_all([call], &key_conflict(id, same_expression), out);
             }
             return;
         }
         if ledger.removing.contains(&id) {
-            let later = Response::Unavailable {
+            let unavailable = Response::Unavailable {
                 retry_after: RETRY_AFTER,
                 message:
                     "an earlier request of this Idempotency-Key is just being forgotten; try again with it"
                         .into(),
             };
-            return respond_all([call], &later, out);
+            return respond_all([call], &unavailable, out);
         }
+
         let full = self.is_full(submission.expression.len(), ledger);
         if full && let Some(response) = self.overload_response(id, submission.key.is_some(), ledger) {
             return respond_all([call], &response, out);
         }
+
         let message = RequestMessage {
             id,
             expression: submission.expression,
@@ -131,6 +134,7 @@ impl Admission {
             attempts: 0,
         };
         self.admitting.insert(id, admitting);
+
         if can_be_new {
             self.write_record(id, ledger, out);
         } else {
@@ -151,8 +155,10 @@ impl Admission {
             accepted: admitting.message.accepted,
             functions: admitting.message.functions.clone(),
         };
-        let (key, value) = (request_key(id), json(&record));
-        out.push(GatewayCommand::Port(if self.atomic_writes {
+
+        let key = request_key(id);
+        let value = json(&record);
+        let command = if self.atomic_writes {
             PortCommand::PutAndSend {
                 token: ledger.register_call(PendingCall::RecordAndSend(id)),
                 entry: Entry {
@@ -169,7 +175,9 @@ impl Admission {
                 value,
                 when: Precondition::Absent,
             }
-        }));
+        };
+        out.push(GatewayCommand::Port(command));
+
         if self.atomic_writes && mutant::is(Mutant::AckBeforeDurable) {
             self.finish(id, &Response::Accepted { id }, out);
         }
@@ -255,6 +263,7 @@ impl Admission {
             if ids.is_empty() {
                 return;
             }
+
             if mutant::is(Mutant::AckBeforeDurable) {
                 for &id in &ids {
                     self.finish(id, &Response::Accepted { id }, out);
@@ -289,22 +298,36 @@ impl Admission {
             Err(error) => {
                 let response = ledger.unavailable(&error);
                 for id in ids {
-                    let Some(admitting) = self.admitting.get_mut(&id) else {
-                        continue;
-                    };
-                    admitting.attempts += 1;
-                    if error.transient && admitting.attempts < MAX_SEND_ATTEMPTS {
-                        self.retries.insert((now + backoff(admitting.attempts), id));
-                    } else {
-                        if ledger.pending.remove(id) && admitting.inherited {
-                            ledger.inherited += 1;
-                        }
-                        self.finish(id, &response, out);
-                    }
+                    self.retry_or_fail(now, id, error.transient, &response, ledger, out);
                 }
             }
         }
         self.flush(ledger, out);
+    }
+
+    /// Schedules another attempt after a failed send, or gives up and responds with `failure`.
+    fn retry_or_fail(
+        &mut self,
+        now: Instant,
+        id: RequestId,
+        is_transient: bool,
+        failure: &Response,
+        ledger: &mut Ledger,
+        out: &mut Vec<GatewayCommand>,
+    ) {
+        let Some(admitting) = self.admitting.get_mut(&id) else {
+            return;
+        };
+        admitting.attempts += 1;
+        if is_transient && admitting.attempts < MAX_SEND_ATTEMPTS {
+            self.retries.insert((now + backoff(admitting.attempts), id));
+            return;
+        }
+
+        if ledger.pending.remove(id) && admitting.inherited {
+            ledger.inherited += 1;
+        }
+        self.finish(id, failure, out);
     }
 
     fn finish(&mut self, id: RequestId, response: &Response, out: &mut Vec<GatewayCommand>) {
@@ -382,7 +405,7 @@ impl Admission {
         ledger.get(request_key(id), PendingCall::LookUpRecord(id), out);
     }
 
-    /// Handles the lookup of whether a request for which there is no room was accepted before.
+    /// Handles the lookup that tells whether a request that cannot be admitted now was accepted earlier.
     pub(crate) fn on_lookup(
         &mut self,
         id: RequestId,
@@ -435,7 +458,8 @@ impl Admission {
                 ledger.inherited = ledger.inherited.saturating_sub(1);
             }
         }
-        let record = earlier.and_then(|v| serde_json::from_str::<RequestRecord>(&v.value).ok());
+
+        let record = earlier.and_then(|stored| serde_json::from_str::<RequestRecord>(&stored.value).ok());
         let Some(record) = record else {
             let error = PortError {
                 transient: true,
@@ -445,9 +469,10 @@ impl Admission {
             return self.finish(id, &response, out);
         };
         if record.digest != admitting.digest {
-            let same = record.text == Some(text_digest(&admitting.message.expression));
-            return self.finish(id, &key_conflict(id, same), out);
+            let same_expression = record.text == Some(text_digest(&admitting.message.expression));
+            return self.finish(id, &key_conflict(id, same_expression), out);
         }
+
         admitting.message.accepted = record.accepted;
         admitting.message.functions = record.functions;
         if let Some(answer) = ledger.recent.get(id).cloned() {
@@ -471,6 +496,7 @@ impl Admission {
         let Some(admitting) = self.admitting.get_mut(&id) else {
             return;
         };
+
         // The answer may have been stored since the query.
         let collected = ledger.recent.get(id).cloned();
         let accepted = admitting.message.accepted;
@@ -499,5 +525,5 @@ fn json(value: &impl serde::Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }
 
-/// The most queries in flight about submissions for which there is no room.
+/// The limit on concurrent lookups for submissions that cannot be admitted now.
 const MAX_LOOKUPS: usize = 1024;

@@ -128,6 +128,7 @@ impl Collector {
             ledger.gauge.unreadable += 1;
             return;
         };
+
         self.next += 1;
         let id = answer.id;
         let held = Held {
@@ -139,6 +140,7 @@ impl Collector {
         };
         self.bytes += held.bytes;
         self.held.insert(self.next, held);
+
         out.push(GatewayCommand::Port(PortCommand::Put {
             token: ledger.register_call(PendingCall::Store(self.next)),
             key: answer_key(id),
@@ -159,6 +161,7 @@ impl Collector {
         result: Result<Put, PortError>,
         ledger: &mut Ledger,
     ) -> Option<Collected> {
+        // `Ok` holds the earlier answer, if there is one. `Err` says whether the failure is transient.
         let outcome = match result {
             Ok(Put::Written(_)) => Ok(None),
             Ok(Put::Refused(Some(earlier))) => serde_json::from_str::<AnswerMessage>(&earlier.value)
@@ -168,6 +171,7 @@ impl Collector {
             Ok(Put::Refused(None)) => Err(true),
             Err(error) => Err(error.transient),
         };
+
         match outcome {
             Ok(Some(earlier)) if self.may_replace(now, number, &earlier, ledger) => {
                 self.schedule_retry(now, number)?;
@@ -238,6 +242,7 @@ impl Collector {
             let Some(held) = self.held.get_mut(&number) else {
                 continue;
             };
+
             if held.leased_until.since(now) < ledger.timing.visibility / 2 {
                 held.leased_until = now + ledger.timing.visibility;
                 extended.push(held.receipt.clone());
@@ -252,6 +257,7 @@ impl Collector {
                 when: Precondition::Absent,
             }));
         }
+
         if !extended.is_empty() {
             out.push(GatewayCommand::Port(PortCommand::Extend {
                 queue: QueueName::Outbound,

@@ -55,6 +55,7 @@ impl Readers {
             };
             return respond_all([call], &busy, out);
         }
+
         self.calls.insert(call, id);
         let entry = self.waiting.entry(id).or_default();
         entry.waiters.insert(call, until);

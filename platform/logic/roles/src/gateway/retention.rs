@@ -80,6 +80,7 @@ impl Retention {
                 Some(_) | None => break,
             }
         }
+
         self.sweep.wake(now, ledger, out);
     }
 
@@ -96,6 +97,7 @@ impl Retention {
             ledger.gauge.port_errors += 1;
             return self.sweep.failed(now);
         };
+
         ledger.sample.get_or_insert_with(|| timestamps(&page));
         for (_, stored) in self.sweep.read(now, page, ledger) {
             let Some(expired) = parse_expired(now, &stored, ledger) else {

@@ -20,6 +20,7 @@ pub(super) fn enlarge(packet: &mut Packet, random_bits: u64) {
     let Packet::Set(message) = packet else {
         return;
     };
+
     // At the bound, or one beyond.
     let excess = (random_bits >> 8 & 1) as usize;
     let count = MAX_BATCH + excess;

@@ -127,6 +127,7 @@ impl ByzantineReplica {
             self.replica
                 .handle(now, ReplicaEvent::Corrupt(true), &mut self.output);
         }
+
         self.fault = Some(Box::new(ActiveFault {
             name: spec.name,
             liar: Liar::new(spec.lie),
@@ -175,6 +176,7 @@ impl ByzantineReplica {
             out.extend(self.output.drain(..).map(Command::Replica));
             return;
         };
+
         let before = fault.liar.count();
         for output in self.output.drain(..) {
             let (to, packet) = match output {
@@ -185,6 +187,7 @@ impl ByzantineReplica {
                     continue;
                 }
             };
+
             let original = SentPacket::unmodified(self.identity.node, to, packet);
             let packets = if fault.is_over {
                 vec![fault.liar.send_unchanged(original)]
@@ -209,6 +212,7 @@ impl ByzantineReplica {
                 }
             }
         }
+
         if fault.liar.count() != before {
             self.report(out);
         }
@@ -245,8 +249,9 @@ impl Machine for ByzantineReplica {
             Event::Lie(spec) => return self.begin(now, spec, out),
             Event::Replica(event) => event,
         };
+
         let fault = self.fault.as_ref().filter(|fault| fault.twin.is_some());
-        let (first, second) = match (&event, fault) {
+        let (to_replica, to_twin) = match (&event, fault) {
             (_, None) => (true, false),
             (ReplicaEvent::Packet { from, .. }, Some(fault)) => fault.liar.recipients(*from),
             (_, Some(_)) => (true, true),
@@ -258,13 +263,14 @@ impl Machine for ByzantineReplica {
         {
             self.record = Some(record.clone());
         }
-        if second {
+
+        if to_twin {
             let event = event.clone();
             self.step(now, true, out, |twin, output| {
                 twin.handle(now, event, output);
             });
         }
-        if first {
+        if to_replica {
             self.step(now, false, out, |replica, output| {
                 replica.handle(now, event, output);
             });

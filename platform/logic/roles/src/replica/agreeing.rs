@@ -81,15 +81,14 @@ impl AgreeingReplica {
             Some(items) => {
                 let config = &self.config;
                 let jobs = items.filter_map(|item| {
-                    Some((
-                        &item.job,
-                        replica_service(config, &item.job, item.work_key)?.total(),
-                    ))
+                    let service = replica_service(config, &item.job, item.work_key)?;
+                    Some((&item.job, service.total()))
                 });
                 self.computed.ready_at(now, jobs)
             }
             None => now,
         };
+
         if until > now {
             let index = self.held.partition_point(|held| held.until <= until);
             self.held.insert(index, Held { until, from, message });
@@ -162,6 +161,7 @@ impl Machine for AgreeingReplica {
                 return;
             }
         };
+
         match packet {
             Packet::Configure(record) if from == NodeId::Control => {
                 if let Err(error) = self.inner.configure(now, &record, &mut self.sent) {

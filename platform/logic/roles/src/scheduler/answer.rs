@@ -67,6 +67,7 @@ fn shortened(body: &str) -> Option<String> {
             answer.tasks = failed_task.into_iter().collect();
         }
     }
+
     (answer.tasks.len() < tasks).then(|| to_json(&answer))
 }
 

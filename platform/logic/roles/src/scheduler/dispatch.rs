@@ -20,6 +20,7 @@ impl Scheduler {
         if self.recovery.is_paused(now) {
             return;
         }
+
         while let Some(set) = self.sets.least_loaded(now, operation, &self.tasks) {
             let Some(waiting) = self.tasks.next(operation) else {
                 return;
@@ -28,6 +29,7 @@ impl Scheduler {
                 waiting.receipts.delete(QueueName::Layer(operation), out);
                 continue;
             }
+
             if self.is_direct() {
                 self.ask_replicas(set, &waiting.message, out);
             } else {
@@ -36,15 +38,11 @@ impl Scheduler {
                     packet: Packet::Assign(waiting.message.clone()),
                 });
             }
-            let whole = self.service_of_whole(&waiting.message);
-            self.tasks.assign(
-                waiting,
-                set,
-                now,
-                self.config.of_layer(operation).timing.task_timeout,
-                whole,
-            );
+            let service = self.service_of_whole(&waiting.message);
+            let timeout = self.config.of_layer(operation).timing.task_timeout;
+            self.tasks.assign(waiting, set, now, timeout, service);
         }
+
         if self.tasks.waiting(operation) > 0 && self.sets.any_quarantined(now, operation) {
             self.retry_later(now);
         }
@@ -68,6 +66,7 @@ impl Scheduler {
     ) {
         let task = done.job.task;
         let Some(set) = from.set() else { return };
+
         if let Err(error) = self.sets.verify(set, &done) {
             out.push(Command::Observe(
                 Observation::new(now, Step::CertificateRefused)
@@ -85,6 +84,7 @@ impl Scheduler {
             self.reroute(now, task, set, out);
             return;
         }
+
         self.accept(now, set, done, out);
     }
 
@@ -93,6 +93,7 @@ impl Scheduler {
         let task = done.job.task;
         self.silence.responded(set);
         self.sets.responded(set);
+
         // A late answer, after the task went elsewhere, is as good as any other certified one.
         let Some(assignment) = self.tasks.complete(task) else {
             return;
@@ -105,6 +106,7 @@ impl Scheduler {
                 Observation::new(now, Step::FirstAnswer).with_set(set),
             ));
         }
+
         let certified = CertifiedTask {
             job: done.job,
             outcome: done.outcome,
@@ -115,12 +117,9 @@ impl Scheduler {
             done: now,
         };
         self.requests.fold(task, certified);
-        if self.report_mode() {
-            // In the report's mode the next poll finds the tasks that depend on it. A finished request is answered at once.
-            if self.requests.is_complete(task.request) {
-                self.progress(now, task.request, out);
-            }
-        } else {
+
+        // In the report's mode, dependent tasks wait for the next poll, but a finished request is answered at once.
+        if !self.report_mode() || self.requests.is_complete(task.request) {
             self.progress(now, task.request, out);
         }
         self.on_capacity_freed(now, operation, set, out);

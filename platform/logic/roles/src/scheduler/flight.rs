@@ -89,6 +89,7 @@ impl TaskTracker {
             let same_set = self.in_flight.values().filter(|assignment| assignment.set == set);
             expires = same_set.fold(expires, |latest, assignment| latest.max(assignment.expires)) + service;
         }
+
         self.expiry.insert((expires, task));
         *self.count_by_set.entry(set).or_insert(0) += 1;
         self.in_flight.insert(

@@ -86,13 +86,11 @@ impl Scheduler {
         out: &mut Vec<Command>,
     ) {
         self.receiving[queue.index()] = false;
-        let deliveries = match result {
-            Ok(deliveries) => deliveries,
-            Err(_) => {
-                self.retry_later(now);
-                return;
-            }
+        let Ok(deliveries) = result else {
+            self.retry_later(now);
+            return;
         };
+
         if let QueueName::Layer(operation) = queue {
             self.stale[operation.index()] = 0;
         }
@@ -105,6 +103,7 @@ impl Scheduler {
                 QueueName::Outbound => {}
             }
         }
+
         if let QueueName::Layer(operation) = queue {
             self.dispatch(now, operation, out);
         }
@@ -190,6 +189,7 @@ impl Scheduler {
         let Ok(message) = serde_json::from_str::<TaskMessage>(&delivery.body) else {
             return;
         };
+
         let task = message.job.task;
         if !self.requests.needs(task) {
             // Its request was answered before a restart or by another delivery.
@@ -197,6 +197,7 @@ impl Scheduler {
             out.push(delete(queue, delivery.receipt));
             return;
         }
+
         let lease = now + self.config.timing.visibility;
         self.tasks.admit(Waiting {
             message,

@@ -65,12 +65,14 @@ impl Scheduler {
                 .with_node(event.node)
                 .with_note(format!("type {}", event.kind.numeral())),
         ));
+
         if self.report_mode() && !self.recovery.is_paused(now) {
             self.recovery.paused_until = Some(now + self.config.timing.report_sleep);
             out.push(Command::Observe(
                 Observation::new(now, Step::DispatchPaused).with_node(event.node),
             ));
         }
+
         let repair = Repair {
             incarnation: event.incarnation,
             kind: event.kind,

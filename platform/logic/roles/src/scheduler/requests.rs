@@ -159,6 +159,7 @@ impl Requests {
             request.answered = true;
             return Progress::Answered(request.answer(now, outcome, detail));
         }
+
         let Some(frontier) = &mut request.frontier else {
             return Progress::Nothing;
         };
@@ -180,6 +181,7 @@ impl Requests {
                 ready: now,
             });
         }
+
         if tasks.is_empty() {
             Progress::Nothing
         } else {
@@ -236,7 +238,8 @@ impl Requests {
 
     /// Receipts whose lease ends before `until`, in the inbound and in the dead-letter queue; they are marked as `renewed`.
     pub(super) fn renew(&mut self, until: Instant, renewed: Instant) -> (Vec<Receipt>, Vec<Receipt>) {
-        let (mut inbound, mut dead) = (Vec::new(), Vec::new());
+        let mut inbound = Vec::new();
+        let mut dead = Vec::new();
         for request in self.table.values_mut() {
             inbound.extend(request.held.inbound.renew(until, renewed));
             dead.extend(request.held.dead.renew(until, renewed));
@@ -265,6 +268,7 @@ impl Request {
             ended: None,
             answered: false,
         };
+
         match tally_expression::parse_with_calls(&request.message.expression) {
             Ok(expression) => {
                 let mut dag = expression.dag().pinned(&request.message.functions);

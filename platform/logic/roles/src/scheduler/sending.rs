@@ -59,6 +59,7 @@ impl Scheduler {
             self.retry_later(now);
             return;
         }
+
         match sending {
             PendingSend::Answer(id, _) => {
                 self.delete_messages(id, out);

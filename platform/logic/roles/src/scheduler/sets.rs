@@ -244,6 +244,7 @@ impl Sets {
             drained: false,
             blamed: None,
         });
+
         let update = Update::between(&set.record, &record);
         if update.worker_changed {
             set.answered = false;
@@ -252,6 +253,7 @@ impl Sets {
         for node in update.moved.iter().map(|(node, _)| node).chain(&update.gone) {
             set.connected.remove(node);
         }
+
         set.record = record;
         update
     }
@@ -322,6 +324,7 @@ impl Scheduler {
     fn set_changed(&mut self, now: Instant, record: SetRecord, out: &mut Vec<Command>) {
         let id = record.id;
         let update = self.sets.update(record.clone());
+
         for node in update.gone {
             out.push(Command::Route { node, address: None });
         }
@@ -331,6 +334,7 @@ impl Scheduler {
                 address: Some(address),
             });
         }
+
         for member in record.members() {
             out.push(Command::Send {
                 to: member.node,
@@ -340,6 +344,7 @@ impl Scheduler {
                 self.ask_again(member.node, out);
             }
         }
+
         // A fenced set may never answer, so its tasks do not wait for their timeout if another set can take them.
         let can_reroute = record.state == SetState::Fenced
             && self.sets.available(now, id.operation).next().is_some()
@@ -347,6 +352,7 @@ impl Scheduler {
         if update.worker_changed || can_reroute {
             self.tasks.requeue_all(id);
         }
+
         self.report_drained(id, out);
         self.dispatch(now, id.operation, out);
         self.receive_layer(now, id.operation, out);

@@ -15,7 +15,7 @@ use crate::worker::longest_service;
 /// Task timeouts in a row without any answer after which a set is replaced.
 const MAX_SILENT_TIMEOUTS: u32 = 3;
 
-/// Since when sets have let tasks expire, or refused them, without an answer.
+/// When each set began to refuse tasks or let them expire without answering any.
 #[derive(Debug, Default)]
 pub(super) struct Silence {
     since: BTreeMap<SetId, Instant>,
@@ -45,6 +45,7 @@ impl Scheduler {
         if mutant::is(Mutant::NoJoin) {
             return; // Rebuilding the set would hide this planted bug from the checks.
         }
+
         let since = *self.silence.since.entry(set).or_insert(now);
         // A set that is computing a long task is slow, not silent.
         let timeout = self.config.of_layer(set.operation).timing.task_timeout * timeouts
@@ -53,6 +54,7 @@ impl Scheduler {
             return;
         }
         self.silence.responded(set);
+
         let Some(record) = self.sets.record(set) else {
             return;
         };
@@ -77,6 +79,7 @@ impl Scheduler {
                 noticed: now,
             })
             .collect();
+
         for event in &events {
             self.raise(event, now, out);
         }

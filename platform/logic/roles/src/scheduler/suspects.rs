@@ -86,11 +86,12 @@ impl Scheduler {
             self.admit_dead_letter(message, receipts, out);
             return;
         }
-        let same = self
+
+        let existing = self
             .suspects
             .all()
             .find(|suspect| suspect.message.id == message.id);
-        match same {
+        match existing {
             Some(suspect) => suspect.receipts.add(receipts),
             None => self.suspects.waiting.push_back(Suspect {
                 message,
@@ -165,6 +166,7 @@ impl Scheduler {
             }
             result => result,
         };
+
         match result {
             Ok(Put::Written(_)) => {
                 self.dry_run(now, &suspect.message);
@@ -194,6 +196,7 @@ impl Scheduler {
                 return;
             }
         }
+
         self.begin_next_test(out);
     }
 

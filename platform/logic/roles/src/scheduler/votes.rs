@@ -141,7 +141,7 @@ impl Scheduler {
         }
     }
 
-    /// Takes a task back once so many replicas are full that the others are no quorum.
+    /// Takes a task back once so many replicas are full that the others cannot form a quorum.
     pub(super) fn on_replica_busy(
         &mut self,
         now: Instant,

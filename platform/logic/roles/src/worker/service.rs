@@ -39,6 +39,7 @@ pub(crate) fn service(config: &PlatformConfig, job: &Job, work_key: u64) -> Opti
     if !config.takes_time(job.operation) {
         return None;
     }
+
     let mut service = Service::default();
     let mut add = |operation, index| {
         if let Some(work) = config.work_of(operation) {
