@@ -154,13 +154,14 @@ impl Certificate {
         if self.job != job_digest(scope.suite, job) {
             return Err(CertificateError::OtherJob);
         }
+
         let root = self.root(scope.suite).ok_or(CertificateError::Path)?;
-        let votes = Ballot {
+        let ballot = Ballot {
             sequence: self.sequence,
             leaves: self.path.leaves,
             root,
-        }
-        .verify(&self.votes, membership, check)?;
+        };
+        let votes = ballot.verify(&self.votes, membership, check)?;
         Ok(Verified {
             outcome: self.outcome.clone(),
             votes,
@@ -182,7 +183,7 @@ pub(crate) struct Ballot {
 }
 
 impl Ballot {
-    /// The ballot on one job that is in no order (`direct`), and its certificate without votes.
+    /// The ballot for a single job without a sequence number (`direct`), and its certificate without votes.
     pub(crate) fn single(scope: &Scope, job: Digest, outcome: Outcome) -> (Self, Certificate) {
         let ballot = Self {
             sequence: 0,
@@ -242,11 +243,13 @@ impl Ballot {
                 return Err(CertificateError::DuplicateVote(vote.member));
             }
         }
+
         let need = membership.certificate_quorum();
         let have = seen.iter().filter(|member| membership.counts(**member)).count() as u8;
         if have < need {
             return Err(CertificateError::TooFewVotes { have, need });
         }
+
         for vote in votes {
             let valid = membership
                 .replica(vote.member)

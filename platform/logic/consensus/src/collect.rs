@@ -200,6 +200,7 @@ impl Replica for CollectReplica {
         if !is_newer_membership(self.membership.as_ref(), record.epoch, &next) {
             return Ok(());
         }
+
         let role = self.role_in(&next);
         let same_epoch = self
             .membership
@@ -209,6 +210,7 @@ impl Replica for CollectReplica {
         if !same_epoch || std::mem::discriminant(&role) != std::mem::discriminant(&self.role) {
             self.role = role;
         }
+
         let epoch = next.epoch();
         self.membership = Some(next);
         for (from, message) in self.early.release(epoch) {

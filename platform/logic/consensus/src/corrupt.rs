@@ -86,11 +86,13 @@ impl Corruptible {
                 if self.proposals.len() == MAX_REQUESTS {
                     self.proposals.pop_front();
                 }
-                self.proposals.extend(self.corrupted.then(|| Proposal {
-                    sequence: pre_prepare.sequence,
-                    request: (propose.slot, propose.timestamp),
-                    outcomes: pre_prepare.outcomes.clone(),
-                }));
+                if self.corrupted {
+                    self.proposals.push_back(Proposal {
+                        sequence: pre_prepare.sequence,
+                        request: (propose.slot, propose.timestamp),
+                        outcomes: pre_prepare.outcomes.clone(),
+                    });
+                }
             }
             Body::Pbft(body) => {
                 let requests = match &**body {
@@ -111,6 +113,7 @@ impl Corruptible {
         let Some(membership) = self.membership.as_ref().filter(|_| self.corrupted) else {
             return;
         };
+
         for sent in out {
             match &mut sent.message.body {
                 Body::Pbft(body) => {

@@ -75,6 +75,7 @@ impl Membership {
         if record.leader >= size.max(1) {
             return Err(MembershipError::Leader(record.leader));
         }
+
         let mut replicas = BTreeMap::new();
         for member in &record.replicas {
             let NodeId::Replica(set, index) = member.node else {
@@ -90,6 +91,7 @@ impl Membership {
             Some(member) => return Err(MembershipError::Place(member.node)),
             None => None,
         };
+
         Ok(Self {
             scope: Scope {
                 cluster,

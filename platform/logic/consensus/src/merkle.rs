@@ -24,22 +24,24 @@ pub struct Path {
 impl Path {
     /// The root that follows from `leaf` and the path; none if the path's length does not fit its index.
     pub(crate) fn root(&self, suite: Suite, leaf: Digest) -> Option<Digest> {
-        let (mut index, mut width) = (self.index, self.leaves);
+        let mut index = self.index;
+        let mut width = self.leaves;
         if index >= width || self.siblings.len() > MAX_PATH {
             return None;
         }
+
         let mut siblings = self.siblings.iter();
-        let mut at = leaf;
+        let mut hash = leaf;
         while width > 1 {
             if index % 2 == 1 {
-                at = node(suite, *siblings.next()?, at);
+                hash = node(suite, *siblings.next()?, hash);
             } else if index + 1 < width {
-                at = node(suite, at, *siblings.next()?);
+                hash = node(suite, hash, *siblings.next()?);
             }
             index /= 2;
             width = width.div_ceil(2);
         }
-        siblings.next().is_none().then_some(at)
+        siblings.next().is_none().then_some(hash)
     }
 }
 

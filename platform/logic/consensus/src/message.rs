@@ -238,6 +238,7 @@ impl Reply {
             parts.push(&vote.signature);
         }
         let content = digest(scope.suite, Domain::Reply, &parts);
+
         let body = [
             &[self.slot][..],
             &self.timestamp.to_be_bytes(),

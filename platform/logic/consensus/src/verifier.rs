@@ -103,29 +103,32 @@ impl Verifier {
         if certificate.outcome != *outcome {
             return Err(CertificateError::OtherOutcome);
         }
+
         let known = self.sets.get(&set).ok_or(CertificateError::UnknownSet)?;
         let membership = known
             .iter()
             .find(|membership| membership.epoch() == certificate.epoch)
             .ok_or(CertificateError::OtherEpoch)?;
-        let (cache, verified, mut newly_verified) = (&self.cache, &mut self.verified, Vec::new());
+
         // The cache key must not be weaker than the signature, so it is never MD5.
         let suite = match membership.suite() {
             Suite::Modern | Suite::Report => Suite::Modern,
             Suite::Simulation => Suite::Simulation,
         };
+        let mut newly_verified = Vec::new();
         let result = certificate.verify_with(job, membership, |statement, vote, key| {
             let proof = digest(suite, Domain::Proof, &[statement, &vote.signature, &key.bytes()]);
-            if cache.contains(&proof) {
+            if self.cache.contains(&proof) {
                 return true;
             }
-            *verified += 1;
+            self.verified += 1;
             let valid = key.verify(statement, &vote.signature);
             if valid {
                 newly_verified.push(proof);
             }
             valid
         });
+
         for proof in newly_verified {
             self.cache.insert(proof);
         }

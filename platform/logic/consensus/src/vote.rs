@@ -75,14 +75,17 @@ impl VoteReplica {
         }
         let worker = request.sender(membership)?;
         request.check_bounds(&membership.scope)?;
+
         let client = request.client();
         let known = self.replies.get(&client).map(|reply| reply.timestamp);
         if known.is_some_and(|known| known > request.timestamp) {
             return Err(Refusal::Stale);
         }
+
         let content = pbft::RequestDigests::of(membership.suite(), request);
         let statement = pbft::request_statement(&membership.scope, content.digest);
         self.signer.verify(&worker.key, &statement, &request.signature)?;
+
         if known != Some(request.timestamp) {
             let reply = self.compute(membership, request, &content.jobs);
             self.replies
@@ -139,11 +142,13 @@ impl Replica for VoteReplica {
         if !is_newer_membership(self.membership.as_ref(), record.epoch, &next) {
             return Ok(());
         }
+
         let epoch = next.epoch();
         if self.membership.as_ref().map(Membership::epoch) != Some(epoch) {
             self.replies.clear(); // They were signed for the epoch before.
         }
         self.membership = Some(next);
+
         for (from, message) in self.early.release(epoch) {
             self.handle(now, from, message, out);
         }

@@ -52,16 +52,19 @@ impl Certificate {
         bytes.extend_from_slice(&self.view.to_be_bytes());
         bytes.extend_from_slice(&self.sequence.to_be_bytes());
         bytes.push(self.leader);
+
         bytes.extend_from_slice(&self.job.0);
         let outcome = self.outcome.text();
         bytes.extend_from_slice(&(outcome.len() as u16).to_be_bytes());
         bytes.extend_from_slice(outcome.as_bytes());
+
         bytes.extend_from_slice(&self.path.index.to_be_bytes());
         bytes.extend_from_slice(&self.path.leaves.to_be_bytes());
         bytes.push(self.path.siblings.len() as u8);
         for sibling in &self.path.siblings {
             bytes.extend_from_slice(&sibling.0);
         }
+
         bytes.push(self.votes.len() as u8);
         for vote in &self.votes {
             bytes.push(vote.member);
@@ -103,6 +106,7 @@ impl Reader<'_> {
             path: self.path()?,
             votes: self.votes()?,
         };
+
         let expected = if certificate.leader == NO_COLLECTOR {
             REPLIED
         } else {

@@ -27,8 +27,10 @@ pub(crate) struct CollectClient {
     suspected: BTreeMap<NodeId, (u32, Instant)>,
     /// Members that the leader reported as silent, and since when.
     silent: BTreeMap<u8, Instant>,
-    /// Number of the leader's last health report, and whether all members voted then.
-    health: (u64, Option<bool>),
+    /// Number of the leader's last health report.
+    health_number: u64,
+    /// Whether all members voted according to that report.
+    all_voted: Option<bool>,
     early: EarlyMessages,
     refused: Refusals,
 }
@@ -44,7 +46,8 @@ impl CollectClient {
             timestamp: 0,
             suspected: BTreeMap::new(),
             silent: BTreeMap::new(),
-            health: (0, None),
+            health_number: 0,
+            all_voted: None,
             early: EarlyMessages::default(),
             refused: Refusals::new(),
         }
@@ -62,6 +65,7 @@ impl CollectClient {
             if self.in_flight.contains_key(&slot) {
                 continue;
             }
+
             let items = take_batch(&mut self.waiting);
             self.timestamp += 1;
             let mut propose = Propose {
@@ -73,17 +77,27 @@ impl CollectClient {
             let digests = propose.digests(membership.suite());
             let statement = propose.statement(&membership.scope, &digests);
             propose.signature = self.signer.sign(&statement);
+
             out.push(to_leader(&membership, &propose));
-            self.in_flight.insert(
-                slot,
-                InFlightBatch {
-                    propose,
-                    digests,
-                    proposed: now,
-                    resend_at: now + resend_after(self.quorum_timer.timeout()),
-                    suspect_at: Some(now + self.quorum_timer.timeout()),
-                },
-            );
+            let flight = InFlightBatch {
+                propose,
+                digests,
+                proposed: now,
+                resend_at: now + resend_after(self.quorum_timer.timeout()),
+                suspect_at: Some(now + self.quorum_timer.timeout()),
+            };
+            self.in_flight.insert(slot, flight);
+        }
+    }
+
+    /// Puts the jobs in flight back at the front of the queue, oldest first, so that they are proposed again.
+    fn requeue_in_flight(&mut self) {
+        let mut in_flight: Vec<InFlightBatch> = std::mem::take(&mut self.in_flight).into_values().collect();
+        in_flight.sort_by_key(|flight| flight.propose.timestamp);
+        for flight in in_flight.into_iter().rev() {
+            for item in flight.propose.items.into_iter().rev() {
+                self.waiting.push_front(item);
+            }
         }
     }
 
@@ -120,6 +134,7 @@ impl CollectClient {
             .get(&slot)
             .filter(|flight| flight.propose.timestamp == reply.timestamp)
             .ok_or(Refusal::Stale)?;
+
         let effort = &mut self.signer.effort;
         // The votes carry their own signatures. The leader's signature is needed only to prove that it sent an invalid
         // certificate.
@@ -139,6 +154,7 @@ impl CollectClient {
                 return Err(Refusal::Certificate);
             }
         };
+
         let Some(flight) = self.in_flight.remove(&slot) else {
             return Ok(());
         };
@@ -153,6 +169,7 @@ impl CollectClient {
                 members: membership.size(),
             });
         }
+
         self.send_waiting(now, out);
         Ok(())
     }
@@ -174,24 +191,21 @@ impl CollectClient {
         let statement = report.statement(&membership.scope, leader);
         self.signer
             .verify_replica(membership, leader, &statement, &report.signature)?;
+
         if !self.quorum_timer.has_waited_for_votes(flight.proposed, now) {
             return Ok(());
         }
         flight.resend_at = now + timeout;
         flight.suspect_at = Some(now + timeout * 2);
         self.quorum_timer.on_timeout();
+
         for member in &report.missing {
             self.suspect(membership, now, *member, "no vote within the quorum timeout", out);
         }
         let leader_id = membership.replica(leader).map(|peer| (leader, peer.incarnation));
         if leader_id.is_some_and(|leader_id| self.quorum_timer.no_quorum(leader_id, membership.epoch())) {
-            self.suspect(
-                membership,
-                now,
-                leader,
-                "no quorum, even after replacing members",
-                out,
-            );
+            let reason = "no quorum, even after replacing members";
+            self.suspect(membership, now, leader, reason, out);
         }
         Ok(())
     }
@@ -204,15 +218,16 @@ impl CollectClient {
         health: &Health,
         out: &mut Vec<ClientEvent>,
     ) -> Result<(), Refusal> {
-        if health.number <= self.health.0 {
+        if health.number <= self.health_number {
             return Err(Refusal::Stale);
         }
         let statement = health.statement(&membership.scope, membership.leader());
         self.signer
             .verify_replica(membership, membership.leader(), &statement, &health.signature)?;
+
         let full = health.silent.is_empty();
         let members = membership.size();
-        if self.health.1 != Some(full) {
+        if self.all_voted != Some(full) {
             out.push(if full {
                 ClientEvent::Full { members }
             } else {
@@ -222,7 +237,9 @@ impl CollectClient {
                 }
             });
         }
-        self.health = (health.number, Some(full));
+        self.health_number = health.number;
+        self.all_voted = Some(full);
+
         self.silent.retain(|member, _| health.silent.contains(member));
         for member in &health.silent {
             let since = *self.silent.entry(*member).or_insert(now);
@@ -254,6 +271,7 @@ impl CollectClient {
         }) {
             return;
         }
+
         self.suspected.insert(node, (peer.incarnation, now));
         out.push(ClientEvent::Suspect {
             kind: if member == membership.leader() {
@@ -283,22 +301,17 @@ impl Client for CollectClient {
         if !is_newer_membership(self.membership.as_deref(), record.epoch, &next) {
             return Ok(());
         }
+
         let epoch = next.epoch();
         self.membership = Some(Arc::new(next));
-        self.health = (0, None);
+        self.health_number = 0;
+        self.all_voted = None;
         self.silent.clear();
         self.quorum_timer.on_new_epoch(!self.in_flight.is_empty());
-        // Proposes the batches in flight to the new epoch, the oldest first.
-        let mut in_flight: Vec<InFlightBatch> = std::mem::take(&mut self.in_flight).into_values().collect();
-        in_flight.sort_by_key(|flight| flight.propose.timestamp);
-        for item in in_flight
-            .into_iter()
-            .rev()
-            .flat_map(|flight| flight.propose.items.into_iter().rev())
-        {
-            self.waiting.push_front(item);
-        }
+
+        self.requeue_in_flight();
         self.send_waiting(now, out);
+
         for (from, message) in self.early.release(epoch) {
             self.handle(now, from, message, out);
         }
@@ -330,6 +343,7 @@ impl Client for CollectClient {
         let Some(membership) = self.membership.clone() else {
             return;
         };
+
         let timeout = self.quorum_timer.timeout();
         let mut leader_timed_out = false;
         for flight in self.in_flight.values_mut() {
@@ -340,24 +354,20 @@ impl Client for CollectClient {
             }
             if flight.resend_at <= now {
                 out.push(to_leader(&membership, &flight.propose));
-                flight.resend_at = now
-                    + match flight.suspect_at {
-                        Some(_) => resend_after(timeout),
-                        None => timeout,
-                    };
+                let delay = match flight.suspect_at {
+                    Some(_) => resend_after(timeout),
+                    None => timeout,
+                };
+                flight.resend_at = now + delay;
                 // Still no answer: the last report may have been lost.
                 leader_timed_out |= flight.suspect_at.is_none();
             }
         }
+
         if leader_timed_out {
             self.quorum_timer.on_timeout();
-            self.suspect(
-                &membership,
-                now,
-                membership.leader(),
-                "no answer within the quorum timeout",
-                out,
-            );
+            let reason = "no answer within the quorum timeout";
+            self.suspect(&membership, now, membership.leader(), reason, out);
         }
     }
 

@@ -41,6 +41,7 @@ impl InFlightBatch {
         if reply.outcomes.len() != self.digests.len() {
             return Err(CertificateError::Malformed);
         }
+
         let suite = membership.suite();
         let tree = Tree::over(suite, leaves(suite, &self.digests, &reply.outcomes));
         let ballot = Ballot {
@@ -49,6 +50,7 @@ impl InFlightBatch {
             root: tree.root(),
         };
         let votes = ballot.verify(&reply.votes, membership, check)?;
+
         let certificates = tree
             .paths()
             .into_iter()
@@ -68,6 +70,7 @@ impl InFlightBatch {
                 .encode()
             })
             .collect();
+
         Ok(CertifiedBatch {
             outcomes: reply.outcomes,
             certificates,

@@ -56,6 +56,7 @@ impl Follower {
         if pre_prepare.outcomes.len() != propose.items.len() {
             return Err(Refusal::OutOfBounds);
         }
+
         if let Some(last) = self.slots.get(&propose.slot)
             && last.is_duplicate(&pre_prepare)?
         {
@@ -65,6 +66,7 @@ impl Follower {
         if pre_prepare.sequence <= self.floor || self.used.contains(&pre_prepare.sequence) {
             return Err(Refusal::Conflict);
         }
+
         let commit = self.vote(signer, membership, &pre_prepare)?;
         self.remember(pre_prepare, commit.clone());
         out.push(send(membership, commit));
@@ -81,12 +83,14 @@ impl Follower {
         let suite = membership.suite();
         let digests = pre_prepare.propose.digests(suite);
         verify_propose(signer, membership, &pre_prepare.propose, &digests)?;
+
         let outcomes = execute(&pre_prepare.propose.items);
         let own_ballot = Ballot {
             sequence: pre_prepare.sequence,
             leaves: digests.len() as u16,
             root: merkle::root(suite, leaves(suite, &digests, &outcomes)),
         };
+
         let agrees = outcomes == pre_prepare.outcomes;
         let leader_ballot = if agrees {
             own_ballot
@@ -99,6 +103,7 @@ impl Follower {
         let leader = membership.leader();
         let statement = leader_ballot.statement(&membership.scope, leader);
         signer.verify_replica(membership, leader, &statement, &pre_prepare.signature)?;
+
         Ok(Commit {
             sequence: own_ballot.sequence,
             member: self.index,

@@ -70,13 +70,16 @@ impl Leader {
                 return self.on_duplicate(membership, now, &propose, sequence, out);
             }
         }
+
         let digests = propose.digests(membership.suite());
         verify_propose(signer, membership, &propose, &digests)?;
+
         self.last_sequence += 1;
         let sequence = self.last_sequence;
         self.slots.insert(propose.slot, (propose.timestamp, sequence));
         let round = self.start_round(signer, membership, now, propose, digests, out);
         self.rounds.insert(sequence, round);
+
         self.reply_if_certified(signer, membership, sequence, out);
         self.prune();
         Ok(())
@@ -100,6 +103,7 @@ impl Leader {
             root: merkle::root(suite, leaves(suite, &digests, &outcomes)),
         };
         let signature = signer.sign(&ballot.statement(&membership.scope, self.index));
+
         let pre_prepare = PrePrepare {
             sequence: self.last_sequence,
             propose,
@@ -113,6 +117,7 @@ impl Leader {
                 message: wrap(membership, Body::PrePrepare(pre_prepare.clone())),
             });
         }
+
         let mut round = Round::new(ballot, pre_prepare, digests);
         round.record(self.index, ballot.root, signature, Vec::new());
         round.phase = Phase::Collecting {
@@ -137,6 +142,7 @@ impl Leader {
         if pre_prepare.propose.signature != propose.signature {
             return Err(Refusal::Conflict);
         }
+
         match &round.phase {
             Phase::Collecting { .. } => {}
             Phase::Certified(reply) => out.push(to_worker(membership, Body::Reply((**reply).clone()))),
@@ -173,13 +179,10 @@ impl Leader {
             VoteStatus::Repeated => return Ok(()),
             VoteStatus::Different => return Err(Refusal::DoubleVote),
         }
+
         let ballot = Ballot { root, ..round.ballot };
-        signer.verify_replica(
-            membership,
-            member,
-            &ballot.statement(&membership.scope, member),
-            &commit.signature,
-        )?;
+        let statement = ballot.statement(&membership.scope, member);
+        signer.verify_replica(membership, member, &statement, &commit.signature)?;
         if root != round.ballot.root && round.pre_prepare.is_some() {
             let suite = membership.suite();
             if merkle::root(suite, leaves(suite, &round.digests, &commit.outcomes)) != root
@@ -188,10 +191,12 @@ impl Leader {
                 return Err(Refusal::Outcomes);
             }
         }
+
         round.record(member, root, commit.signature, commit.outcomes);
         let unanimous = round.is_unanimous(membership);
         self.vote_monitor.on_vote(now, member, behind);
         self.reply_if_certified(signer, membership, sequence, out);
+
         if unanimous && self.vote_monitor.on_unanimous() {
             self.report_health(signer, membership, out);
         }
@@ -225,6 +230,7 @@ impl Leader {
         else {
             return;
         };
+
         let mut reply = Reply {
             slot: pre_prepare.propose.slot,
             timestamp: pre_prepare.propose.timestamp,
@@ -253,6 +259,7 @@ impl Leader {
             let Some(pre_prepare) = round.pre_prepare.as_ref().filter(|_| until <= now) else {
                 continue;
             };
+
             let mut report = NoQuorum {
                 slot: pre_prepare.propose.slot,
                 timestamp: pre_prepare.propose.timestamp,
@@ -264,6 +271,7 @@ impl Leader {
             round.phase = Phase::Failed;
             out.push(to_worker(membership, Body::NoQuorum(report)));
         }
+
         if self.vote_monitor.check(now) {
             self.report_health(signer, membership, out);
         }
@@ -326,6 +334,7 @@ fn resend(
     if round.resend_at.is_none_or(|at| at > now) {
         return;
     }
+
     let mut waiting = false;
     if let Some(pre_prepare) = &round.pre_prepare {
         for (member, to) in membership.others(leader) {
@@ -338,6 +347,7 @@ fn resend(
             }
         }
     }
+
     round.resend_count += 1;
     round.resend_at =
         (waiting && round.resend_count < RESENDS_PER_TIMEOUT).then(|| now + resend_after(quorum_timeout));

@@ -115,6 +115,7 @@ impl Round {
         if votes.len() < usize::from(membership.quorum()) {
             return None;
         }
+
         let outcomes = if root == self.ballot.root {
             self.pre_prepare.as_ref()?.outcomes.clone()
         } else {

@@ -238,8 +238,11 @@ impl Pending {
         let mut candidates: Vec<&PendingRequest> =
             waiting.filter(|entry| !is_ordered(&entry.request)).collect();
         candidates.sort_by_key(|entry| entry.arrival);
-        let (mut batch, mut contents) = (Batch::default(), Vec::new());
-        let (mut jobs, mut bytes) = (0, 0);
+
+        let mut batch = Batch::default();
+        let mut contents = Vec::new();
+        let mut jobs = 0;
+        let mut bytes = 0;
         for PendingRequest { request, content, .. } in candidates {
             jobs += request.items.len();
             bytes += request.bytes();

@@ -27,6 +27,7 @@ impl Replica {
                 .after(self.executed())
                 .any(|(_, entry)| !entry.commits.is_empty())
         };
+
         match self.replica_status() {
             ReplicaStatus::Outsider => false,
             ReplicaStatus::Learner => true,
@@ -78,6 +79,7 @@ impl Replica {
         if !self.is_voter() {
             return;
         }
+
         if self.is_changing() {
             if let Some(change) = self.changes.get(self.me) {
                 self.broadcast(membership, Body::ViewChange(change.clone()), out);
@@ -88,10 +90,12 @@ impl Replica {
                 out.push(self.message_to(membership, to, Body::Request(request.clone())));
             }
         }
+
         let stable = self.stable_sequence();
         for vote in self.checkpoints.own_after(self.me, stable) {
             self.broadcast(membership, Body::Checkpoint(vote), out);
         }
+
         // Members that are in the next epoch already accept only messages of that epoch.
         if let Some(next) = self.epochs.newest_announced() {
             for (member, to) in next.others(self.me) {
@@ -106,6 +110,7 @@ impl Replica {
         if self.is_changing() {
             return;
         }
+
         let to = NodeId::Replica(membership.set(), member);
         let sequences: Vec<u64> = self
             .log
@@ -138,6 +143,7 @@ impl Replica {
                 }));
             }
             bodies.extend(self.own_commit(membership, sequence, member));
+
             for body in bodies {
                 out.push(self.message_to(membership, to, body));
             }
@@ -160,12 +166,14 @@ impl Replica {
         let statement = statement::status(&scope(membership, view), status);
         self.signer
             .check_tag(membership, member, &statement, &status.tag)?;
+
         if !self
             .status_limiter
             .admits(now, view, status, self.settings.status_after / 2)
         {
             return Ok(());
         }
+
         let to = NodeId::Replica(membership.set(), member);
         if status.asks {
             let own = self.own_status(membership, member, false);
@@ -239,6 +247,7 @@ impl Replica {
         if batches.len() > MAX_MISSING_BATCHES {
             return Err(Refusal::OutOfBounds);
         }
+
         let wanted = self.missing_batches();
         for batch in batches {
             let suite = membership.suite();
@@ -249,6 +258,7 @@ impl Replica {
             }
             self.batches.insert(digest, batch, contents);
         }
+
         if !self.is_changing() {
             let sequences: Vec<u64> = self
                 .log

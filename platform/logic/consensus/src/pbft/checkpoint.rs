@@ -56,6 +56,7 @@ impl Checkpoints {
         while own.len() > MAX_VOTES_PER_MEMBER {
             own.pop_first();
         }
+
         let votes: Vec<Vote> = self
             .votes
             .iter()

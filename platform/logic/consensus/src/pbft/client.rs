@@ -136,12 +136,14 @@ impl Client {
             .identity
             .keys
             .sign(&statement::request(&membership.scope, content.digest));
+
         let leader = primary(membership, self.view(membership));
         if !self.ordered || self.broken_connections.contains(leader) {
             broadcast(membership, &request, out);
         } else {
             out.push(send(membership, leader, &request));
         }
+
         let resend_at = now + self.resend_after();
         self.in_flight
             .insert(slot, InFlightRequest::new(request, content.jobs, resend_at));
@@ -186,6 +188,7 @@ impl Client {
             }
             return Err(Refusal::Stale);
         };
+
         let slot = reply.slot;
         let effort = &mut self.effort;
         let received = flight.on_reply(membership, reply, |statement, signature| {
@@ -198,6 +201,7 @@ impl Client {
         if received == ReplyQuorum::Waiting {
             return Ok(());
         }
+
         let Some(flight) = self.in_flight.remove(&slot) else {
             return Ok(());
         };
@@ -214,6 +218,7 @@ impl Client {
                 members,
             });
         }
+
         for dissenter in completed.dissenters {
             self.suspect(membership, dissenter, "answered otherwise than f+1 others", out);
         }
@@ -227,7 +232,8 @@ impl Client {
         if !self.ordered {
             return;
         }
-        let (epoch, leader) = (membership.epoch(), primary(membership, self.view(membership)));
+        let epoch = membership.epoch();
+        let leader = primary(membership, self.view(membership));
         if self.reported_leader.replace((epoch, leader)) != Some((epoch, leader)) {
             out.push(ClientEvent::PrimaryChanged { epoch, leader });
         }
@@ -273,14 +279,13 @@ impl crate::Client for Client {
         if next.founded().is_none() || !is_newer_membership(known, record.epoch, &next) {
             return Ok(());
         }
+
         let leader = known.map_or(0, |known| primary(known, self.view(known)));
         let is_leader_replaced = known.is_some_and(|known| !known.keeps(&next, leader));
         let epoch = next.epoch();
         let next = Arc::new(next);
-        let same_epoch = self
-            .membership
-            .as_ref()
-            .is_some_and(|known| known.epoch() == epoch);
+        let same_epoch = known.is_some_and(|known| known.epoch() == epoch);
+
         self.membership = Some(next.clone());
         if !same_epoch {
             self.assumed_view = leader.into();
@@ -291,12 +296,14 @@ impl crate::Client for Client {
                 self.broken_connections.on_disconnect(now, leader, Duration::ZERO);
             }
             self.reply_monitor = ReplyMonitor::new(self.identity.config.timing.quorum_timeout);
-            // Under the same timestamps: what the old epoch executed is answered, not executed again.
+
+            // The timestamps stay the same, so a request that the old epoch executed is answered without running again.
             for (slot, flight) in std::mem::take(&mut self.in_flight) {
                 let Request { timestamp, items, .. } = flight.request;
                 self.send_request(&next, now, slot, timestamp, items, out);
             }
         }
+
         self.send_waiting(now, out);
         for (from, message) in self.early.release(epoch) {
             self.handle(now, from, message, out);
@@ -329,6 +336,7 @@ impl crate::Client for Client {
         let Some(membership) = self.membership.clone() else {
             return;
         };
+
         let resend_after = self.resend_after();
         for flight in self.in_flight.values_mut() {
             if flight.resend_at <= now {
@@ -337,17 +345,14 @@ impl crate::Client for Client {
                 flight.resend_at = now + resend_after;
             }
         }
+
         let silent = self.reply_monitor.check(now);
         if silent.is_empty() {
             return;
         }
         for member in &silent {
-            self.suspect(
-                &membership,
-                *member,
-                "no reply for a quorum timeout while others reply",
-                out,
-            );
+            let reason = "no reply for a quorum timeout while others reply";
+            self.suspect(&membership, *member, reason, out);
         }
         if self.reply_monitor.set_full(false) {
             let members = membership.size();

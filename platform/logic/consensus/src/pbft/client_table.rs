@@ -121,7 +121,9 @@ impl ClientTable {
                 incarnation: reader.u32()?,
                 slot: reader.u8()?,
             };
-            let (timestamp, sequence, root) = (reader.u64()?, reader.u64()?, reader.digest()?);
+            let timestamp = reader.u64()?;
+            let sequence = reader.u64()?;
+            let root = reader.digest()?;
             let count = reader.u32()?;
             let mut outcomes = Vec::new();
             for _ in 0..count {

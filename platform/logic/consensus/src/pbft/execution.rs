@@ -73,11 +73,13 @@ impl Execution {
             self.base = self.executed;
             self.first_view = reconfig.view;
         }
+
         for (request, content) in stored.batch.requests.iter().zip(&stored.contents) {
             let client = request.client();
             if self.table.freshness(client, request.timestamp) != Freshness::New {
                 continue;
             }
+
             let outcomes: Arc<[Outcome]> = execute(&request.items).into();
             let reply = LastReply {
                 timestamp: request.timestamp,

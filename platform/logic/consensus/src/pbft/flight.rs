@@ -75,6 +75,7 @@ impl InFlightRequest {
         if reply.outcomes.len() != self.digests.len() {
             return Err(Refusal::Outcomes);
         }
+
         let suite = membership.suite();
         // If another member sent the same outcomes, their tree exists already.
         let matching = self
@@ -85,17 +86,17 @@ impl InFlightRequest {
             Some((_, (_, tree, _))) => tree.clone(),
             None => Arc::new(Tree::over(suite, leaves(suite, &self.digests, &reply.outcomes))),
         };
+
         let ballot = Ballot {
             sequence: reply.sequence,
             leaves: self.digests.len() as u16,
             root: tree.root(),
         };
-        if !check(
-            &ballot.reply_statement(&membership.scope, reply.member),
-            &reply.signature,
-        ) {
+        let statement = ballot.reply_statement(&membership.scope, reply.member);
+        if !check(&statement, &reply.signature) {
             return Err(Refusal::Signature);
         }
+
         let claimed = (reply.sequence, tree.root());
         self.replies.insert(reply.member, (reply.sequence, tree, reply));
         let matching = self.matching(claimed).count();
@@ -122,6 +123,7 @@ impl InFlightRequest {
             .map(|(_, (sequence, tree, _))| (*sequence, tree.root()))
             .find(|claimed| self.matching(*claimed).count() >= need)?;
         let (tree, first) = self.matching(claimed).next()?;
+
         let votes: Vec<Vote> = self
             .matching(claimed)
             .map(|(_, reply)| Vote {
@@ -148,6 +150,7 @@ impl InFlightRequest {
                 (outcome.clone(), certificate.encode())
             })
             .collect();
+
         let members: Vec<u8> = votes.iter().map(|vote| vote.member).collect();
         let dissenters = self
             .replies

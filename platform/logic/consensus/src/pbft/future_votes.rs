@@ -37,6 +37,7 @@ impl FutureVotes {
         if let Body::PrePrepare(pre_prepare) = &body {
             pre_prepare.batch.check_bounds(&membership.scope)?;
         }
+
         let buffered = self.0.entry(member).or_default();
         let buffered_bytes: usize = buffered.iter().map(|(_, body)| operand_bytes(body)).sum();
         let max_bytes = BATCH_BYTES * settings.pipeline as usize;

@@ -52,6 +52,7 @@ impl Entry {
         if matching().count() < usize::from(need) {
             return None;
         }
+
         let prepares = matching()
             .map(|(member, (_, signature))| Vote {
                 member,

@@ -14,12 +14,14 @@ impl Replica {
         if self.is_changing() || !self.is_voter() || !self.is_primary(membership) {
             return;
         }
+
         while !self.is_epoch_ending(membership) {
             let sequence = self.log.last_ordered() + 1;
             let in_flight = sequence.saturating_sub(1).saturating_sub(self.executed());
             if !self.log.accepts(sequence) || in_flight >= self.settings.pipeline {
                 return;
             }
+
             let (batch, contents) = match self.epochs.proposal(membership, self.view()) {
                 Some(reconfig) => {
                     let change = Batch {
@@ -34,6 +36,7 @@ impl Replica {
             if batch == Batch::default() {
                 return;
             }
+
             let scope = scope(membership, self.view());
             let digest = batch.digest(scope.suite, &contents);
             let statement = statement::pre_prepare(&scope, sequence, self.me, digest);
@@ -44,6 +47,7 @@ impl Replica {
                 signature: signature.clone(),
             });
             self.batches.insert(digest, batch.clone(), contents);
+
             let pre_prepare = PrePrepare {
                 sequence,
                 batch,
@@ -81,6 +85,7 @@ impl Replica {
         if self.is_primary(membership) {
             return Err(Refusal::Misdirected);
         }
+
         let scope = scope(membership, self.view());
         let contents = self.pending.contents(&batch, scope.suite);
         let digest = batch.digest(scope.suite, &contents);
@@ -94,6 +99,7 @@ impl Replica {
             self.advance(membership, sequence, out);
             return Ok(());
         }
+
         batch.check_bounds(&scope)?;
         let primary = primary(membership, self.view());
         let statement = statement::pre_prepare(&scope, sequence, primary, digest);
@@ -104,10 +110,11 @@ impl Replica {
                 self.verify_request(membership, request, content)?;
             }
         }
+
         for (request, content) in batch.requests.iter().zip(&contents) {
             let table = &self.execution.table;
-            let new = table.freshness(request.client(), request.timestamp) == Freshness::New;
-            if new && self.pending.is_new(request) {
+            let is_new = table.freshness(request.client(), request.timestamp) == Freshness::New;
+            if is_new && self.pending.is_new(request) {
                 self.pending.put(request.clone(), content.clone());
             }
         }
@@ -117,6 +124,7 @@ impl Replica {
             digest,
             signature,
         });
+
         self.send_prepare(membership, sequence, out);
         self.advance(membership, sequence, out);
         Ok(())
@@ -132,6 +140,7 @@ impl Replica {
         {
             return;
         }
+
         let Some(digest) = self.log.get(sequence).and_then(|entry| entry.digest()) else {
             return;
         };
@@ -148,6 +157,7 @@ impl Replica {
         if voted || !agrees {
             return;
         }
+
         let scope = scope(membership, self.view());
         let statement = statement::prepare(&scope, sequence, self.me, digest);
         let signature = self.signer.sign(&statement);
@@ -156,6 +166,7 @@ impl Replica {
             .entry(sequence)
             .prepares
             .insert(me, (digest, signature.clone()));
+
         let vote = Prepare {
             sequence,
             member: me,
@@ -192,10 +203,12 @@ impl Replica {
                 None => {}
             }
         }
+
         let scope = scope(membership, self.view());
         let statement = statement::prepare(&scope, sequence, member, digest);
         self.signer
             .verify_replica(membership, member, &statement, &signature)?;
+
         self.log
             .entry(sequence)
             .prepares
@@ -231,9 +244,11 @@ impl Replica {
                 None => {}
             }
         }
+
         let scope = scope(membership, self.view());
         let statement = statement::commit(&scope, sequence, member, digest);
         self.signer.check_tag(membership, member, &statement, &tag)?;
+
         self.log.entry(sequence).commits.insert(member, digest);
         self.advance(membership, sequence, out);
         Ok(())
@@ -241,7 +256,9 @@ impl Replica {
 
     /// Marks a sequence number as prepared and as committed once it has the votes, and executes what is committed.
     pub(super) fn advance(&mut self, membership: &Membership, sequence: u64, out: &mut Vec<Outgoing>) {
-        let (epoch, view, me) = (membership.epoch(), self.view(), self.me);
+        let epoch = membership.epoch();
+        let view = self.view();
+        let me = self.me;
         let primary = primary(membership, view);
         let is_voter = self.is_voter();
         let Some(entry) = self.log.get_mut(sequence) else {
@@ -250,6 +267,7 @@ impl Replica {
         let Some(digest) = entry.digest() else {
             return;
         };
+
         if !entry.prepared
             && self.batches.get(digest).is_some()
             && let Some(proof) = entry.certificate(epoch, view, primary, prepares_needed(membership))
@@ -261,6 +279,7 @@ impl Replica {
                 self.send_commit(membership, sequence, out);
             }
         }
+
         let entry = self.log.entry(sequence);
         if entry.prepared && entry.committers() >= commits_needed(membership) {
             entry.committed = Some(digest);
@@ -303,6 +322,7 @@ impl Replica {
             if self.execution.epoch > membership.epoch() {
                 return; // That was the last batch of the epoch.
             }
+
             let done = self.execution.apply(membership.suite(), digest, &stored);
             self.timer.progress();
             for (client, timestamp) in &done.requests {
@@ -310,6 +330,7 @@ impl Replica {
                 self.reply(membership, *client, out);
             }
             self.pending.remove_batch(&stored.batch);
+
             self.recent.push_back(done);
             while self.recent.len() as u64 > self.settings.window {
                 self.recent.pop_front();

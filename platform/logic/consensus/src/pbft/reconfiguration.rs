@@ -32,6 +32,7 @@ impl Replica {
             self.join(Arc::new(next));
             return;
         };
+
         // A primary that hangs will not order its own replacement, and its connections stay open.
         if known.replaced_in(&next) <= usize::from(known.faulty()) {
             for (member, _) in known.others(self.me) {
@@ -41,6 +42,7 @@ impl Replica {
             }
         }
         self.epochs.announce(next);
+
         // The PRE-PREPARE for this reconfiguration may have arrived before this announcement.
         let sequences: Vec<u64> = self
             .log
@@ -123,10 +125,12 @@ impl Replica {
         let (Some(proof), Some(next)) = (proof, self.epochs.announced(self.execution.epoch)) else {
             return false;
         };
+
         if let Some((_, snapshot)) = self.checkpoints.snapshots.get(&base) {
             let snapshot = snapshot.clone();
             self.epochs.end(State { proof, snapshot });
         }
+
         let replica_status = match (self.is_member_of(&next), self.replica_status()) {
             (false, _) => ReplicaStatus::Outsider,
             (true, replica_status) => replica_status,
@@ -182,6 +186,7 @@ impl Replica {
         let (Some(state), Some(next)) = (state, self.epochs.announced(message.epoch)) else {
             return self.early.push(from, message);
         };
+
         state.proof.check(&mut self.signer, &next)?;
         self.join(next);
         self.dispatch(now, from, message, out)

@@ -208,6 +208,7 @@ impl Replica {
         let crate::Body::Pbft(body) = message.body else {
             return Err(Refusal::Misdirected);
         };
+
         let view = message.view;
         if matches!(*body, Body::PrePrepare(_) | Body::Prepare(_) | Body::Commit(_)) {
             if self.view.is_before(view) {
@@ -220,6 +221,7 @@ impl Replica {
                 return Err(Refusal::OtherView);
             }
         }
+
         match *body {
             Body::Request(request) => self.on_request(&membership, from, request, out),
             Body::PrePrepare(pre_prepare) => self.on_pre_prepare(&membership, pre_prepare, out),
@@ -233,6 +235,7 @@ impl Replica {
             Body::State(state) => self.on_state(&membership, state, out),
             Body::Reply(_) => Err(Refusal::Misdirected),
         }?;
+
         self.after_event(now, &membership, out);
         Ok(())
     }

@@ -26,6 +26,7 @@ impl Replica {
         request.check_bounds(&membership.scope)?;
         // Replies do not name the worker's incarnation, so only the current one is served in this epoch.
         request.sender(membership)?;
+
         match self.execution.table.freshness(client, request.timestamp) {
             Freshness::Repeated => {
                 self.reply(membership, client, out);
@@ -42,8 +43,10 @@ impl Replica {
                 return Err(Refusal::Stale);
             }
         }
+
         let content = RequestDigests::of(membership.suite(), &request);
         self.verify_request(membership, &request, &content)?;
+
         if from == NodeId::Worker(membership.set()) && self.is_voter() && !self.is_primary(membership) {
             let to = NodeId::Replica(membership.set(), primary(membership, self.view()));
             out.push(self.message_to(membership, to, Body::Request(request.clone())));
@@ -91,6 +94,7 @@ impl Replica {
                 reply
             }
         };
+
         let to = NodeId::Worker(membership.set());
         out.push(self.message_to(membership, to, Body::Reply(reply)));
     }
@@ -130,6 +134,7 @@ impl Replica {
             let enough = self.changes.at_least(self.view()) >= usize::from(membership.quorum());
             return enough.then_some(WaitingFor::View(self.view()));
         }
+
         let next_sequence = || {
             let next = self.log.ordered_after(self.executed()).next();
             next.map(|_| WaitingFor::Sequence(self.executed() + 1))
@@ -140,6 +145,7 @@ impl Replica {
             let view_change_started = self.changes.at_least(self.view().saturating_add(1)) > 0;
             return next_sequence().filter(|_| view_change_started);
         }
+
         if let Some(WaitingFor::Request(client, timestamp)) = self.timer.watched()
             && self
                 .pending

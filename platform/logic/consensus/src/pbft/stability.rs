@@ -29,9 +29,11 @@ impl Replica {
         if !self.is_due() {
             return;
         }
+
         let snapshot = self.execution.snapshot();
         let digest = state_digest(membership.suite(), &snapshot);
         self.checkpoints.snapshots.insert(sequence, (digest, snapshot));
+
         let mut vote = Checkpoint {
             sequence,
             member: self.me,
@@ -49,6 +51,7 @@ impl Replica {
                 self.adopt(proof);
             }
         }
+
         if let Some(ahead) = self.checkpoints.ahead.clone()
             && ahead.sequence == sequence
         {
@@ -123,6 +126,7 @@ impl Replica {
             self.adopt(proof);
             return Ok(());
         }
+
         if state_digest(membership.suite(), &snapshot) != proof.digest {
             return Err(Refusal::Certificate);
         }
@@ -130,9 +134,30 @@ impl Replica {
             .filter(|restored| restored.executed == proof.sequence && restored.executed >= self.executed())
             .filter(|restored| restored.epoch >= membership.epoch() && restored.base <= restored.executed)
             .ok_or(Refusal::Certificate)?;
+
         self.execution = restored;
         self.recent.clear();
         self.timer.progress();
+        self.reply_to_executed(membership, out);
+
+        self.log.advance(proof.sequence);
+        let digest = proof.digest;
+        self.checkpoints
+            .snapshots
+            .insert(proof.sequence, (digest, snapshot));
+        self.checkpoints.stabilise(proof);
+        if is_learner {
+            self.epochs.promote(self.execution.base);
+            self.view.skip_to(self.execution.first_view);
+        }
+
+        self.prune();
+        self.execute(membership, out);
+        Ok(())
+    }
+
+    /// Answers the pending requests that a restored state has already executed.
+    fn reply_to_executed(&mut self, membership: &Membership, out: &mut Vec<Outgoing>) {
         let waiting: Vec<(ClientId, u64)> = self
             .pending
             .iter()
@@ -146,18 +171,5 @@ impl Replica {
                 self.reply(membership, client, out);
             }
         }
-        self.log.advance(proof.sequence);
-        let digest = proof.digest;
-        self.checkpoints
-            .snapshots
-            .insert(proof.sequence, (digest, snapshot));
-        self.checkpoints.stabilise(proof);
-        if is_learner {
-            self.epochs.promote(self.execution.base);
-            self.view.skip_to(self.execution.first_view);
-        }
-        self.prune();
-        self.execute(membership, out);
-        Ok(())
     }
 }

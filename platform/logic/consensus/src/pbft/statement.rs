@@ -159,6 +159,7 @@ pub(super) fn new_view(membership: &Membership, view: u32, primary: u8, new: &Ne
         bytes.extend_from_slice(&content(&scope, change).0);
         put(&mut bytes, &change.signature);
     }
+
     let split = bytes.len();
     for Order {
         sequence,
@@ -170,6 +171,7 @@ pub(super) fn new_view(membership: &Membership, view: u32, primary: u8, new: &Ne
         bytes.extend_from_slice(&digest.0);
         put(&mut bytes, signature);
     }
+
     let (changes, orders) = bytes.split_at(split);
     let content = digest(scope.suite, Domain::Change, &[changes, orders]);
     of_member(&scope, Kind::NewView, 0, primary, &content.0)

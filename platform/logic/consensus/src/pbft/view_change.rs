@@ -24,12 +24,13 @@ impl ViewChange {
         let low = self.stable.as_ref().map_or(base, |proof| proof.sequence);
         let mut last = low;
         for proof in &*self.prepared {
-            let between = last < proof.sequence && proof.sequence <= low.saturating_add(window);
-            if !between || proof.view >= self.view {
+            let is_in_window = last < proof.sequence && proof.sequence <= low.saturating_add(window);
+            if !is_in_window || proof.view >= self.view {
                 return Err(Refusal::OutOfBounds);
             }
             last = proof.sequence;
         }
+
         let statement = view_change(membership, self);
         signer.verify_replica(membership, self.member, &statement, &self.signature)?;
         if let Some(proof) = &self.stable {
@@ -60,6 +61,7 @@ impl NewViewPlan {
             .max_by_key(|proof| proof.sequence)
             .cloned();
         let low = stable.as_ref().map_or(base, |proof| proof.sequence);
+
         let mut best: BTreeMap<u64, &PreparedProof> = BTreeMap::new();
         for proof in changes.iter().flat_map(|change| &*change.prepared) {
             if proof.sequence <= low {
@@ -70,6 +72,7 @@ impl NewViewPlan {
                 *known = proof;
             }
         }
+
         let high = best.last_key_value().map_or(low, |(sequence, _)| *sequence);
         let orders = (low.saturating_add(1)..=high)
             .map(|sequence| (sequence, best.get(&sequence).map_or(null, |proof| proof.digest)))

@@ -38,9 +38,11 @@ impl Replica {
         if !self.is_voter() || !self.view.may_change_to(target) {
             return;
         }
+
         self.view = View::awaited(target);
         self.changes.entered = None;
         self.timer.stop();
+
         let mut change = ViewChange {
             view: target,
             member: self.me,
@@ -50,6 +52,7 @@ impl Replica {
         };
         change.signature = self.signer.sign(&statement::view_change(membership, &change));
         self.changes.put(change.clone());
+
         self.broadcast(membership, Body::ViewChange(change), out);
         self.send_new_view(membership, out);
     }
@@ -67,8 +70,8 @@ impl Replica {
         }
         if !self.view.is_before(change.view) {
             // The sender missed the NEW-VIEW of a view that has begun.
-            if let Some(new) = &self.changes.entered {
-                out.push(self.message_to(membership, from, Body::NewView(new.clone())));
+            if let Some(new_view) = &self.changes.entered {
+                out.push(self.message_to(membership, from, Body::NewView(new_view.clone())));
             }
             return Err(Refusal::OtherView);
         }
@@ -81,6 +84,7 @@ impl Replica {
                 Err(Refusal::Stale)
             };
         }
+
         let base = self.epochs.base();
         // The primary of that view puts this message into its NEW-VIEW, where others check every signature. So it must check
         // them all too.
@@ -94,6 +98,7 @@ impl Replica {
             has_certificate,
         )?;
         self.changes.put(change);
+
         if let Some(target) = self.changes.view_to_join(self.view(), membership.weak_quorum()) {
             self.start_view_change(membership, target, out);
         }
@@ -110,6 +115,7 @@ impl Replica {
         if changes.len() < usize::from(membership.quorum()) {
             return;
         }
+
         let plan = NewViewPlan::of(&changes, Self::null_digest(membership), self.epochs.base());
         let scope = scope(membership, self.view());
         let orders: Vec<Order> = plan
@@ -123,16 +129,18 @@ impl Replica {
                     .sign(&statement::pre_prepare(&scope, *sequence, self.me, *digest)),
             })
             .collect();
-        let mut new = NewView {
+
+        let mut new_view = NewView {
             changes,
             orders,
             signature: Signature::new(),
         };
-        new.signature = self
-            .signer
-            .sign(&statement::new_view(membership, self.view(), self.me, &new));
-        self.broadcast(membership, Body::NewView(new.clone()), out);
-        self.enter(membership, self.view(), new, &plan, out);
+        new_view.signature =
+            self.signer
+                .sign(&statement::new_view(membership, self.view(), self.me, &new_view));
+
+        self.broadcast(membership, Body::NewView(new_view.clone()), out);
+        self.enter(membership, self.view(), new_view, &plan, out);
     }
 
     /// Handles a NEW-VIEW from a primary. Accepted only if its PRE-PREPAREs follow from the VIEW-CHANGEs in it.
@@ -140,7 +148,7 @@ impl Replica {
         &mut self,
         membership: &Membership,
         view: u32,
-        new: NewView,
+        new_view: NewView,
         out: &mut Vec<Outgoing>,
     ) -> Result<(), Refusal> {
         if !self.view.is_before(view) {
@@ -149,21 +157,55 @@ impl Replica {
         if self.replica_status() == ReplicaStatus::Learner || primary(membership, view) == self.me {
             return Err(Refusal::Misdirected);
         }
+
         let primary = primary(membership, view);
-        let statement = statement::new_view(membership, view, primary, &new);
+        let statement = statement::new_view(membership, view, primary, &new_view);
         self.signer
-            .verify_replica(membership, primary, &statement, &new.signature)?;
-        let mut members: Vec<u8> = new.changes.iter().map(|change| change.member).collect();
+            .verify_replica(membership, primary, &statement, &new_view.signature)?;
+        self.check_view_changes(membership, view, &new_view.changes)?;
+
+        let plan = NewViewPlan::of(
+            &new_view.changes,
+            Self::null_digest(membership),
+            self.epochs.base(),
+        );
+        let orders = new_view
+            .orders
+            .iter()
+            .map(|pre_prepare| (pre_prepare.sequence, pre_prepare.digest));
+        if !orders.eq(plan.orders.iter().copied()) {
+            return Err(Refusal::Conflict);
+        }
+        let scope = scope(membership, view);
+        for pre_prepare in &new_view.orders {
+            let statement = statement::pre_prepare(&scope, pre_prepare.sequence, primary, pre_prepare.digest);
+            self.signer
+                .verify_replica(membership, primary, &statement, &pre_prepare.signature)?;
+        }
+
+        self.enter(membership, view, new_view, &plan, out);
+        Ok(())
+    }
+
+    /// Checks that `changes` are valid VIEW-CHANGEs for `view`, from a quorum of distinct members.
+    fn check_view_changes(
+        &mut self,
+        membership: &Membership,
+        view: u32,
+        changes: &[ViewChange],
+    ) -> Result<(), Refusal> {
+        let mut members: Vec<u8> = changes.iter().map(|change| change.member).collect();
         members.sort_unstable();
         members.dedup();
-        if members.len() != new.changes.len()
+        if members.len() != changes.len()
             || members.len() < usize::from(membership.quorum())
-            || new.changes.iter().any(|change| change.view != view)
+            || changes.iter().any(|change| change.view != view)
         {
             return Err(Refusal::Certificate);
         }
+
         let base = self.epochs.base();
-        for change in &new.changes {
+        for change in changes {
             if self.changes.get(change.member) != Some(change) {
                 let has_certificate = |proof: &PreparedProof| self.log.has_certificate(proof);
                 change.check(
@@ -175,21 +217,6 @@ impl Replica {
                 )?;
             }
         }
-        let plan = NewViewPlan::of(&new.changes, Self::null_digest(membership), self.epochs.base());
-        let orders = new
-            .orders
-            .iter()
-            .map(|pre_prepare| (pre_prepare.sequence, pre_prepare.digest));
-        if !orders.eq(plan.orders.iter().copied()) {
-            return Err(Refusal::Conflict);
-        }
-        let scope = scope(membership, view);
-        for pre_prepare in &new.orders {
-            let statement = statement::pre_prepare(&scope, pre_prepare.sequence, primary, pre_prepare.digest);
-            self.signer
-                .verify_replica(membership, primary, &statement, &pre_prepare.signature)?;
-        }
-        self.enter(membership, view, new, &plan, out);
         Ok(())
     }
 
@@ -198,7 +225,7 @@ impl Replica {
         &mut self,
         membership: &Membership,
         view: u32,
-        new: NewView,
+        new_view: NewView,
         plan: &NewViewPlan,
         out: &mut Vec<Outgoing>,
     ) {
@@ -210,10 +237,11 @@ impl Replica {
             // Everything up to min-s is certified. If this member lacks part of it, it gets the state itself.
             self.log.advance(proof.sequence);
         }
+
         self.log.leave_view();
         self.batches
             .insert(Self::null_digest(membership), Batch::default(), Vec::new());
-        for pre_prepare in &new.orders {
+        for pre_prepare in &new_view.orders {
             if self.log.accepts(pre_prepare.sequence) {
                 self.log.entry(pre_prepare.sequence).pre_prepare = Some(pre_prepare.clone());
             }
@@ -221,19 +249,21 @@ impl Replica {
         let mut needed = self.log.digests();
         needed.push(Self::null_digest(membership));
         self.batches.retain(needed);
-        let orders = new
+
+        let sequences = new_view
             .orders
             .iter()
             .map(|pre_prepare| pre_prepare.sequence)
             .collect::<Vec<_>>();
-        self.changes.entered = Some(new);
-        for sequence in orders {
+        self.changes.entered = Some(new_view);
+        for sequence in sequences {
             if self.log.accepts(sequence) {
                 self.send_prepare(membership, sequence, out);
                 self.advance(membership, sequence, out);
             }
         }
         self.make_checkpoint(membership, out);
+
         // A member that missed the view change has probably missed more.
         if missed || !self.missing_batches().is_empty() || self.checkpoints.ahead.is_some() {
             self.send_status(membership, out);
