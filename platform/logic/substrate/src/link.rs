@@ -48,12 +48,16 @@ impl LinkConditions {
         if self.is_delay_only() {
             return Transit::Arrives(self.delay);
         }
+
         let mut happens =
             |millionths: u32| millionths > 0 && draw() % u64::from(PER_MILLION) < u64::from(millionths);
-        let (lost, twice, held) = (happens(self.drop), happens(self.duplicate), happens(self.reorder));
+        let lost = happens(self.drop);
+        let twice = happens(self.duplicate);
+        let held = happens(self.reorder);
         if lost {
             return Transit::Lost;
         }
+
         let first = self.sample_delay(held, draw);
         if twice {
             Transit::Twice(first, self.sample_delay(false, draw))

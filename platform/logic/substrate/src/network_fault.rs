@@ -99,6 +99,7 @@ impl NodeNetworkFaults {
             let Some(expired) = expired else { return false };
             self.faults.remove(expired);
         }
+
         self.faults.push(FaultState {
             name: name.to_owned(),
             network_fault,
@@ -148,6 +149,7 @@ impl FaultState {
         if now >= self.until {
             return copies;
         }
+
         let remaining = self.until.since(now);
         let delays: Vec<Duration> = match &self.network_fault.does {
             NetworkFailure::Held => copies.iter().map(|copy| remaining.max(*copy)).collect(),
@@ -172,6 +174,7 @@ impl FaultState {
                 delays
             }
         };
+
         self.count.affected += u64::from(delays != copies);
         delays
     }

@@ -188,7 +188,8 @@ impl Queues {
         let Some(message) = self.messages.get(&id) else {
             return false;
         };
-        let (queue, state) = (message.placement.queue, message.state);
+        let queue = message.placement.queue;
+        let state = message.state;
         self.lanes.entry(queue).or_default().remove(id, state);
         self.remove_message(id);
         true
@@ -211,6 +212,7 @@ impl Queues {
     ) -> Vec<Delivery> {
         let queue = queue.into();
         self.expire_into(now, queue);
+
         let mut deliveries: Vec<Delivery> = Vec::new();
         let mut bytes = 0;
         // With a lease of zero a message is visible again at once; each is delivered only once here.
@@ -232,6 +234,7 @@ impl Queues {
             bytes += self.messages.get(&id).map_or(0, |message| message.body.len());
             deliveries.extend(self.lease(id, now + lease));
         }
+
         if lease.is_zero() {
             self.expire_into(now, queue);
         }
@@ -410,6 +413,7 @@ impl Queues {
         message.placement.received += 1;
         message.receipt = Some(serial);
         message.state = State::Leased(until);
+
         let delivery = Delivery {
             body: match &message.body {
                 Body::InMemory(body) => body.clone(),
@@ -423,6 +427,7 @@ impl Queues {
             .write(),
             received: message.placement.received,
         };
+
         self.lanes
             .entry(message.placement.queue)
             .or_default()
