@@ -74,14 +74,17 @@ async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
     tally_log::redirect(config.data.join("logs").join(CONTROL_PLANE_LOG), "");
     let clock = SystemClock::ahead(config.clock);
     tally_supervisor::child::report(&FaultNotice::Clock(clock.now().as_nanos()));
+
     let faulty_disk = FaultyDisk::listen(config.disk)?;
     let servers = servers(&config, clock)?;
     let store = Arc::new(open_store(&config, &faulty_disk.disk, &servers.handle).await?);
     // Only after the store is open: opening a damaged file may panic, which the store catches.
     exit_on_panic();
     tokio::spawn(faulty_disk.confirm_recoveries(Arc::clone(&store)));
+
     let context = context(&config, clock, &store, &servers)?;
     context.observe(&Observation::new(clock.now(), Step::RoleStarted).with_node(NodeId::Control));
+
     let (stream_sender, stream_events) = mpsc::channel(STREAM_EVENT_CAPACITY);
     let streams = Streams::new(
         NodeId::Control,
@@ -90,6 +93,7 @@ async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
         context.shutdown.clone(),
     )
     .with_secret(config.secret.expose());
+
     let (trigger_sender, triggers) = mpsc::channel(TRIGGER_CAPACITY);
     let hints = hints(autoscaler::start(&context), admin::start(&context));
     scheduler::start(&context, streams, stream_events, triggers, hints);
@@ -99,6 +103,7 @@ async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
     });
     gateway::start(&context, servers.handle.clone(), servers.events);
     status::start(&context, &servers.status);
+
     let (announcement, served) = listen(&context, servers.handle.clone(), &config, trigger_sender).await?;
     announce(&announcement)?;
     wait_for_exit(&store, &context.shutdown, &servers.handle, served).await
@@ -129,10 +134,13 @@ fn context(
         tracing::warn!(%error, "cannot store observations");
     }
     let log = ObservationLog::in_file(events.join("control.jsonl"));
+
     let cluster = ClusterClient::new(&config.supervisor.to_string())
         .map_err(|error| Error::Start(error.to_string()))?;
-    let (handle, status) = (servers.handle.clone(), Arc::clone(&servers.status));
+    let handle = servers.handle.clone();
+    let status = Arc::clone(&servers.status);
     let ahead = config.clock;
+
     Ok(RoleContext {
         platform: config.platform.clone(),
         cluster: cluster_bytes(&config.cluster)?,
@@ -192,6 +200,7 @@ async fn open_store(
     let path = config.data.join("tally.redb");
     let open = || Embedded::open_on(disk, &path, settings);
     let failed = |error| Error::Start(format!("{}: {error}", path.display()));
+
     let mut refusal = match open() {
         Ok(store) => return Ok(store),
         Err(StoreError::Io { detail, .. }) if config.http.port() != 0 => detail,
@@ -201,6 +210,7 @@ async fn open_store(
         refusal,
         "the disk does not work; requests are refused until it does"
     );
+
     let (listener, _) = bind(config.http).await?;
     let stop = CancellationToken::new();
     let served = tokio::spawn(tally_http::serve(
@@ -208,6 +218,7 @@ async fn open_store(
         handle.clone(),
         stop.clone().cancelled_owned(),
     ));
+
     let store = loop {
         handle.close(store_error_message(&refusal));
         // There is no event for the recovery of a disk, so poll.
@@ -218,6 +229,7 @@ async fn open_store(
             Err(error) => return Err(failed(error)),
         }
     };
+
     stop.cancel();
     // The same address is listened on again right after this.
     drop(served.await);
@@ -258,6 +270,7 @@ async fn listen(
 ) -> Result<(Announcement, oneshot::Receiver<()>), Error> {
     let (http, http_address) = bind(config.http).await?;
     let (grpc, grpc_address) = bind(config.grpc).await?;
+
     let (_, health) = tonic_health::server::health_reporter();
     let server = tonic::transport::Server::builder()
         .add_service(health)
@@ -272,17 +285,19 @@ async fn listen(
             tracing::error!(%error, "the gRPC server ended");
         }
     });
-    let handle = tally_http::serve(http, handle, context.shutdown.clone().cancelled_owned());
-    let (end, served) = oneshot::channel();
+
+    let gateway = tally_http::serve(http, handle, context.shutdown.clone().cancelled_owned());
+    let (served_sender, served) = oneshot::channel();
     spawn_critical(
         &context.tasks,
         &context.shutdown,
         "the gateway's server",
         async move {
-            handle.await;
-            drop(end);
+            gateway.await;
+            drop(served_sender);
         },
     );
+
     let announcement = Announcement {
         grpc: grpc_address,
         http: Some(http_address),
@@ -305,6 +320,7 @@ async fn wait_for_exit(
         }
         error = store.broken() => error,
     };
+
     let detail = match &error {
         StoreError::Broken { detail } => detail.clone(),
         other => other.to_string(),

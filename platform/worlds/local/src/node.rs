@@ -33,6 +33,7 @@ async fn start(config: NodeConfig) -> Result<(), Error> {
         &format!("{name}-{}: ", config.incarnation),
     );
     let log = ObservationLog::in_file(config.pod.data.join("events/members.jsonl"));
+
     let start_delay = config.pod.platform.scaling.start_delay.unwrap_or_default();
     let settings = Settings {
         node: config.node,
@@ -42,6 +43,7 @@ async fn start(config: NodeConfig) -> Result<(), Error> {
         secret: Some(config.pod.secret.expose().to_owned()),
         observer: Arc::new(move |observation| log.record(observation)),
     };
+
     // The platform counts it as starting until it is announced.
     tokio::time::sleep(start_delay).await;
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))

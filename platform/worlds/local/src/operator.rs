@@ -186,6 +186,7 @@ impl Operator {
     pub fn status(&mut self) -> Result<LocalStatus, OperatorError> {
         let reply = self.runtime.block_on(self.client.status(ListRequest {}));
         let reply = reply.map_err(|status| self.status_error(&status))?.into_inner();
+
         let pod_status = |pod: tally_wire::services::Pod| {
             let ended = pod.ended.clone();
             pod_from_wire(pod)

@@ -17,7 +17,8 @@ fn name(user: u32) -> String {
     let users = std::fs::read_to_string(PASSWD).unwrap_or_default();
     let named = users.lines().find_map(|line| {
         let mut fields = line.split(':');
-        let (name, number) = (fields.next()?, fields.nth(1)?);
+        let name = fields.next()?;
+        let number = fields.nth(1)?;
         (number.parse() == Ok(user)).then(|| name.to_owned())
     });
     named.unwrap_or_else(|| format!("user {user}"))

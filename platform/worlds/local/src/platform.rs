@@ -177,6 +177,7 @@ fn launch(options: &Options, http: SocketAddr, grpc: SocketAddr) -> Result<(Chil
         .map_err(system(format!("cannot keep {}", options.data.display())))?;
     let logs = options.data.join("logs");
     create_folder(&logs).map_err(system(format!("cannot create {}", logs.display())))?;
+
     let mut child = spawn(options, &logs, http, grpc)?;
     let announced = announced(&mut child, options.timeout).and_then(|announcement| {
         let http = announcement.http.ok_or("its gateway has no address")?;

@@ -47,18 +47,21 @@ async fn supervise(config: SupervisorConfig) -> Result<(), Error> {
     let logs = config.data.join("logs");
     std::fs::create_dir_all(&logs).map_err(Error::system(format!("cannot create {}", logs.display())))?;
     tally_log::redirect(logs.join(SUPERVISOR_LOG), "");
+
     let listener = TcpListener::bind(config.grpc)
         .await
         .map_err(Error::system(format!("cannot listen on {}", config.grpc)))?;
     let address = listener
         .local_addr()
         .map_err(Error::system("cannot read an address"))?;
+
     let shutdown = CancellationToken::new();
     let processes = Processes::new(logs.join(MEMBERS_LOG));
     let log = logs.join(CONTROL_PLANE_LOG);
     let settings = control_plane_config(&config, address)?;
     let secret = settings.secret.clone();
     let control_plane = ControlPlane::start(settings, log, shutdown.clone());
+
     let calls = SupervisorService::new(
         processes.clone(),
         control_plane.clone(),
@@ -76,6 +79,7 @@ async fn supervise(config: SupervisorConfig) -> Result<(), Error> {
         address,
         shutdown.clone(),
     ));
+
     until_shutdown(&shutdown).await?;
     control_plane.stop().await;
     processes.stop_all().await;
@@ -98,16 +102,17 @@ fn control_plane_config(
     config: &SupervisorConfig,
     supervisor: SocketAddr,
 ) -> Result<ControlPlaneConfig, Error> {
-    let name = config.data.join("cluster");
-    let cluster = match std::fs::read_to_string(&name) {
+    let path = config.data.join("cluster");
+    let cluster = match std::fs::read_to_string(&path) {
         Ok(cluster) => cluster.trim().to_owned(),
         Err(_) => {
             let cluster = format!("{:032x}", rand::random::<u128>());
-            std::fs::write(&name, &cluster)
-                .map_err(Error::system(format!("cannot write {}", name.display())))?;
+            std::fs::write(&path, &cluster)
+                .map_err(Error::system(format!("cannot write {}", path.display())))?;
             cluster
         }
     };
+
     Ok(ControlPlaneConfig {
         data: config.data.clone(),
         platform: config.platform.clone(),

@@ -10,8 +10,11 @@ use crate::{RoleContext, World};
 pub fn start<W: World>(context: &RoleContext<W>) -> Inbox<Event> {
     let (sender, receiver) = inbox();
     let machine = Admin::new(&context.platform);
+
     let runner = context.runner(sender.clone(), Event::Port);
-    let (role_context, responses, probe) = (context.clone(), sender.clone(), Probe::default());
+    let role_context = context.clone();
+    let responses = sender.clone();
+    let probe = Probe::default();
     let execute = move |command| match command {
         Command::Port(command) => runner.run(command),
         Command::Probe {
@@ -20,7 +23,8 @@ pub fn start<W: World>(context: &RoleContext<W>) -> Inbox<Event> {
             address,
             timeout,
         } => {
-            let (probe, responses) = (probe.clone(), responses.clone());
+            let probe = probe.clone();
+            let responses = responses.clone();
             role_context.tasks.spawn(async move {
                 let answer = match probe.health(&address, timeout).await {
                     Health::TimedOut => Event::Silent { node, incarnation },
@@ -35,6 +39,7 @@ pub fn start<W: World>(context: &RoleContext<W>) -> Inbox<Event> {
         }
         Command::Observe(observation) => role_context.observe(&observation),
     };
+
     context.drive(machine, Vec::new(), receiver, execute);
     sender
 }

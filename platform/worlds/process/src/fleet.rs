@@ -23,8 +23,10 @@ pub fn start<W: World>(
 ) {
     let (sender, receiver) = inbox();
     let machine = Fleet::new(&context.platform, pod_config);
+
     let runner = context.runner(sender.clone(), Event::Port);
-    let (role_context, probe) = (context.clone(), Probe::default());
+    let role_context = context.clone();
+    let probe = Probe::default();
     let execute = move |command| match command {
         Command::Port(command) => {
             if let PortCommand::Put { key, value, .. } = &command
@@ -39,13 +41,15 @@ pub fn start<W: World>(
             incarnation,
             address,
         } => {
-            let (probe, responses) = (probe.clone(), sender.clone());
+            let probe = probe.clone();
+            let responses = sender.clone();
             role_context
                 .tasks
                 .spawn(describe(probe, responses, node, incarnation, address));
         }
         Command::Observe(observation) => role_context.observe(&observation),
     };
+
     context.drive(machine, Vec::new(), receiver, execute);
 }
 
@@ -67,12 +71,12 @@ async fn describe(probe: Probe, inbox: Inbox<Event>, node: NodeId, incarnation: 
         }
         tokio::time::sleep(DESCRIBE_BACKOFF).await;
     }
-    let _ = inbox
-        .send(Event::Described {
-            node,
-            incarnation,
-            address,
-            result,
-        })
-        .await;
+
+    let described = Event::Described {
+        node,
+        incarnation,
+        address,
+        result,
+    };
+    let _ = inbox.send(described).await;
 }

@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use crate::registry::StoredRegistry;
 use crate::{RoleContext, World};
 
-/// Starts the gateway behind `handle`, whose events come by `handle_events`.
+/// Starts the gateway behind `handle`, whose events arrive on `handle_events`.
 pub fn start<W: World>(
     context: &RoleContext<W>,
     handle: GatewayHandle,
@@ -27,6 +27,7 @@ pub fn start<W: World>(
     if context.ports.joint.is_some() {
         machine.enable_atomic_writes();
     }
+
     let runner = context.runner(sender.clone(), GatewayEvent::Port);
     let role_context = context.clone();
     let execute = move |command| match command {
@@ -37,6 +38,7 @@ pub fn start<W: World>(
             }
         }
     };
+
     context.tasks.spawn(async move {
         while let Some(event) = handle_events.recv().await {
             if sender.send(event).await.is_err() {

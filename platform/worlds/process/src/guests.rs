@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 
 /// Calls of one module that run to their end at a time.
 const CALLS_PER_MODULE: usize = 2;
-/// The same for all modules. Each call may take all the memory that a guest can have.
+/// The same limit across all modules. Each call may take all the memory that a guest can have.
 const MAX_RUNNING: usize = CALLS_PER_MODULE + 1;
 
 /// A compiled module.

@@ -73,16 +73,20 @@ impl History {
             .read(true)
             .append(true)
             .open(path)?;
+
         let mut records = VecDeque::new();
-        let (mut count, mut torn) = (0, false);
+        let mut count = 0;
+        let mut torn = false;
         for line in BufReader::new(&file).split(b'\n') {
             let parsed = serde_json::from_slice(&line?);
-            (count, torn) = (count + 1, parsed.is_err());
+            count += 1;
+            torn = parsed.is_err();
             records.extend(parsed);
             if records.len() > RECORDS_MAX {
                 records.pop_front();
             }
         }
+
         let file = Some(LogFile {
             path: path.to_owned(),
             file,

@@ -73,7 +73,9 @@ struct Node {
 pub async fn run(settings: Settings, listener: TcpListener) -> Result<(), Error> {
     let keys = Keys::generate(settings.platform.suite, rand::random())
         .map_err(|error| Error::Start(format!("no key: {error}")))?;
-    let (tasks, shutdown) = (TaskTracker::new(), CancellationToken::new());
+
+    let tasks = TaskTracker::new();
+    let shutdown = CancellationToken::new();
     let (sender, stream_events) = mpsc::channel(EVENT_CAPACITY);
     let mut streams = Streams::new(settings.node, sender, tasks.clone(), shutdown.clone());
     if let Some(secret) = &settings.secret {
@@ -82,6 +84,7 @@ pub async fn run(settings: Settings, listener: TcpListener) -> Result<(), Error>
     if settings.platform.breakable {
         streams = streams.with_fault_injection();
     }
+
     let identity = Identity {
         node: settings.node,
         incarnation: settings.incarnation,
@@ -94,6 +97,7 @@ pub async fn run(settings: Settings, listener: TcpListener) -> Result<(), Error>
     let lie_switch = can_lie.then(|| Arc::clone(&lies) as Arc<dyn ByzantineSwitch>);
     let service = NodeServer::service(identity, streams.clone(), lie_switch);
     serve(service, streams.clone(), listener, &tasks, &shutdown);
+
     let node = Node {
         me: settings.node,
         calls: Calls::new(settings.node, streams.clone()),
@@ -104,6 +108,7 @@ pub async fn run(settings: Settings, listener: TcpListener) -> Result<(), Error>
         tasks,
         shutdown,
     };
+
     let Settings {
         node: me,
         incarnation,
@@ -166,33 +171,36 @@ impl Node {
         wrap: fn(NodeId, Packet) -> E,
         lost: fn(NodeId) -> E,
     ) {
-        let (me, streams) = (self.me, self.streams.clone());
+        let me = self.me;
+        let streams = self.streams.clone();
         let calls = Arc::clone(&self.calls);
         self.tasks.spawn(async move {
             while let Some(event) = events.recv().await {
                 let event = match event {
-                    StreamEvent::Packet { from, payload } => match tally_wire::decode(&payload) {
-                        Ok(packet) => {
-                            if let (NodeId::Control, Packet::Configure(record)) = (from, &packet) {
-                                route(me, record, &streams);
+                    StreamEvent::Packet { from, payload } => {
+                        let packet = match tally_wire::decode(&payload) {
+                            Ok(packet) => packet,
+                            Err(error) => {
+                                tracing::warn!(%from, %error, "a packet was refused");
+                                continue;
                             }
-                            let packet = if me.runs_functions() {
-                                let inbox = inbox.clone();
-                                // A full inbox loses the packet, as the transport may.
-                                calls.admit(from, packet, move |packet| {
-                                    drop(inbox.try_send(wrap(from, packet)));
-                                })
-                            } else {
-                                Some(packet)
-                            };
-                            let Some(packet) = packet else { continue };
-                            wrap(from, packet)
+                        };
+                        if let (NodeId::Control, Packet::Configure(record)) = (from, &packet) {
+                            route(me, record, &streams);
                         }
-                        Err(error) => {
-                            tracing::warn!(%from, %error, "a packet was refused");
-                            continue;
-                        }
-                    },
+
+                        let packet = if me.runs_functions() {
+                            let inbox = inbox.clone();
+                            // A full inbox drops the packet, which the transport is allowed to do too.
+                            calls.admit(from, packet, move |packet| {
+                                drop(inbox.try_send(wrap(from, packet)));
+                            })
+                        } else {
+                            Some(packet)
+                        };
+                        let Some(packet) = packet else { continue };
+                        wrap(from, packet)
+                    }
                     StreamEvent::Lost(node) => lost(node),
                     StreamEvent::Up(_) => continue,
                 };
@@ -213,20 +221,23 @@ impl Node {
         if !self.corruptible {
             return Ok(());
         }
+
         let listen = |kind| signal(kind).map_err(Error::system("cannot handle the signals of an experiment"));
         let mut on = listen(SignalKind::user_defined1())?;
         let mut off = listen(SignalKind::user_defined2())?;
+
         self.tasks.spawn(async move {
             loop {
-                let lies = tokio::select! {
+                let is_corrupt = tokio::select! {
                     Some(()) = on.recv() => true,
                     Some(()) = off.recv() => false,
                     else => return,
                 };
-                if inbox.send(wrap(lies)).await.is_err() {
+                if inbox.send(wrap(is_corrupt)).await.is_err() {
                     return;
                 }
-                let name = if lies { CORRUPT_NAME } else { c"tally" };
+
+                let name = if is_corrupt { CORRUPT_NAME } else { c"tally" };
                 if let Err(error) = rustix::thread::set_name(name) {
                     tracing::warn!(%error, "the process could not be renamed");
                 }
@@ -244,7 +255,10 @@ impl Node {
             |node| WorkerEvent::PeerLost { node },
         );
         self.handle_corrupt_signals(sender.clone(), WorkerEvent::Corrupt)?;
-        let (streams, observer, tasks) = (self.streams.clone(), self.observer.clone(), self.tasks.clone());
+
+        let streams = self.streams.clone();
+        let observer = self.observer.clone();
+        let tasks = self.tasks.clone();
         let calls = Arc::clone(&self.calls);
         let execute = move |command| match command {
             WorkerCommand::Send { to, packet } => streams.send(to, tally_wire::encode(&packet)),
@@ -261,6 +275,7 @@ impl Node {
             }
             WorkerCommand::Observe(observation) => observer(&observation),
         };
+
         self.drive(machine, receiver, execute).await
     }
 
@@ -272,9 +287,10 @@ impl Node {
         mut specs: mpsc::Receiver<LieSpec>,
     ) -> Result<(), Error> {
         let (sender, receiver) = inbox();
-        self.handle_corrupt_signals(sender.clone(), |lies| {
-            replica::Event::Replica(ReplicaEvent::Corrupt(lies))
+        self.handle_corrupt_signals(sender.clone(), |is_corrupt| {
+            replica::Event::Replica(ReplicaEvent::Corrupt(is_corrupt))
         })?;
+
         let inbox = sender.clone();
         self.tasks.spawn(async move {
             while let Some(spec) = specs.recv().await {
@@ -289,7 +305,9 @@ impl Node {
             |from, packet| replica::Event::Replica(ReplicaEvent::Packet { from, packet }),
             |node| replica::Event::Replica(ReplicaEvent::PeerLost { node }),
         );
-        let (streams, observer) = (self.streams.clone(), self.observer.clone());
+
+        let streams = self.streams.clone();
+        let observer = self.observer.clone();
         let tasks = self.tasks.clone();
         let calls = Arc::clone(&self.calls);
         let execute = move |command| match command {
@@ -311,6 +329,7 @@ impl Node {
             }
             replica::Command::Report(report) => lies.record_report(report),
         };
+
         self.drive(machine, receiver, execute).await
     }
 

@@ -96,12 +96,11 @@ impl<M: MetadataStore> StoredRegistry<M> {
     /// Deletes expired modules, oldest first, until `new` fits.
     async fn make_room(&self, new: &Function) -> Result<(), RegistryError> {
         let functions = self.list().await?;
-        if functions
+        let others = functions
             .iter()
             .filter(|function| function.name != new.name)
-            .count()
-            >= MAX_ENTRIES
-        {
+            .count();
+        if others >= MAX_ENTRIES {
             return Err(RegistryError::Full(format!(
                 "{MAX_ENTRIES} functions are deployed; remove one"
             )));

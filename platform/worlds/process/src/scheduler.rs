@@ -14,10 +14,10 @@ use tokio::sync::{mpsc, oneshot};
 use crate::registry::read_chunk;
 use crate::{RoleContext, World};
 
-/// Requests for chunks of modules that may wait. Members repeat those that are dropped.
+/// How many requests for module chunks may be queued. Members repeat those that are dropped.
 const MAX_CHUNK_REQUESTS: usize = 256;
 
-/// Hints of the scheduler to other roles. If one is lost, the role finds out by itself, later.
+/// Hints from the scheduler to other roles. If one is lost, the role finds out by itself, later.
 pub struct Hints {
     /// For the autoscaler: this many tasks were enqueued on a layer.
     pub enqueued: Box<dyn FnMut(Operation, u64) + Send>,
@@ -41,6 +41,7 @@ pub fn start<W: World>(
 ) {
     let (sender, receiver) = inbox();
     let Hints { mut enqueued, lost } = hints;
+
     let (chunks, requests) = mpsc::channel(MAX_CHUNK_REQUESTS);
     context.tasks.spawn(serve_modules(
         context.clone(),
@@ -49,13 +50,16 @@ pub fn start<W: World>(
         sender.clone(),
     ));
     context.tasks.spawn(forward(events, sender.clone(), lost, chunks));
+
     let calls = Calls::default();
     context
         .tasks
         .spawn(trigger(triggers, calls.clone(), sender.clone()));
+
     let mut machine = Scheduler::new(context.platform.clone(), context.cluster);
     let mut commands = Vec::new();
     machine.start(context.clock.now(), &mut commands);
+
     let runner = context.runner(sender, Event::Port);
     let role_context = context.clone();
     let execute = move |command| match command {
@@ -66,6 +70,7 @@ pub fn start<W: World>(
         Command::Triggered { call, pending } => calls.answer(call, pending),
         Command::Observe(observation) => role_context.observe(&observation),
     };
+
     context.drive(machine, commands, receiver, execute);
 }
 
@@ -79,13 +84,11 @@ async fn forward(
         let event = match event {
             StreamEvent::Packet { from, payload } => match tally_wire::decode(&payload) {
                 Ok(Packet::Module(request)) => {
-                    let _full = chunks.try_send((
-                        from,
-                        ModuleChunk {
-                            bytes: None,
-                            ..request
-                        },
-                    ));
+                    let request = ModuleChunk {
+                        bytes: None,
+                        ..request
+                    };
+                    let _full = chunks.try_send((from, request));
                     continue;
                 }
                 Ok(packet) => Event::Packet { from, packet },

@@ -132,6 +132,7 @@ impl StatusSource for Status {
                     matches!(state, SetState::Starting | SetState::Fenced)
                 }),
             };
+
             PlatformStatus {
                 layers: snapshot.layers().iter().copied().map(layer).collect(),
                 sets: snapshot.current.len() as u32,
@@ -154,12 +155,15 @@ impl StatusSource for Status {
 
 /// Starts to keep the view up to date.
 pub fn start<W: World>(context: &RoleContext<W>, status: &Arc<Status>) {
-    let (watch_context, watch_status) = (context.clone(), Arc::clone(status));
-    let (poll_context, poll_status) = (context.clone(), Arc::clone(status));
+    let watch_context = context.clone();
+    let watch_status = Arc::clone(status);
     context.tasks.spawn(async move {
         let shutdown = watch_context.shutdown.clone();
         tokio::select! { () = watch(&watch_context, &watch_status) => {}, () = shutdown.cancelled() => {} }
     });
+
+    let poll_context = context.clone();
+    let poll_status = Arc::clone(status);
     context.tasks.spawn(async move {
         let shutdown = poll_context.shutdown.clone();
         tokio::select! { () = poll_depths(&poll_context, &poll_status) => {}, () = shutdown.cancelled() => {} }
@@ -177,10 +181,11 @@ async fn watch<W: World>(context: &RoleContext<W>, status: &Status) {
     }
 }
 
-/// Depth is approximate by contract and has no event of its own.
+/// Reads the queue depths on request. They are approximate, and no event announces a change.
 async fn poll_depths<W: World>(context: &RoleContext<W>, status: &Status) {
     loop {
         status.poll_requested.notified().await;
+
         let mut depths = [Depth::default(); Operation::LAYERS.len()];
         for &operation in status.with(|snapshot| snapshot.layers()) {
             if let Ok(depth) = context.ports.queue.depth(QueueName::Layer(operation)).await {
@@ -193,6 +198,7 @@ async fn poll_depths<W: World>(context: &RoleContext<W>, status: &Status) {
             .depth(QueueName::Dead)
             .await
             .map_or(0, |depth| depth.visible);
+
         status.with(|snapshot| {
             snapshot.depths = depths;
             snapshot.dead = dead;

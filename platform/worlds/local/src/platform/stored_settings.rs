@@ -79,6 +79,7 @@ impl MadeWith {
             }
             Err(error) => return Err(system(format!("cannot read {}", file.display()))(error)),
         };
+
         if made == Some(self) {
             return Ok(());
         }

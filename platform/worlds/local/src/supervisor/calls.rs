@@ -81,6 +81,7 @@ impl SupervisorService {
                 "only the control plane stores something and can be started with another clock",
             ));
         }
+
         match fault {
             DiskOrClockFault::Disk(fault) => {
                 if matches!(fault, DiskFault::PowerLoss { .. }) {
@@ -124,6 +125,7 @@ impl Supervisor for SupervisorService {
                 "a fault lasts more than 0 and at most 10 minutes",
             ));
         }
+
         let process = self.pid_of(&request.pod).await?;
         if !request.settings.is_empty() {
             let fault = serde_json::from_str(&request.settings)
@@ -131,6 +133,7 @@ impl Supervisor for SupervisorService {
             self.inject_disk_or_clock(&request, fault, process, Instant::now() + duration)?;
             return Ok(Response::new(InjectReply { process }));
         }
+
         let kind = Kind::from_name(&request.kind).ok_or_else(|| {
             Status::invalid_argument(format!(
                 "`{}` is not a fault; there are kill, pause and corrupt",
@@ -143,6 +146,7 @@ impl Supervisor for SupervisorService {
         if kind == Kind::Corrupt && (!self.corruptible || request.pod == "control-plane") {
             return Err(Status::failed_precondition("it was not started as corruptible"));
         }
+
         self.faults.inject(kind, &request.pod, process, duration);
         if kind == Kind::Corrupt {
             self.until_corrupt(process).await?;

@@ -186,11 +186,13 @@ impl ControlPlane {
             config.disk = fault.and_then(|(fault, until)| DiskFaultSpec::until(fault, until));
             let clock = *lock(&self.shared.clock);
             config.clock = clock.map_or(0, |(millis, until)| if until > started { millis } else { 0 });
+
             if let Some(announcement) = self.run_once(&config, &mut disk, &log).await {
                 // Keep the addresses, so that clients can reconnect.
                 config.grpc = announcement.grpc;
                 config.http = announcement.http.unwrap_or(config.http);
             }
+
             backoff = if started.elapsed() > MIN_STABLE_UPTIME {
                 BACKOFF_MIN
             } else {
@@ -221,11 +223,13 @@ impl ControlPlane {
                 return None;
             }
         };
+
         let id = process.id;
         self.shared.view.send_modify(|view| {
             view.process = Some(id);
             view.starts += 1;
         });
+
         let mut announcement = None;
         loop {
             tokio::select! {
@@ -246,6 +250,7 @@ impl ControlPlane {
                 () = self.shared.shutdown.cancelled() => break,
             }
         }
+
         let ended = self.wait_for_exit(&mut process).await;
         self.shared.view.send_modify(|view| {
             view.process = None;

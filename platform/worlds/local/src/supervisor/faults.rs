@@ -60,14 +60,15 @@ impl Faults {
 
     /// Injects a fault now; it ends after `duration`.
     pub(super) fn inject(&self, kind: Kind, pod: &str, process: u32, duration: Duration) {
-        let (name, with) = match kind {
+        let (name, fault_signal) = match kind {
             Kind::Kill => ("kill", Signal::KILL),
             Kind::Pause => ("pause", Signal::STOP),
             Kind::Corrupt => ("corrupt", Signal::USR1),
         };
-        signal(process, with);
+        signal(process, fault_signal);
         let until = Instant::now() + duration;
         self.mark_active(name, pod, process, until);
+
         let active = Arc::clone(&self.active);
         tokio::spawn(async move {
             tokio::time::sleep_until(until.into()).await;

@@ -143,6 +143,7 @@ impl Processes {
                     pods: table.pods.len(),
                 });
             }
+
             let pod = Pod {
                 name: name.clone(),
                 node: spec.node,
@@ -151,14 +152,12 @@ impl Processes {
                 address: None,
                 process: None,
             };
-            table.pods.insert(
-                name,
-                Entry {
-                    pod: pod.clone(),
-                    ended: String::new(),
-                    deleted: false,
-                },
-            );
+            let entry = Entry {
+                pod: pod.clone(),
+                ended: String::new(),
+                deleted: false,
+            };
+            table.pods.insert(name, entry);
             Ok((pod, true))
         })
     }
@@ -193,6 +192,7 @@ impl Processes {
             pod,
             parent: std::process::id(),
         };
+
         let role = match spec.node {
             NodeId::Worker(_) => "worker",
             NodeId::Replica(..) => "replica",
@@ -209,6 +209,7 @@ impl Processes {
                 name: name.clone(),
                 source,
             })?;
+
         let id = process.id;
         self.change(&name, |entry| entry.pod.process = Some(id));
         if self.table(|table| table.pods.get(&name).is_some_and(|entry| entry.deleted)) {
@@ -223,9 +224,10 @@ impl Cluster for Processes {
     type Error = Error;
 
     async fn create_pod(&self, spec: &PodSpec) -> Result<Pod, Error> {
-        let (pod, new) = self.register(spec)?;
-        if new {
-            let (processes, spec) = (self.clone(), spec.clone());
+        let (pod, is_new) = self.register(spec)?;
+        if is_new {
+            let processes = self.clone();
+            let spec = spec.clone();
             // In a task of its own: this call is dropped if the control plane is killed, and the pod would be starting forever.
             let started = tokio::spawn(async move {
                 let started = processes.start(&spec).await;
