@@ -55,9 +55,11 @@ impl Contention {
         if signal.starting > 0 || is_surge {
             self.last_start = Some(now);
         }
+
         let is_backlogged = signal.is_backlogged(backlog);
         self.has_observed_start |= is_backlogged && signal.starting > 0 && !self.is_effect_unknown(signal);
         let working = self.busy_sets(signal, is_backlogged, interval.is_some());
+
         if self.is_starting(now) {
             let usual = self.baseline.service(Self::MARGIN_STD_DEVS) + self.baseline.overhead();
             let current = service.service(-Self::MARGIN_STD_DEVS) + service.overhead();
@@ -69,6 +71,7 @@ impl Contention {
             }
             return;
         }
+
         self.throughput_window = (0.0, 0.0);
         // Starts of other layers, and the work on a backlog, slow tasks down as well.
         let is_undisturbed = !is_backlogged || self.baseline_if_saturated(now).is_none();
@@ -95,11 +98,10 @@ impl Contention {
         if sets == 0 || !self.baseline.is_measured() {
             return;
         }
+
         let usual = f64::from(sets) * interval.length.as_secs_f64() / self.baseline.service(0.0);
-        let (done, expected) = (
-            self.throughput_window.0 + interval.completions as f64,
-            self.throughput_window.1 + usual,
-        );
+        let done = self.throughput_window.0 + interval.completions as f64;
+        let expected = self.throughput_window.1 + usual;
         self.throughput_window = (done, expected);
         if expected >= Self::MIN_SAMPLES {
             self.throughput_window = (0.0, 0.0);

@@ -33,7 +33,8 @@ impl Demand {
 
     /// Whether this many sets stay within the utilization limit, meet the objective, and drain the backlog in time.
     pub(crate) fn is_met_by(&self, sets: u32) -> bool {
-        let (station, count) = (&self.station, f64::from(sets));
+        let station = &self.station;
+        let count = f64::from(sets);
         let spare = count - station.load();
         if station.load() > MAX_UTILIZATION * count || (sets == 0 && self.backlog > 0.0) {
             return false;
@@ -41,12 +42,13 @@ impl Demand {
         if station.rate == 0.0 && self.backlog <= 0.0 {
             return true;
         }
+
         // Tasks that no number of sets could finish in time do not count.
-        let unavoidable = Station {
+        let idle_station = Station {
             rate: 0.0,
             ..*station
-        }
-        .tail_probability(self.objective, 1);
+        };
+        let unavoidable = idle_station.tail_probability(self.objective, 1);
         let allowed = MAX_LATE_FRACTION.max(unavoidable + MIN_IMPROVEMENT);
         let drains = self.backlog <= 0.0 || self.backlog * station.service <= self.drain * spare;
         drains && station.tail_probability(self.objective, sets) <= allowed

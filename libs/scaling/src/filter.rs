@@ -32,10 +32,12 @@ impl Estimate {
             self.inflate_variance(h, innovation * innovation - predicted_variance);
             predicted_variance = self.predicted_variance(h) + noise;
         }
+
         let ph = self.covariance_times(h);
         let gain = [ph[0] / predicted_variance, ph[1] / predicted_variance];
         self.x[0] += gain[0] * innovation;
         self.x[1] += gain[1] * innovation;
+
         let i_minus_kh = [
             [1.0 - gain[0] * h[0], -gain[0] * h[1]],
             [-gain[1] * h[0], 1.0 - gain[1] * h[1]],
@@ -47,6 +49,7 @@ impl Estimate {
                 *cell = inner(0, 0) + inner(0, 1) + inner(1, 0) + inner(1, 1) + gain[i] * gain[j] * noise;
             }
         }
+
         let cross = f64::midpoint(p[0][1], p[1][0]);
         self.p = [[p[0][0], cross], [cross, p[1][1]]];
         is_outlier
@@ -144,7 +147,8 @@ impl Default for LoadFilter {
 
 fn predict(estimate: &mut Estimate) {
     let damping = LoadFilter::TREND_DAMPING;
-    let ([level, trend], p) = (estimate.x, estimate.p);
+    let [level, trend] = estimate.x;
+    let p = estimate.p;
     estimate.x = [level + trend, damping * trend];
     let cross = damping * (p[0][1] + p[1][1]);
     estimate.p = [

@@ -38,6 +38,7 @@ impl Reserve {
             .take_if(|(_, last_seen)| now.since(*last_seen) >= retention);
         self.last_seen
             .take_if(|last_seen| now.since(*last_seen) >= retention);
+
         if surge_detected {
             if let Some(last_seen) = self.last_seen
                 && self.earlier.is_none_or(|(rate, _)| rate <= self.rate)
@@ -53,7 +54,8 @@ impl Reserve {
             } else {
                 let reports = reports.saturating_add(1);
                 self.rate += (rate - self.rate) / f64::from(reports);
-                (self.reports, self.last_seen) = (Some(reports), Some(now));
+                self.reports = Some(reports);
+                self.last_seen = Some(now);
             }
         }
     }

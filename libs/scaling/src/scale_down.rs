@@ -33,6 +33,7 @@ impl ScaleDown {
         if busy || self.last_busy.is_none() {
             self.last_busy = Some(now);
         }
+
         let highest = self.needed.add(now, needed, window);
         if highest >= wanted {
             return needed.max(wanted);
@@ -43,6 +44,7 @@ impl ScaleDown {
         {
             return wanted;
         }
+
         let idle = self
             .last_busy
             .is_some_and(|last| now.since(last) >= Self::IDLE_TIMEOUT);

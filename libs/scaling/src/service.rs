@@ -126,6 +126,7 @@ impl ServiceFilter {
         if completions.count == 0 {
             return;
         }
+
         let count = completions.count as f64;
         let service = (completions.busy / count).max(Self::FLOOR[0]);
         let overhead = ((completions.unqueued - completions.busy) / count).max(Self::FLOOR[1]);
@@ -139,6 +140,7 @@ impl ServiceFilter {
             self.variation += weight * (square - 1.0 - self.variation);
             self.variation = self.variation.clamp(0.0, 10.0);
         }
+
         self.overhead.update(overhead, completions.count, 1.0);
         self.samples = self.samples.saturating_add(completions.count);
         self.samples_since_outlier = self.samples_since_outlier.saturating_add(completions.count);

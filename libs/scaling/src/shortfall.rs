@@ -38,6 +38,7 @@ impl Shortfall {
             *self = Self::default();
             return;
         }
+
         let next = Trial {
             since: signal.now,
             backlog,
@@ -48,12 +49,14 @@ impl Shortfall {
             self.trial = Some(next);
             return;
         };
+
         let Some(interval) = interval else { return };
         trial.completed = trial.completed.saturating_add(interval.completions);
         trial.reported = trial.reported.saturating_add(interval.length);
         if signal.now.since(trial.since) < Self::TRIAL_DURATION || trial.reported.is_zero() {
             return;
         }
+
         let throughput = trial.completed as f64 / trial.reported.as_secs_f64();
         let backlog_persists = backlog as f64 > Self::MAX_REMAINING_RATIO * trial.backlog as f64;
         self.trial = Some(next);

@@ -69,22 +69,37 @@ impl Station {
     /// Waiting: none with probability 1 - C, else exponential with mean v S / (c - a). Service, by its two moments: a
     /// constant plus an exponential below a variation of 1, a mixture of two exponentials with balanced means above.
     pub fn tail_probability(&self, limit: f64, servers: u32) -> f64 {
-        let left = limit - self.overhead;
+        let time_left = limit - self.overhead;
         let spare = f64::from(servers) - self.load();
-        if left <= 0.0 || spare <= 0.0 {
+        if time_left <= 0.0 || spare <= 0.0 {
             return 1.0;
         }
-        let waits = erlang_c(servers, self.load());
+
+        let wait_probability = erlang_c(servers, self.load());
         let wait_rate = spare / (self.variability() * self.service);
         let variation = self.service_variation;
         if variation <= 1.0 {
             let spread = variation.sqrt();
             let constant = self.service * (1.0 - spread);
-            return sum_tail(left - constant, self.service * spread, waits, wait_rate);
+            return sum_tail(
+                time_left - constant,
+                self.service * spread,
+                wait_probability,
+                wait_rate,
+            );
         }
+
         let skew = ((variation - 1.0) / (variation + 1.0)).sqrt();
         let share = f64::midpoint(1.0, skew);
-        let part = |share: f64| share * sum_tail(left, self.service / (2.0 * share), waits, wait_rate);
+        let part = |share: f64| {
+            share
+                * sum_tail(
+                    time_left,
+                    self.service / (2.0 * share),
+                    wait_probability,
+                    wait_rate,
+                )
+        };
         part(share) + part(1.0 - share)
     }
 }

@@ -35,6 +35,7 @@ impl Surge {
         let last = self.last.replace(now)?;
         let expected = load.rate(0, 0.0).max(1.0) * now.since(last).as_secs_f64();
         self.sum += arrivals as f64 * Self::FACTOR.ln() - (Self::FACTOR - 1.0) * expected;
+
         let is_old = |since: Instant| now.since(since) > interval.saturating_mul(2);
         if self.sum <= 0.0 || self.since.is_some_and(is_old) {
             *self = Self {
@@ -43,6 +44,7 @@ impl Surge {
             };
             return None;
         }
+
         self.count += arrivals as f64;
         // A few tasks at once would otherwise be an enormous rate.
         let elapsed = now.since(*self.since.get_or_insert(last)).max(interval / 4);

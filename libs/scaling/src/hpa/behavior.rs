@@ -127,12 +127,9 @@ impl ScalingRules {
         {
             problems.push("the tolerance must be a number of at least 0".to_owned());
         }
-        problems.extend(
-            self.policies
-                .iter()
-                .enumerate()
-                .flat_map(|(index, policy)| policy.problems(index)),
-        );
+        for (index, policy) in self.policies.iter().enumerate() {
+            problems.extend(policy.problems(index));
+        }
         problems
     }
 }

@@ -69,6 +69,7 @@ impl Cpu {
         let sample = self
             .sample
             .filter(|(_, at)| signal.now.since(*at) <= Self::STALE_AFTER);
+
         let pod = |state, usage| PodSample {
             state,
             usage,
@@ -87,6 +88,7 @@ impl Cpu {
                 superfluous: Vec::new(),
             }),
         };
+
         let description = match usage {
             Some(usage) => format!("cpu {} % at {} %", usage / 10, self.target),
             None => "cpu without a sample".to_owned(),

@@ -45,6 +45,7 @@ impl ExternalObject {
         else {
             return Err("only an autoscaler on one metric of type External can be decided again".into());
         };
+
         let quantity = |text: &Option<String>| text.as_deref().map(milli).transpose();
         let wanted = match (
             quantity(&external.amount.average_value)?,
@@ -54,6 +55,7 @@ impl ExternalObject {
             (None, Some(value)) => TotalTarget::Value(value),
             (None, None) => return Err("the target of the metric has neither averageValue nor value".into()),
         };
+
         Ok(Self {
             metric: external.metric.clone().unwrap_or_default().name,
             wanted,

@@ -43,7 +43,8 @@ impl HpaPolicy {
 
     /// One of the named configurations. `hpa` follows `rules.hpa`; the others ignore it.
     pub fn preset(name: Scaler, rules: Rules) -> Self {
-        let (zero, minute) = (Some(Duration::ZERO), Some(Duration::from_mins(1)));
+        let zero = Some(Duration::ZERO);
+        let minute = Some(Duration::from_mins(1));
         let hpa = match name {
             Scaler::HpaCpu80 => HpaRules {
                 metric: HpaMetric::Cpu,
@@ -64,6 +65,7 @@ impl HpaPolicy {
             },
             _ => rules.hpa,
         };
+
         Self {
             spec: spec(&rules, &hpa),
             state: State::default(),
@@ -149,6 +151,7 @@ fn spec(rules: &Rules, hpa: &HpaRules) -> Spec {
         HpaVersion::V1_33 => Compat::V1_33,
         HpaVersion::V1_37 => Compat::V1_37,
     };
+
     if hpa.up_window.is_some() || hpa.down_window.is_some() {
         let mut behavior = Behavior::defaults(hpa.down_window.unwrap_or(Spec::DOWNSCALE_STABILIZATION));
         behavior.up.window = hpa.up_window.unwrap_or(behavior.up.window);
@@ -202,6 +205,7 @@ impl Policy for HpaPolicy {
         if self.next_sync.is_some_and(|next| signal.now < next) {
             return Decision::new(self.wanted, self.why.clone());
         }
+
         match &self.source {
             Source::Queue { target } => {
                 let metric = Metric::External {

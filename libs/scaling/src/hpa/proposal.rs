@@ -28,6 +28,7 @@ pub fn propose(
         .collect();
     let largest = each.iter().flatten().map(|proposal| proposal.replicas).max();
     let invalid = each.iter().find_map(|proposal| proposal.as_ref().err());
+
     match (largest, invalid) {
         (None, None) => Err(MetricError {
             reason: Reason::InvalidMetricSourceType,

@@ -61,6 +61,7 @@ pub fn with_behavior(
         current,
         compat: spec.compat,
     };
+
     if desired > current {
         let limit = limiter.up_limit(&behavior.up).max(current);
         let (upper, reason) = if spec.max > limit {

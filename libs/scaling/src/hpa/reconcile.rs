@@ -62,6 +62,7 @@ pub fn reconcile(
     state
         .conditions
         .set(ConditionType::AbleToScale, true, Reason::SucceededGetScale);
+
     let current = scale.spec;
     state.history.seed(now, current);
     let has_podless_metric = metrics.iter().any(Metric::supports_scale_from_zero);
@@ -73,6 +74,7 @@ pub fn reconcile(
         proposals: None,
         scales_to_zero: false,
     };
+
     if current == 0 && !can_scale_from_zero(spec, scaled_to_zero, has_podless_metric) {
         state
             .conditions
@@ -89,6 +91,7 @@ pub fn reconcile(
         }
         outcome.proposals = Some(proposals);
     }
+
     outcome.scales_to_zero = current > 0 && outcome.desired == 0 && spec.min == 0 && has_podless_metric;
     Some(outcome)
 }
@@ -119,6 +122,7 @@ fn by_metrics(
         }
     };
     conditions.set(ConditionType::ScalingActive, true, Reason::ValidMetricFound);
+
     let (stable, stabilization_reason, limited) = match &spec.behavior {
         None => {
             let window = spec.downscale_stabilization;
@@ -133,6 +137,7 @@ fn by_metrics(
             (stable, stabilization_reason, limited)
         }
     };
+
     let able = if stable == proposal {
         Reason::ReadyForNewScale
     } else {
@@ -158,6 +163,7 @@ pub fn written(spec: &Spec, state: &mut State, now: Instant, outcome: &Outcome, 
             .set(ConditionType::AbleToScale, false, Reason::FailedUpdateScale);
         return;
     }
+
     state
         .conditions
         .set(ConditionType::AbleToScale, true, Reason::SucceededRescale);
@@ -165,6 +171,7 @@ pub fn written(spec: &Spec, state: &mut State, now: Instant, outcome: &Outcome, 
         record(&mut state.history, behavior, now, outcome);
     }
     state.last_scale = Some(now);
+
     if spec.compat.tracks_scaled_to_zero() {
         let reason = if outcome.scales_to_zero {
             Reason::ScaledToZero

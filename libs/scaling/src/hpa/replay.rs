@@ -89,26 +89,30 @@ fn mismatches(live: &Live, outcome: Option<&Outcome>, state: &State) -> Vec<Mism
             desired.to_string(),
         ));
     }
+
     if let Some(Ok(proposals)) = outcome.and_then(|outcome| outcome.proposals.as_ref()) {
         let each = proposals.each.iter().zip(&live.averages).enumerate();
         compared.extend(each.filter_map(|(index, (proposal, average))| {
-            let (proposal, average) = (proposal.as_ref().ok()?, (*average)?);
+            let proposal = proposal.as_ref().ok()?;
+            let average = (*average)?;
             let field = format!("currentMetrics[{index}]");
             Some((field, format!("{average}m"), format!("{}m", proposal.usage)))
         }));
     }
+
     // `ScaledToZero` is newer than the versions whose status can be compared.
     let types = [
         ConditionType::AbleToScale,
         ConditionType::ScalingActive,
         ConditionType::ScalingLimited,
     ];
-    compared.extend(types.into_iter().map(|condition| {
+    for condition in types {
         let live = live.conditions.get(&condition).cloned();
         let model = state.conditions.get(condition).map(|set| set.to_string());
         let or_unset = |text: Option<String>| text.unwrap_or_else(|| "not set".to_owned());
-        (condition.to_string(), or_unset(live), or_unset(model))
-    }));
+        compared.push((condition.to_string(), or_unset(live), or_unset(model)));
+    }
+
     let differ = compared.into_iter().filter(|(_, live, model)| live != model);
     differ
         .map(|(field, live, model)| Mismatch { field, live, model })

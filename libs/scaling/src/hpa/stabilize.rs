@@ -27,7 +27,8 @@ pub fn both_directions(
     behavior: &Behavior,
     compat: Compat,
 ) -> (i32, Reason) {
-    let (up_window, down_window) = (behavior.up.window, behavior.down.window);
+    let up_window = behavior.up.window;
+    let down_window = behavior.down.window;
     let younger_than = |window: Duration| {
         let entries = history.recommended().iter();
         entries
@@ -36,12 +37,14 @@ pub fn both_directions(
     };
     let up = younger_than(up_window).fold(proposal, i32::min);
     let down = younger_than(down_window).fold(proposal, i32::max);
+
     let grows = proposal >= current;
     let stable = match (compat.uses_both_directions(), grows) {
         (true, _) => current.max(up).min(down),
         (false, true) => up,
         (false, false) => down,
     };
+
     history.recommend(now, proposal, |age| age > up_window && age > down_window);
     let reason = if grows {
         Reason::ScaleUpStabilized

@@ -147,10 +147,12 @@ impl Policy for Clairvoyant {
         let Some(origin) = self.origin else {
             return Decision::new(self.wanted, "the plan has not begun".to_owned());
         };
+
         let backlog = match signal.backlog(self.rules.stale_after) {
             Ok(backlog) => backlog,
             Err(reason) => return Decision::hold(self.wanted, &reason),
         };
+
         let elapsed = signal.now.since(origin);
         let lead = signal
             .start_delay
@@ -161,6 +163,7 @@ impl Policy for Clairvoyant {
         let hold = self.peak_need(elapsed, lead.saturating_mul(2));
         let wanted = self.wanted.min(hold).max(needed);
         self.wanted = self.rules.clamp(u64::from(wanted));
+
         Decision::new(
             self.wanted,
             format!(

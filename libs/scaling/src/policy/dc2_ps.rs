@@ -96,6 +96,7 @@ impl Policy for Dc2Ps {
             Ok(None) => return Decision::new(self.wanted, self.why.clone()),
             Err(reason) => return Decision::hold(self.wanted, &reason),
         }
+
         let needed = self.needed();
         let busy = backlog > 0 || self.rate > 0.0;
         let window = self.rules.scale_down_after;
@@ -103,6 +104,7 @@ impl Policy for Dc2Ps {
             .scale_down
             .next(signal.now, self.wanted, needed, window, busy);
         self.wanted = self.rules.clamp(u64::from(next));
+
         let [background, overhead, service] = self.filter.x;
         self.why = format!(
             "{:.1}/s, u0 {background:.2}, d {:.1} ms, S {:.1} ms: {needed} needed, {} sets",

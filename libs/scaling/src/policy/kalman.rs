@@ -83,6 +83,7 @@ impl Kalman {
         let lead = start.saturating_add(interval.saturating_mul(2));
         let steps = lead.as_secs_f64() / interval.as_secs_f64();
         let steps = (steps.ceil() as u32).min(MAX_STEPS);
+
         let service = self.estimator.service.service(0.0);
         let mut waiting = backlog as f64 - f64::from(signal.ready);
         for step in 0..steps {
@@ -96,6 +97,7 @@ impl Kalman {
             waiting += (rate - f64::from(sets) / service) * interval.as_secs_f64();
             waiting = waiting.max(0.0);
         }
+
         Prediction {
             lead,
             rate: self.estimator.rate(steps, Self::RATE_MARGIN),
@@ -106,21 +108,15 @@ impl Kalman {
     }
 
     fn needed(&self, prediction: &Prediction) -> (u32, bool) {
-        let station = self
-            .estimator
-            .station(prediction.rate.max(prediction.surge), Self::SERVICE_MARGIN);
-        let (station, waiting) = if prediction.other_bottleneck {
+        let rate = prediction.rate.max(prediction.surge);
+        let mut station = self.estimator.station(rate, Self::SERVICE_MARGIN);
+        let mut waiting = prediction.backlog;
+        if prediction.other_bottleneck {
             // No number of sets shortens this wait, so sizing ignores it.
-            (
-                Station {
-                    overhead: 0.0,
-                    ..station
-                },
-                0.0,
-            )
-        } else {
-            (station, prediction.backlog)
-        };
+            station.overhead = 0.0;
+            waiting = 0.0;
+        }
+
         let demand = Demand {
             station,
             objective: self.rules.objective.as_secs_f64(),
@@ -131,6 +127,7 @@ impl Kalman {
                 .max(self.rules.interval.saturating_mul(3))
                 .as_secs_f64(),
         };
+
         let min_sets = demand.min_sets(self.rules.min(), self.rules.max());
         let needed = min_sets.unwrap_or(self.rules.max());
         (needed, min_sets.is_some())
@@ -191,7 +188,8 @@ impl Kalman {
     /// Delays scaling down to `needed`. Sets for the expected rate are removed late and in steps, and those for a
     /// backlog after one lead time. Those that a past surge kept busy stay longest.
     fn stabilize(&mut self, signal: &Signal, prediction: &Prediction, needed: u32, backlog: u64) -> u32 {
-        let (now, busy) = (signal.now, backlog > 0 || signal.arrivals > 0);
+        let now = signal.now;
+        let busy = backlog > 0 || signal.arrivals > 0;
         let steady_state = Prediction {
             surge: 0.0,
             backlog: 0.0,
@@ -201,6 +199,7 @@ impl Kalman {
         let after = self.rules.scale_down_after;
         let window = after.max(prediction.lead.saturating_mul(2));
         self.steady = self.scale_down.next(now, self.steady, steady, window, busy);
+
         let recent = self.recent.add(now, needed, prediction.lead);
         let service = self
             .contention
@@ -213,6 +212,7 @@ impl Kalman {
         } else {
             0
         };
+
         // Both only keep existing sets, and never add one.
         let reserve = reserve.max(working).min(self.wanted);
         self.rules.clamp(u64::from(self.steady.max(recent).max(reserve)))
@@ -241,6 +241,7 @@ impl Policy for Kalman {
             Ok(inputs) => inputs,
             Err(reason) => return Decision::hold(self.wanted, &reason),
         };
+
         self.saturation.observe(backlog, signal.ready, interval.as_ref());
         let load = &self.estimator.load;
         let surge = self
@@ -252,6 +253,7 @@ impl Policy for Kalman {
             .saturating_mul(Self::RESERVE_WINDOW_FACTOR);
         self.reserve
             .observe(signal.now, surge.is_some(), interval.as_ref(), retention);
+
         let prediction = self.prediction(signal, backlog, surge.unwrap_or(0.0));
         let (needed, enough) = self.needed(&prediction);
         self.contention.observe(
@@ -261,6 +263,7 @@ impl Policy for Kalman {
             &self.estimator.service,
             surge.is_some(),
         );
+
         let capped = self.saturation_cap(signal).filter(|cap| *cap < needed);
         let (needed, enough) = capped.map_or((needed, enough), |capped| (capped, true));
         let cap = if prediction.other_bottleneck {
@@ -269,10 +272,12 @@ impl Policy for Kalman {
             self.ramp_up_cap(signal, &prediction)
         };
         let needed = cap.map_or(needed, |cap| needed.min(cap));
+
         self.shortfall.observe(signal, backlog, interval.as_ref());
         let trial = self.shortfall.trial_size().min(self.trial_cap(signal));
         let is_trial = (prediction.other_bottleneck || capped.is_some()) && trial > needed;
         let needed = if is_trial { trial } else { needed };
+
         self.wanted = self.stabilize(signal, &prediction, needed, backlog);
         let why = self.explain(&prediction, backlog, needed, enough);
         let suffix = match (is_trial, capped) {

@@ -89,6 +89,7 @@ impl Kpa {
         let max_sets = (Self::MAX_SCALE_UP_RATE * ready).ceil();
         let min_sets = (ready / Self::MAX_SCALE_DOWN_RATE).floor();
         let sets = |load: f64| (load / target).ceil().min(max_sets).max(min_sets) as u64;
+
         let over_threshold = (panic_average / target).ceil() / ready >= Self::PANIC_THRESHOLD;
         self.panic = match self.panic {
             Some(panic) if over_threshold => Some(Panic { since: now, ..panic }),
@@ -99,12 +100,14 @@ impl Kpa {
             Some(panic) if panic.since + Self::STABLE_WINDOW < now => None,
             unchanged => unchanged,
         };
+
         let mut desired = sets(stable);
         if let Some(panic) = &mut self.panic {
             panic.max_sets = panic.max_sets.max(desired).max(sets(panic_average));
             desired = panic.max_sets;
         }
         self.wanted = self.rules.clamp(desired);
+
         let mode = if self.panic.is_some() { "panic" } else { "stable" };
         self.why = format!(
             "{stable:.1} over 60 s, {panic_average:.1} over 6 s, {mode}: {desired} asked, {} sets",

@@ -95,6 +95,7 @@ impl ProgramPolicy {
             busy: interval.busy.as_secs_f64(),
             queued: interval.waiting.as_secs_f64(),
         });
+
         let request = Request {
             time: signal.now.as_nanos() as f64 / 1e9,
             layer: &self.layer,

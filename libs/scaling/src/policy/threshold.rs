@@ -68,6 +68,7 @@ impl Policy for Threshold {
                 return Decision::hold(self.wanted, &reason);
             }
         };
+
         let threshold = u64::from(self.rules.threshold);
         let credit = self.wanted.max(signal.ready.saturating_add(signal.starting));
         if backlog > threshold.saturating_mul(u64::from(credit)) {
@@ -76,6 +77,7 @@ impl Policy for Threshold {
             let why = format!("depth {backlog} > {threshold} x {credit}: {} sets", self.wanted);
             return Decision::new(self.wanted, why);
         }
+
         let needed = self.rules.clamp(backlog.saturating_mul(2).div_ceil(threshold));
         if needed < self.wanted {
             return self.decide_down(signal.now, backlog, needed);

@@ -37,12 +37,14 @@ impl Policy for ThresholdReport {
             Ok(backlog) => backlog,
             Err(reason) => return Decision::hold(self.wanted, &reason),
         };
+
         let threshold = u64::from(self.rules.threshold);
         // Enqueues come in batches. Of `arrivals` enqueues that ended at `backlog`, the last ones saw more than the
         // threshold: as many as the depth is above it.
         let triggers = signal.arrivals.min(backlog.saturating_sub(threshold));
         let requested = u64::from(self.wanted).saturating_add(triggers);
         self.wanted = self.rules.clamp(requested);
+
         let why = if triggers == 0 {
             format!(
                 "depth {backlog}, {} enqueues, none above {threshold}",

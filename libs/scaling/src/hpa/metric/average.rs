@@ -41,32 +41,31 @@ pub(super) fn propose(
         })
         .collect();
     let ready = samples.len();
-    samples.extend(
-        reading
-            .superfluous
-            .iter()
-            .map(|&usage| Sample { usage, request: None }),
-    );
+    for &usage in &reading.superfluous {
+        samples.push(Sample { usage, request: None });
+    }
     if samples.is_empty() {
         return Err("did not receive metrics for targeted pods (pods might be unready)".to_owned());
     }
-    let first = target.measure(&samples)?;
+
+    let measured = target.measure(&samples)?;
     let count = |state| reading.pods.iter().filter(|pod| pod.group() == state).count();
-    let with_unready = count(PodState::Unready) > 0 && first.ratio > 1.0;
+    let with_unready = count(PodState::Unready) > 0 && measured.ratio > 1.0;
     let replicas = if !with_unready && count(PodState::Missing) == 0 {
-        if calculation.tolerance.within(first.ratio, calculation.compat) {
+        if calculation.tolerance.within(measured.ratio, calculation.compat) {
             current
         } else {
-            scale_by(first.ratio, ready)
+            scale_by(measured.ratio, ready)
         }
     } else {
-        target.fill_in(&mut samples, reading, first.ratio, calculation.compat);
-        conservative_replicas(target, &samples, first.ratio, current, calculation)?
+        target.fill_in(&mut samples, reading, measured.ratio, calculation.compat);
+        conservative_replicas(target, &samples, measured.ratio, current, calculation)?
     };
+
     Ok(Proposal {
         replicas,
-        utilization: first.utilization,
-        usage: first.usage,
+        utilization: measured.utilization,
+        usage: measured.usage,
     })
 }
 
@@ -167,7 +166,9 @@ fn utilization(percent: i32, samples: &[Sample]) -> Result<Measured, String> {
     let known = samples
         .iter()
         .filter_map(|sample| sample.request.map(|request| (sample.usage, request)));
-    let (mut usage, mut requested, mut count) = (0_i128, 0_i128, 0_i128);
+    let mut usage = 0_i128;
+    let mut requested = 0_i128;
+    let mut count = 0_i128;
     for (used, request) in known {
         usage += i128::from(used);
         requested += i128::from(request);
@@ -176,6 +177,7 @@ fn utilization(percent: i32, samples: &[Sample]) -> Result<Measured, String> {
     if requested == 0 {
         return Err("no metrics returned matched known pods".to_owned());
     }
+
     let utilization = narrow(usage * 100 / requested).clamp(i64::from(i32::MIN), i64::from(i32::MAX)) as i32;
     Ok(Measured {
         ratio: f64::from(utilization) / f64::from(percent),
