@@ -62,6 +62,7 @@ impl Comparison {
                 return Err(NotComparable { problems });
             }
         };
+
         let place = |entry: &ComparedTrial<'_>| (entry.seed(), entry.plan().to_owned(), entry.nth);
         let places = |trials: &Vec<ComparedTrial<'_>>| -> Vec<_> { trials.iter().map(place).collect() };
         let equal = entries.iter().all(|trials| places(trials) == places(&entries[0]));
@@ -71,6 +72,7 @@ impl Comparison {
             plans.len() < trials.len()
         });
         let paired = equal && (interleaved || !repeated);
+
         let labels: Vec<&str> = arms.iter().map(|arm| arm.label.as_str()).collect();
         let runs = || arms.iter().flat_map(|arm| &arm.runs);
         let changed = runs().filter_map(|run| Some(format!("{}: {}.", run.id, run.changed.as_ref()?)));
@@ -98,6 +100,7 @@ impl Comparison {
             notes: changed.chain(notes).collect(),
             extra: Extra::default(),
         };
+
         let valid = only_valid(arms, entries);
         for plugin in plugins {
             plugin.complete_comparison(&mut comparison, &valid);
@@ -172,10 +175,12 @@ fn common<'a>(arms: &'a [Arm], subject: &Subject) -> Result<(Matched<'a>, Vec<St
             .map(|entry| (entry.seed(), entry.plan().to_owned()))
             .collect()
     };
+
     let mut shared = all.first().map(plans).unwrap_or_default();
     for entries in all.iter().skip(1) {
         shared = shared.intersection(&plans(entries)).cloned().collect();
     }
+
     if shared.is_empty() {
         let shown = arms.iter().zip(&all).map(|(arm, entries)| {
             let plans: BTreeSet<&str> = entries.iter().map(|entry| short(entry.plan())).collect();
@@ -192,7 +197,9 @@ fn common<'a>(arms: &'a [Arm], subject: &Subject) -> Result<(Matched<'a>, Vec<St
             "no workload fingerprint (`plan`) is common to all arms: {shown}"
         ));
     }
-    let (mut kept, mut notes) = (Vec::new(), Vec::new());
+
+    let mut kept = Vec::new();
+    let mut notes = Vec::new();
     for (arm, entries) in arms.iter().zip(all) {
         let before = entries.len();
         let alike = arm.trial_count() - before;
@@ -203,6 +210,7 @@ fn common<'a>(arms: &'a [Arm], subject: &Subject) -> Result<(Matched<'a>, Vec<St
                 arm.label
             ));
         }
+
         let mut entries: Vec<ComparedTrial<'_>> = entries
             .into_iter()
             .filter(|entry| shared.contains(&(entry.seed(), entry.plan().to_owned())))
@@ -217,6 +225,7 @@ fn common<'a>(arms: &'a [Arm], subject: &Subject) -> Result<(Matched<'a>, Vec<St
         entries.sort_by(|a, b| (a.draw(), a.nth).cmp(&(b.draw(), b.nth)));
         kept.push(entries);
     }
+
     mark_unequal_starts(&mut kept);
     Ok((kept, notes))
 }

@@ -100,6 +100,7 @@ impl FaultRecovery {
     fn of(arm: &Arm, name: &str) -> Option<Self> {
         let is_named = |fault: &&FaultRecord| base_name(&fault.name) == name;
         trials(arm).flat_map(|trial| &trial.faults).find(is_named)?;
+
         let mut valid: Vec<&TrialReport> = arm
             .runs
             .iter()
@@ -114,6 +115,7 @@ impl FaultRecovery {
                 .min()
                 == Some(true)
         });
+
         let times = |metric| {
             estimate(
                 valid
@@ -127,6 +129,7 @@ impl FaultRecovery {
             .flat_map(|trial| &trial.summary.cluster)
             .flat_map(|cluster| &cluster.failovers);
         let has_failover = failovers.any(|failover| base_name(&failover.fault) == name);
+
         Some(Self {
             fault: name.to_owned(),
             system: arm.label.clone(),
@@ -152,7 +155,9 @@ impl FaultRecovery {
 impl RecoveryComparison {
     /// Each arm is a system.
     pub fn of(arms: &[Arm]) -> Self {
-        let (mut names, mut systems, mut notes) = (Vec::new(), Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut systems = Vec::new();
+        let mut notes = Vec::new();
         for arm in arms {
             for name in trials(arm)
                 .flat_map(|trial| &trial.faults)
@@ -162,6 +167,7 @@ impl RecoveryComparison {
                     names.push(name);
                 }
             }
+
             let mut experiments: Vec<_> = arm
                 .runs
                 .iter()
@@ -177,10 +183,9 @@ impl RecoveryComparison {
                 experiments,
                 violations,
             });
-            let (all, invalid) = (
-                trials(arm).count(),
-                trials(arm).filter(|trial| !trial.validity().counts()).count(),
-            );
+
+            let all = trials(arm).count();
+            let invalid = trials(arm).filter(|trial| !trial.validity().counts()).count();
             notes.extend((invalid > 0).then(|| {
                 format!(
                     "{invalid} of {all} trials of {} are invalid, so their timings are left out.",
@@ -203,6 +208,7 @@ impl RecoveryComparison {
                     .then(|| format!("{} ran in virtual time.", arm.label)),
             );
         }
+
         let faults: Vec<_> = names
             .iter()
             .flat_map(|name| arms.iter().filter_map(|arm| FaultRecovery::of(arm, name)))
@@ -210,6 +216,7 @@ impl RecoveryComparison {
         if faults.iter().any(|fault| fault.trials < 6) {
             notes.push("An interval needs six valid trials.".to_owned());
         }
+
         let labels: Vec<&String> = arms.iter().map(|arm| &arm.label).collect();
         Self {
             title: format!("Recovery of {}", unit::list(&labels)),
@@ -231,6 +238,7 @@ impl RecoveryComparison {
             doc.lead(Text::badge(Tone::Bad, "unsafe").then(text));
         }
         doc.lead("Medians over the trials, with 95 % intervals. Recovery depends mostly on each system's timeouts, so this compares configurations, not algorithms.");
+
         let rows = self.systems.iter().flat_map(|system| {
             system.experiments.iter().map(|(title, page)| {
                 row![
@@ -240,6 +248,7 @@ impl RecoveryComparison {
             })
         });
         doc.table(Table::new(["system", "configuration"], rows).layout(Layout::Words));
+
         for (index, systems) in self.faults.chunk_by(|a, b| a.fault == b.fault).enumerate() {
             doc.section(Brief, format!("fault: {}", systems[0].fault), |doc| {
                 let rows = systems.iter().map(|one| {
@@ -261,6 +270,7 @@ impl RecoveryComparison {
                 }
             });
         }
+
         doc.section(Brief, "caveats", |doc| doc.warnings(&self.notes));
         doc.section(Full, "method", |doc| {
             doc.definitions(TIMES);
@@ -301,6 +311,7 @@ fn chart(systems: &[FaultRecovery]) -> Result<Option<Chart>, Error> {
     else {
         return Ok(None);
     };
+
     let x = [8, 4].map(|ticks| Axis::span((longest / 1e9 * 1.05).max(0.001), ticks));
     let mut panels = Vec::new();
     for (index, (name, _)) in TIMES.into_iter().enumerate() {
@@ -328,6 +339,7 @@ fn chart(systems: &[FaultRecovery]) -> Result<Option<Chart>, Error> {
             );
         }
     }
+
     let legend = vec![
         LegendEntry::filled(Style::series(0), "dot", "median"),
         LegendEntry::line(Style::Series(5), "95 % interval"),

@@ -131,6 +131,7 @@ fn correctness(doc: &mut Document, found: &Correctness, recovery: Option<Vec<Tex
             "missing at first, which violates read-your-writes",
         ),
     ];
+
     let counted = || kinds.iter().filter(|(count, _, always, _)| *always || *count > 0);
     let violations: u64 = kinds.iter().map(|kind| kind.0).sum();
     if found.checkers.is_empty() && !read_back && violations == 0 {
@@ -138,6 +139,7 @@ fn correctness(doc: &mut Document, found: &Correctness, recovery: Option<Vec<Tex
         doc.table(table(Vec::from_iter(recovery)));
         return;
     }
+
     let late = (found.late > 0).then_some((found.late, "late"));
     // A response that fails a check is not among those that succeeded.
     let of_successes = counted().filter(|kind| kind.1 != UNMET);
@@ -146,6 +148,7 @@ fn correctness(doc: &mut Document, found: &Correctness, recovery: Option<Vec<Tex
         let line = found.summary(violations, "that succeeded", counts);
         doc.paragraph(line.then(format!("; {} {UNMET}", unit::count(failed))));
     }
+
     let mut rows: Vec<Vec<Text>> = found.checkers.iter().map(checker).chain(recovery).collect();
     if doc.shows(Detail::Full) {
         // Older results have no checkers, so they list the zeros too.
@@ -159,6 +162,7 @@ fn correctness(doc: &mut Document, found: &Correctness, recovery: Option<Vec<Tex
             row![Text::badge(Tone::Good, "allowed"), name, details]
         }));
     }
+
     if doc.shows(Detail::Summary) {
         return doc.table(table(rows));
     }

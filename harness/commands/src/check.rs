@@ -72,6 +72,7 @@ pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {
             return Exit::BadInput;
         }
     }
+
     let mut exit = Exit::Pass;
     let mut reports = Vec::new();
     for wanted in &args.runs {
@@ -92,6 +93,7 @@ pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {
             }
         }
     }
+
     output.document(&json!({ "exit_code": exit.code(), "runs": reports }));
     exit
 }

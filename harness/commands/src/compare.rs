@@ -62,6 +62,7 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
     {
         return exit;
     }
+
     let newest = if args.runs.is_empty() {
         match crate::latest::to_compare(&global.runs_dir) {
             Ok(newest) => newest,
@@ -74,6 +75,7 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
     } else {
         Vec::new()
     };
+
     let wanted = if newest.is_empty() { &args.runs } else { &newest };
     let gathered = match gather(&global.runs_dir, wanted) {
         Ok(gathered) => gathered,
@@ -85,6 +87,7 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
             return Exit::BadInput;
         }
     };
+
     let trials = gathered
         .arms
         .iter()
@@ -96,6 +99,7 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
     if let Err(exit) = check_gates(&args.fail_if, groups.map(|group| &group.name), output) {
         return exit;
     }
+
     let directory = match &args.into {
         Some(place) => std::fs::create_dir_all(place)
             .map(|()| place.clone())
@@ -113,6 +117,7 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
             return Exit::Environment;
         }
     };
+
     if args.recovery {
         let (exit, recovery) = present_recovery(gathered, &directory, output);
         output.document(
@@ -120,6 +125,7 @@ pub(crate) fn run(args: &Compare, global: &Global, output: &Output) -> Exit {
         );
         return exit;
     }
+
     let (exit, comparison) = present(gathered, &directory, &args.fail_if, args.format, output);
     if let Some(comparison) = comparison {
         output.document(&serde_json::json!({

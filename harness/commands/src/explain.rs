@@ -31,6 +31,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
     if args.what.is_empty() {
         return everything(output);
     }
+
     let what = args.what.join(" ");
     let what = what.as_str();
     if ["exit", "exit code", "exit codes", "verdict", "verdicts"].contains(&what) {
@@ -39,6 +40,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
         output.document(&json!({ "what": what, "help": null, "meanings": entries }));
         return Exit::Pass;
     }
+
     let path = Path::new(what);
     let mut meanings = tally_config::meanings(what, &tally_runner::registry().format);
     let called = Exit::ALL.into_iter().filter(|exit| is_called(*exit, what));
@@ -49,6 +51,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
     for meaning in &meanings {
         print(meaning, output);
     }
+
     let is_experiment = path.is_file() || catalog_entry(what).is_some();
     if !is_experiment && meanings.is_empty() {
         output.error(
@@ -59,12 +62,14 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
         );
         return Exit::BadInput;
     }
+
     let help = meanings.first().map(|meaning| meaning.help);
     let entries: Vec<_> = meanings.iter().map(document).collect();
     if !is_experiment {
         output.document(&json!({ "what": what, "help": help, "meanings": entries }));
         return Exit::Pass;
     }
+
     match load(path, &[], output) {
         Ok((_, experiment)) => {
             tally_load::register_secrets(&experiment, Path::new(""));

@@ -55,11 +55,13 @@ fn export(
     let run =
         RunReader::open(&global.runs_dir, &args.run).map_err(|error| (Exit::BadInput, error.to_string()))?;
     let refusal = |why: &str| (Exit::BadInput, format!("{} {why}", run.id()));
+
     let trials = run.trials().map_err(unreadable)?;
     let trial = trials
         .iter()
         .find(|trial| args.trial.is_none_or(|number| trial.number() == number));
     let trial = trial.ok_or_else(|| refusal(&format!("has no such trial; it has {}", trials.len())))?;
+
     let histories = tally_checkers::exports(trial, &tally_runner::registry().history).map_err(unreadable)?;
     let mut chosen = histories
         .iter()
@@ -75,6 +77,7 @@ fn export(
             refusal(&format!("needs {}", flags.join(" or ")))
         });
     };
+
     if history.operations().is_empty() {
         let why = doubt
             .as_ref()
@@ -90,12 +93,14 @@ fn export(
             doubt.cause
         ));
     }
+
     let mut nemesis = Vec::new();
     for fault in trial.faults().map_err(unreadable)?.0 {
         for (verb, effect) in [("start", fault.effective), ("stop", fault.healed)] {
             nemesis.extend(effect.map(|effect| (effect.at as i64, format!("{verb}-{}", fault.kind))));
         }
     }
+
     let mut text = Vec::new();
     jepsen::write(history, &nemesis, doubt.clone(), format, &mut text)
         .map_err(|error| (Exit::Environment, error.to_string()))?;

@@ -26,8 +26,10 @@ struct Scalable<'a> {
 
 impl<'a> Scalable<'a> {
     fn new(source: &str, first: &'a Experiment, service: &Service) -> Option<Self> {
-        let (mut file, mut rates, mut warmup) =
-            (source.parse::<Table>().ok()?, Vec::new(), first.phases.warmup);
+        let mut file = source.parse::<Table>().ok()?;
+        let mut rates = Vec::new();
+        let mut warmup = first.phases.warmup;
+
         let tables = file
             .get_mut("load")?
             .as_array_mut()?
@@ -47,6 +49,7 @@ impl<'a> Scalable<'a> {
                 Some(users) => f64::from(users) / pauses.as_secs_f64().max(1.0),
                 None => load.pattern.peak().micro() as f64 / 1e6,
             });
+
             table.retain(|key, _| !is_amount(key));
             if table.contains_key("steps") {
                 // The service has its full load only once the first iterations reach their last step.
@@ -56,6 +59,7 @@ impl<'a> Scalable<'a> {
             }
         }
         file.retain(|key, _| !matches!(key, "compare" | "trials"));
+
         // Latency covers successful requests only, so a bound on it alone would hold for a service that rejects most.
         let mut metrics = first
             .expectations
@@ -67,6 +71,7 @@ impl<'a> Scalable<'a> {
         {
             expectations.push(table([("that", text(USUAL)), ("when", text("steady"))]));
         }
+
         Some(Self {
             file,
             first,
@@ -131,6 +136,7 @@ pub(crate) fn run(
     output: &Output,
 ) -> Exit {
     let (phases, output) = (first.phases, &output.with_one_clock());
+
     let service = first
         .service()
         .filter(|service| service.loads.iter().all(|spec| spec.model.is_none()));
@@ -143,6 +149,7 @@ pub(crate) fn run(
         );
         return Exit::BadInput;
     };
+
     if phases.measure < SHORTEST {
         output.error(
             "--find-rate cannot tell from less than 2 s whether a backlog builds up",
@@ -150,6 +157,7 @@ pub(crate) fn run(
         );
         return Exit::BadInput;
     }
+
     let overrides: Vec<_> = overrides
         .iter()
         .filter(|(path, _)| !is_replaced(path))
@@ -159,6 +167,7 @@ pub(crate) fn run(
         changes: sets(&overrides),
         ..settings.clone()
     };
+
     let parse = |source: &str| tally_config::parse_with(source, &overrides, &tally_runner::registry().format);
     let at_rate = |rate, is_long, earlier| {
         let source = file.source(rate, is_long, earlier);
@@ -174,6 +183,7 @@ pub(crate) fn run(
         }
         Ok((source, experiment))
     };
+
     let requests = service.loads.iter().zip(&file.rates).map(|(spec, rate)| {
         rate * spec
             .scenario
@@ -185,12 +195,14 @@ pub(crate) fn run(
     let highest = (first.safety.max_rate.micro() as f64 / 1e6 / per_arrival)
         .min(MAX_OPEN_SERVICE as f64 / longest)
         .max(1.0) as u64;
+
     // At a lower rate, a run has too few requests for the percentiles that are expected.
     let is_too_low = |rate: &u64| {
         parse(&file.source(*rate, false, 0))
             .is_err_and(|problems| problems.iter().any(|problem| problem.code == "F0802"))
     };
     let lowest = (1..highest).collect::<Vec<_>>().partition_point(is_too_low) as u64 + 1;
+
     let directory = match tally_history::comparison_directory(&settings.runs_dir, &first.name) {
         Ok(directory) => directory,
         Err(error) => {
@@ -198,6 +210,7 @@ pub(crate) fn run(
             return Exit::Environment;
         }
     };
+
     let search = RateSearch {
         start: (file.total().ceil() as u64).clamp(lowest, highest),
         rates: lowest..=highest,
@@ -215,6 +228,7 @@ pub(crate) fn run(
         let _kept_if_not_empty = std::fs::remove_dir(&directory);
         return exit;
     }
+
     let exit = exit.worse(publish(
         &capacity.headline(),
         "capacity.html",

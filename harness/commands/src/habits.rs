@@ -43,6 +43,7 @@ pub(crate) fn warn_of_placeholders(experiment: &Experiment, output: &Output) {
     let Some(service) = experiment.service() else {
         return;
     };
+
     let read_backs = service
         .checks
         .iter()
@@ -65,6 +66,7 @@ pub(crate) fn warn_of_placeholders(experiment: &Experiment, output: &Output) {
         .flat_map(Request::templates)
         .chain(set.chain(&service.headers).map(|(_, value)| value));
     let templates: Vec<&Template> = templates.collect();
+
     if templates
         .iter()
         .flat_map(|template| template.names())
@@ -72,6 +74,7 @@ pub(crate) fn warn_of_placeholders(experiment: &Experiment, output: &Output) {
     {
         note_headers(service, output);
     }
+
     // Forms and URLs are percent-encoded by now.
     for text in templates.into_iter().map(Template::text).map(url_decode) {
         if let Some(written) = foreign_placeholder(&text) {

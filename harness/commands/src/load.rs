@@ -203,12 +203,14 @@ fn experiment(args: &Load) -> Result<String, Wrong> {
     let (host, path) = split_url(&args.url);
     let wrong = |(problem, help)| (format!("`{}`: {problem}", args.url.escape_debug()), help);
     let url = Url::parse(&host).map_err(wrong)?;
+
     let checks = args.check.iter().enumerate().map(|(place, that)| {
         table([
             ("name", text(&format!("check-{}", place + 1))),
             ("that", text(that)),
         ])
     });
+
     // Latency covers successful requests only, so a bound on it alone would pass a service that fails most.
     let has_own = args
         .expect
@@ -216,6 +218,7 @@ fn experiment(args: &Load) -> Result<String, Wrong> {
         .any(|that| that.contains("success_rate") || that.contains("error_rate"));
     let usual = (!has_own).then(|| USUAL.to_owned());
     let expected = args.expect.iter().cloned().chain(usual);
+
     let mut keys = vec![
         ("version", Value::Integer(1)),
         ("name", text(&args.name)),
@@ -236,6 +239,7 @@ fn experiment(args: &Load) -> Result<String, Wrong> {
             Value::Array(expected.map(|that| table([("that", text(&that))])).collect()),
         ),
     ];
+
     let mut safety = Vec::from_iter(args.max_rate.as_ref().map(|rate| ("max_rate", text(rate))));
     if !args.allow_host.is_empty() {
         let hosts = args.allow_host.iter().map(|host| text(host)).collect();
@@ -252,6 +256,7 @@ fn experiment(args: &Load) -> Result<String, Wrong> {
             ),
         ));
     }
+
     written(keys)
 }
 
@@ -311,10 +316,12 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
         Some(users) => put("users", Value::Integer(i64::from(users))),
         None => put("rate", text(&args.rate)),
     }
+
     if let Some(targets) = &args.targets {
         put("targets", named(targets)?);
         return Ok(Value::Table(load));
     }
+
     let body = args.body.as_deref().map(content).transpose()?;
     let is_call = is_call(args);
     if let (true, Some(method)) = (is_call, &args.method) {
@@ -324,6 +331,7 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
             "leave out `-X`: the method to call stands in the URL".to_owned(),
         ));
     }
+
     let method = match args.method.as_deref() {
         _ if is_call => "GRPC",
         Some(method) => method,
@@ -336,6 +344,7 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
         path
     };
     put("request", text(&format!("{method} {path}")));
+
     let mut headers = headers(&args.headers)?;
     let has_type = headers
         .keys()
@@ -349,6 +358,7 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
     if !headers.is_empty() {
         put("headers", Value::Table(headers));
     }
+
     if let Some(data) = &args.data {
         if !data.exists() && (args.save.is_none() || data.to_string_lossy().contains(['{', '[', '=', '@'])) {
             let shown: String = data.to_string_lossy().chars().take(200).collect();

@@ -17,6 +17,7 @@ pub(super) struct Source {
 pub(super) fn read(wanted: &Path, output: &Output) -> Result<Source, Exit> {
     let name = wanted.display().to_string();
     let entry = wanted.to_str().and_then(catalog_entry);
+
     match (std::fs::metadata(wanted), entry) {
         (Ok(found), entry) if !found.is_dir() => {
             if entry.is_some() {
@@ -24,6 +25,7 @@ pub(super) fn read(wanted: &Path, output: &Output) -> Result<Source, Exit> {
                     "`{name}` is the file in this folder, not the experiment of that name in the catalog"
                 ));
             }
+
             let text =
                 tally_tables::read_text(wanted, tally_config::MAX_FILE_BYTES as u64).map_err(|problem| {
                     output.error(&problem.to_string(), None);

@@ -69,6 +69,7 @@ fn of(kind: &Kind, format: &Format) -> Value {
     let text = |pattern: &str| json!({ "type": "string", "pattern": pattern });
     let of = |kind| of(&kind, format);
     let scalar = json!({ "type": ["string", "number", "boolean"] });
+
     match kind {
         Kind::Text | Kind::Condition => json!({ "type": "string" }),
         Kind::Name => text("^[A-Za-z0-9-]{1,40}$"),

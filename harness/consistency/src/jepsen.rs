@@ -167,6 +167,7 @@ impl<'a> Reader<'a> {
             return Err(format!("the file has more than {MAX_EVENTS} events"));
         }
         self.position += 1;
+
         if let Some(origin) = Origin::from_event(&event) {
             if position > 0 {
                 return Err("the export of a run begins here; check each in a file of its own".to_owned());
@@ -174,6 +175,7 @@ impl<'a> Reader<'a> {
             self.imported.origin = Some(origin?);
             return Ok(());
         }
+
         let now = if self.imported.origin.is_some() {
             let time = event.time.and_then(|time| i64::try_from(time).ok());
             time.ok_or("in the export of a run, every event needs its `time`")?
@@ -185,6 +187,7 @@ impl<'a> Reader<'a> {
             self.imported.nemesis.push((now, event.function));
             return Ok(());
         };
+
         let lacks_key = self.unpair(&mut event)?;
         let is_empty = event.function == "dequeue" && event.error.as_deref() == Some("empty");
         let is_mismatch =
@@ -212,6 +215,7 @@ impl<'a> Reader<'a> {
             Type::Fail => Outcome::Fail,
             Type::Info => Outcome::Unknown,
         };
+
         let open = self.open.remove(&process);
         let mut invocation = open
             .filter(|open| open.event.function == event.function && open.start <= now)

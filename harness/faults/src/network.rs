@@ -121,6 +121,7 @@ impl FaultFamily for Network {
             )
         };
         fault.refuse(unusable, help, diagnostics);
+
         let before = diagnostics.count();
         let keys = Keys::read(fault, diagnostics)?;
         let failure = match fault.kind {
@@ -132,6 +133,7 @@ impl FaultFamily for Network {
             RESET => NetworkFailure::Reset,
             _ => NetworkFailure::HalfOpen,
         };
+
         if fault.kind != SLOW {
             fault.refuse(OF_SLOW, "it belongs to `kind = \"slow\"`: remove it", diagnostics);
         }
@@ -142,6 +144,7 @@ impl FaultFamily for Network {
                 diagnostics,
             );
         }
+
         let direction = match keys.direction {
             "upstream" => Direction::Upstream,
             "downstream" => Direction::Downstream,
@@ -153,6 +156,7 @@ impl FaultFamily for Network {
             from: None,
             links: LinkFilter::NONE,
         };
+
         if let Some(service) = fault.service {
             links::read(&mut network, &keys, service, fault, diagnostics);
         } else if fault.capabilities.contains(&Capability::Connections) {
@@ -250,12 +254,14 @@ impl FaultAction for Network {
                     .map(|(share, what)| format!("{} % {what}", f64::from(share) / 10_000.0)),
             );
         }
+
         match self.0.direction {
             Direction::Both => {}
             Direction::Upstream => parts.push("only upstream".to_owned()),
             Direction::Downstream => parts.push("only downstream".to_owned()),
         }
         parts.extend(self.0.from.as_ref().map(|from| format!("only from {from}")));
+
         let links = &self.0.links;
         let list = |names: &Vec<String>| {
             let names = names.iter().map(|name| {
@@ -280,6 +286,7 @@ impl FaultAction for Network {
                 .filter(|(_, names)| !names.is_empty())
                 .map(|(what, names)| format!("{what} {names}")),
         );
+
         parts.join(", ")
     }
 }

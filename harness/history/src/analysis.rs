@@ -356,6 +356,7 @@ impl Analysis {
         fault: Option<&str>,
     ) -> Option<f64> {
         let spans = &window.spans;
+
         match metric.source() {
             Source::Requests(of, stored) => function
                 .of_quantiles(stored(window))

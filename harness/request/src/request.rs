@@ -119,6 +119,7 @@ impl Request {
         };
         let start = line.len() - path.trim_start().len();
         let path = path.trim();
+
         let Some(method) = Method::new(method) else {
             let end = lead + method.len();
             return Err(ParseError::new(
@@ -131,6 +132,7 @@ impl Request {
         if method.name() == GRPC {
             return Self::parse_call(method, path, start);
         }
+
         let is_captured = || Template::parse(path).is_ok_and(|path| path.starts_with_captured());
         if !path.starts_with('/') && !is_captured() {
             return Err(ParseError::new(
@@ -140,12 +142,14 @@ impl Request {
                 "write `POST /orders`; the host stands in `[target]`",
             ));
         }
+
         let shift = |invalid: ParseError| ParseError {
             start: invalid.start + start,
             end: invalid.end + start,
             ..invalid
         };
         let path = Template::parse(path).map_err(shift)?;
+
         // In a query, a blank is part of a value, and is encoded.
         let is_in_query =
             |blank: &usize| path.text()[..*blank].contains('?') && !path.text().contains(" HTTP/");
@@ -286,6 +290,7 @@ impl Request {
             check_header(name, value)?;
             headers.push((name.clone(), value.bind(scope, Within::Header)?));
         }
+
         let header = |name: &str| {
             let found = headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
             found.map(|(_, value)| {
@@ -295,6 +300,7 @@ impl Request {
             })
         };
         let has = |name: &str| header(name).is_some();
+
         let within = self.body_is(header("Content-Type").as_deref().filter(|kind| !kind.is_empty()));
         let authorities = [authority.to_owned()].into_iter().chain(header("Host")).collect();
         let has_length = has("Content-Length");
@@ -303,6 +309,7 @@ impl Request {
                 .body
                 .as_ref()
                 .is_some_and(|body| body.text().trim_start().starts_with("{{"));
+
         let call = self.call(scope)?;
         let is_call = call.is_some();
         if is_call && (self.binary.is_some() || !self.parts.is_empty()) {
@@ -313,6 +320,7 @@ impl Request {
                 "write the message as JSON",
             ));
         }
+
         let defaults = self.default_headers(scope, authority, within);
         let mut head = String::new();
         for (name, value, wanted) in defaults {
@@ -320,12 +328,14 @@ impl Request {
                 head.push_str(&format!("{name}: {value}\r\n"));
             }
         }
+
         headers.retain(|(name, value)| {
             let is_optional = Self::OPTIONAL_HEADERS
                 .iter()
                 .any(|known| known.eq_ignore_ascii_case(name));
             !is_optional || value.fixed() != Some("")
         });
+
         let commands = self.bind_commands(scope)?;
         let body = self.body.as_ref();
         let body = body.map(|body| body.bind(scope, within)).transpose()?;
@@ -334,6 +344,7 @@ impl Request {
             None => self.path.clone(),
         };
         let message = call.as_ref().map(|call| Message::of(call, body.as_ref()));
+
         let path = path.bind(scope, Within::Url)?;
         let reference = path.after_captured(false);
         if reference.is_none() && self.path.starts_with_captured() {
@@ -345,6 +356,7 @@ impl Request {
                 "write `GET {{ captured }}`",
             ));
         }
+
         Ok(BoundRequest {
             method: if is_call {
                 Method::post()

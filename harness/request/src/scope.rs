@@ -189,6 +189,7 @@ impl Name {
             };
             return generator.map(Self::Generated).map_err(invalid);
         }
+
         let (first, rest) = word.split_once('.').map_or((word, None), |(a, b)| (a, Some(b)));
         match (first, rest) {
             ("id", None) => Ok(Self::Id),
@@ -274,6 +275,7 @@ impl Name {
                         .iter()
                         .position(|name| name.eq_ignore_ascii_case(column))
                 });
+
                 let known: Vec<&str> = scope.columns.iter().map(String::as_str).collect();
                 let help = || match suggest(column, &known, "name a file with `data = \"users.csv\"`") {
                     list if list.starts_with("there is") => {

@@ -124,6 +124,7 @@ fn object(line: &str, number: usize) -> Result<Target, String> {
             error.column()
         )
     })?;
+
     if let Some(key) = object.keys().find(|key| !KEYS.contains(&key.as_str())) {
         return Err(format!(
             "unknown key `{}`; {}",
@@ -131,20 +132,24 @@ fn object(line: &str, number: usize) -> Result<Target, String> {
             suggest(key, &KEYS, "")
         ));
     }
+
     let text = |key: &str, form: &str| match object.get(key) {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(text)) => Ok(Some(text.as_str())),
         Some(_) => Err(format!("`{key}` must be {form}")),
     };
-    let (method, url) = (text("method", "a string")?, text("url", "a string")?);
+    let method = text("method", "a string")?;
+    let url = text("url", "a string")?;
     let target = target(number, method.unwrap_or("GET"), url.unwrap_or_default());
     let mut target = target.ok_or("an object needs a valid `method` and `url`")?;
+
     if let Some(body) = text("body", "a string in base64")?.filter(|body| !body.is_empty()) {
         let bytes = STANDARD
             .decode(body)
             .map_err(|_| "`body` must be a string in base64")?;
         set_body(&mut target.request, bytes);
     }
+
     let wrong = "`header` must map header names to lists of strings";
     let headers = object.get("header").filter(|headers| !headers.is_null());
     let headers = headers

@@ -106,7 +106,9 @@ impl Template {
     /// The first mistake in it.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
         let mut parts = Vec::new();
-        let (mut at, mut placeholders, mut generated) = (0, 0, 0);
+        let mut at = 0;
+        let mut placeholders = 0;
+        let mut generated = 0;
         while let Some(found) = text[at..].find("{{") {
             let open = at + found;
             placeholders += 1;
@@ -119,9 +121,11 @@ impl Template {
                     "split it into several requests",
                 ));
             }
+
             if open > at {
                 parts.push(Part::Literal(text[at..open].to_owned()));
             }
+
             let inner = open + 2;
             let Some(length) = text[inner..].find("}}") else {
                 return Err(ParseError::new(
@@ -137,6 +141,7 @@ impl Template {
                 None => value(inside, inner)?,
             });
             at = inner + length + 2;
+
             if let Some(Part::Value {
                 name: Name::Generated(Generator::Text(_, most) | Generator::Characters(most, _)),
                 ..
@@ -149,6 +154,7 @@ impl Template {
                 return Err(ParseError::new(open, at, message, "give `text` a shorter length"));
             }
         }
+
         if at < text.len() {
             parts.push(Part::Literal(text[at..].to_owned()));
         }
@@ -274,6 +280,7 @@ impl Template {
             Some(Piece::Literal(before)) => before.push_str(text),
             _ => pieces.push(Piece::Literal(text.to_owned())),
         };
+
         for part in &self.parts {
             match part {
                 Part::Literal(text) => {
@@ -308,6 +315,7 @@ impl Template {
                         within,
                         quoted: context.quoted,
                     };
+
                     if matches!(place.value, Bound::Text(_))
                         && place.filters.iter().all(BoundFilter::is_fixed)
                     {

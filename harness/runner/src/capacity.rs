@@ -53,6 +53,7 @@ impl RateSearch<'_> {
             of_iterations: self.requests_per_iteration.is_some(),
             ..Capacity::default()
         };
+
         let exit = loop {
             let (rate, confirms) = match next(&found.runs, self.start, &self.rates) {
                 Next::Done(low, high) => break conclude(&mut found, low, high),
@@ -64,6 +65,7 @@ impl RateSearch<'_> {
                 }
                 Next::Run { rate, confirms } => (rate, confirms),
             };
+
             let run = RateRun {
                 rate,
                 confirms,
@@ -79,6 +81,7 @@ impl RateSearch<'_> {
                 break exit;
             }
         };
+
         (found.verdict, found.exit_code) = (exit.word().to_owned(), exit.code());
         (exit, found)
     }
@@ -100,6 +103,7 @@ impl RateSearch<'_> {
             interrupt,
             &output.without_steps(),
         );
+
         let exit = finished.exit;
         let report = finished
             .report
@@ -107,11 +111,13 @@ impl RateSearch<'_> {
             .ok_or(exit)?;
         let trial = report.trials.first().ok_or(exit)?;
         let window = trial.summary.window("").ok_or(Exit::Bug)?;
+
         if window.service.count > 0 {
             concurrency.unloaded = concurrency.unloaded.min(window.service.mean);
         }
         let requests = (run.rate as f64 * self.requests_per_iteration.unwrap_or(1.0)) as u64;
         let sustained = judge(requests, exit, &report, trial, *concurrency);
+
         run.is_generator_limit = matches!(sustained, Sustained::NotOffered(_));
         (run.held, run.reason) = match sustained {
             Sustained::Yes => (Some(true), String::new()),
@@ -125,6 +131,7 @@ impl RateSearch<'_> {
             .directory
             .and_then(|own| link(self.directory, &own.join("report.html")));
         run.run.clone_from(&report.run_id);
+
         let line = format!(
             "run {} at {}/s: {}",
             found.runs.len() + 1,
@@ -137,6 +144,7 @@ impl RateSearch<'_> {
         } else {
             progress.failed(&format!("{line}: {}", run.reason));
         }
+
         found.url = trial
             .summary
             .breakdown
@@ -145,6 +153,7 @@ impl RateSearch<'_> {
             .collect();
         found.expectations = report.expectations.iter().map(|line| line.text.clone()).collect();
         found.runs.push(run);
+
         // A server that outlives the run may still be working on the requests that timed out.
         if window.counts.timeout > 0
             && experiment

@@ -93,9 +93,11 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<Wha
             record.version
         )
     })?;
+
     let recorded = AverageObject::read(&record.spec, compat)?;
     let alike = agreement(&recorded, &record);
     let mut rows = vec![PodCounts::recorded(&record.sizes).row("recorded", &record, &recorded)];
+
     let same = Settings {
         name: "model, same settings".to_owned(),
         spec: record.spec.clone(),
@@ -113,6 +115,7 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<Wha
             ));
         }
     }
+
     for scaler in &others.policies {
         rows.push(pod_counts::with_policy(*scaler, &recorded, &record)?.row(
             &scaler.to_string(),
@@ -120,6 +123,7 @@ pub fn try_settings(lines: &[WorkloadLine], others: &Alternatives) -> Result<Wha
             &recorded,
         ));
     }
+
     Ok(WhatIf {
         autoscaler: record.name.clone(),
         version: record.version.clone(),

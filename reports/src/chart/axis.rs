@@ -113,7 +113,8 @@ impl Axis {
 
     /// Durations in nanoseconds on a logarithmic scale that holds all of `values` above 0.
     pub(crate) fn durations(values: impl IntoIterator<Item = f64>) -> Self {
-        let (mut low, mut high) = (f64::INFINITY, 0f64);
+        let mut low = f64::INFINITY;
+        let mut high = 0f64;
         for value in values
             .into_iter()
             .filter(|value| *value > 0.0 && value.is_finite())
@@ -124,6 +125,7 @@ impl Axis {
         if high == 0.0 {
             (low, high) = (1e6, 1e9);
         }
+
         let round = |exponent: i32| -> Vec<f64> {
             [1.0, 2.0, 5.0]
                 .into_iter()
@@ -132,6 +134,7 @@ impl Axis {
         };
         let exponents = low.log10().floor() as i32 - 1..=high.log10().ceil() as i32 + 1;
         let all: Vec<f64> = exponents.flat_map(round).collect();
+
         // A little beyond both ends, so that no line runs along the frame.
         let from = all
             .iter()
@@ -143,12 +146,14 @@ impl Axis {
             .copied()
             .find(|place| *place > high * 1.01)
             .unwrap_or(high);
+
         let decades = (to / from).log10();
         // Beyond three decades, only powers of ten get a label.
         let named = |value: f64| {
             let first = value / 10f64.powf(value.log10().floor());
             decades <= 3.2 || !(1.5..=9.5).contains(&first)
         };
+
         Self {
             scale: Scale::Log,
             show: |nanos| unit::nanos(nanos as u64),
@@ -194,6 +199,7 @@ impl Axis {
             (1_000.0, "1,000x"),
             (1e4, "10,000x"),
         ];
+
         let finite = values
             .into_iter()
             .filter(|value| *value > 0.0 && value.is_finite());
@@ -202,6 +208,7 @@ impl Axis {
         let named: Vec<(f64, &str)> = inside
             .filter(|(factor, _)| has_room(*factor, reach, narrow))
             .collect();
+
         let below = named
             .iter()
             .rev()
@@ -219,6 +226,7 @@ impl Axis {
             (place, name)
         };
         let ticks = below.chain([(0.0, "same".to_owned())]).chain(above).map(label);
+
         Self {
             scale: Scale::Log,
             show: unit::digits,

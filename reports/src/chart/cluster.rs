@@ -172,7 +172,8 @@ fn links(faults: &[FaultRecord]) -> BTreeMap<String, Vec<&FaultRecord>> {
 }
 
 pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error> {
-    let (single, faults) = (ClusterSummary::default(), &trial.faults[..]);
+    let single = ClusterSummary::default();
+    let faults = &trial.faults[..];
     let cluster = trial.summary.cluster.as_ref().unwrap_or(&single);
     let mut lanes = Lanes {
         end: time.end,
@@ -180,6 +181,7 @@ pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error
         legend: Vec::new(),
         periods: Vec::new(),
     };
+
     for node in cluster.nodes.iter().take(MAX_LANES) {
         lanes.node(node, cluster, faults);
     }
@@ -190,6 +192,7 @@ pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error
             lanes.fault(&fault.role, fault);
         }
     }
+
     if let Some(found) = &trial.correctness {
         lanes.violations(found);
     }
@@ -199,6 +202,7 @@ pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error
             lanes.fault(link, fault);
         }
     }
+
     for (lane, counts, style) in [
         ("no leader", 0..1, NO_LEADER),
         ("2+ leaders", 2..usize::MAX, SEVERAL_LEADERS),
@@ -211,6 +215,7 @@ pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error
             lanes.period(lane, period, style, "");
         }
     }
+
     for (index, lane) in ["to new leader", "to first write"].into_iter().enumerate() {
         for failover in &cluster.failovers {
             let effect = faults
@@ -229,6 +234,7 @@ pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error
             }
         }
     }
+
     let x = [10, 4].map(|ticks| Axis::time(time.end, ticks));
     let panel = Rows {
         rows: &lanes.rows,
@@ -238,10 +244,12 @@ pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error
     }
     .panel("")?
     .annotated(time.started, lanes.periods);
+
     let mut description = "A lane for each node, with its roles, faults and violations, and one for each link that a fault hit.".to_owned();
     if cluster.nodes.len().max(links.len()) > MAX_LANES {
         description += &format!(" The first {MAX_LANES} of each are shown.");
     }
+
     let rows = cluster.roles.iter().take(ROWS).map(|RolePeriod { seen, .. }| {
         [
             unit::moment(seen.at),

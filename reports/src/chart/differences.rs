@@ -14,6 +14,7 @@ pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
         let all = std::iter::once(found.estimate).chain(interval.into_iter().flatten());
         all.map(|ratio| 1.0 + ratio).collect::<Vec<f64>>()
     };
+
     let differences = metrics
         .iter()
         .flat_map(|metric| metric.differences.iter().flatten());
@@ -21,6 +22,7 @@ pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
     if factors.is_empty() {
         return Ok(None);
     }
+
     let x = [false, true].map(|narrow| Axis::factors(factors.iter().copied(), narrow));
     let panel = |metric: &&MetricResult| {
         Rows {
@@ -31,12 +33,14 @@ pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
         }
         .panel(&metric.name)
     };
+
     let base = comparison.arms.first().map_or("", |arm| arm.label.as_str());
     let legend = vec![
         LegendEntry::filled(Style::series(0), "dot", "estimate"),
         LegendEntry::line(Style::Series(5), "95 % interval, if there are enough trials"),
         LegendEntry::filled(Style::Outside, "area", "within 2 %: not counted as a difference"),
     ];
+
     let rows = metrics.iter().flat_map(|metric| {
         comparison
             .arms
@@ -53,6 +57,7 @@ pub(crate) fn forest(comparison: &Comparison) -> Result<Option<Chart>, Error> {
             })
     });
     let table = Table::new(["metric", "arm", "difference", "trials"], rows);
+
     let description = format!(
         "Each metric as a multiple of its value on {base}. Left of the line is lower, which is better."
     );

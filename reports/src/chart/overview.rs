@@ -30,6 +30,7 @@ pub(crate) fn overview(
     let arms = &all[..all.len().min(ARMS)];
     let end = longest_trial(arms);
     let mut series = vec![load(arms)];
+
     let lines = per_arm(arms, |style, trials| {
         Line::stepped(style, median_over_time(trials, end, ready))
     });
@@ -41,6 +42,7 @@ pub(crate) fn overview(
             show: unit::digits,
         });
     }
+
     let (name, of) = tail(arms);
     let lines = per_arm(arms, |style, trials| {
         Line::straight(style, median_per_second(trials, of))
@@ -51,21 +53,25 @@ pub(crate) fn overview(
         lines,
         show: |nanos| unit::nanos(nanos as u64),
     });
+
     let width = series.iter().map(|one| one.y.label_width()).max().unwrap_or(0);
     for one in &mut series {
         one.y.pad_labels(width);
     }
+
     let mut time = timeline(arms.iter().find(|arm| !arm.trials.is_empty()), end);
     // A fault is injected at the same time in every arm, but each arm recovers at its own.
     for band in &mut time.bands {
         (band.active, band.edges) = (None, Vec::new());
     }
+
     let mut legend: Vec<LegendEntry> = (0..)
         .zip(arms)
         .map(|(index, arm)| LegendEntry::line(Style::series(index), &arm.arm.label))
         .collect();
     legend.extend((!time.bands.is_empty()).then(|| LegendEntry::line(Style::Requested, "fault injected")));
     legend.extend(time.unmeasured());
+
     let heights = [[90, 80], [130, 110], [170, 140]];
     let panels = series.iter().enumerate().map(|(index, one)| {
         let height = if index + 1 == series.len() { 2 } else { index };
@@ -81,6 +87,7 @@ pub(crate) fn overview(
         panels.collect::<Result<_, _>>()?,
         legend,
     );
+
     let step = (end as usize).div_ceil(ROWS).max(1);
     let note = format!("The highest value in each {step} s.");
     Ok(chart

@@ -103,12 +103,14 @@ fn chart(
     let Some(length @ 1..) = series.iter().map(|(_, values)| values.len()).max() else {
         return Ok(None);
     };
+
     let mut description = description.to_owned();
     if series.len() > MAX_SERIES {
         description += &format!(" The {MAX_SERIES} highest of {} are shown.", series.len());
         series.sort_by_cached_key(|(_, values)| std::cmp::Reverse(values.iter().sum::<u64>()));
         series.truncate(MAX_SERIES);
     }
+
     let point = |(second, value): (usize, &u64)| {
         let divisor = if scale == Scale::Bytes { 1_048_576.0 } else { 1.0 };
         (
@@ -116,7 +118,8 @@ fn chart(
             (*value > 0 || scale != Scale::Nanoseconds).then_some(*value as f64 / divisor),
         )
     };
-    let (mut lines, mut legend) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut legend = Vec::new();
     for (index, (name, values)) in series.iter().enumerate() {
         lines.push(Line::straight(
             Style::series(index),
@@ -124,6 +127,7 @@ fn chart(
         ));
         legend.push(LegendEntry::line(Style::series(index), name));
     }
+
     let linear = Axis::counts(values(&lines).fold(0.0, f64::max));
     let (y, show): (_, fn(u64) -> String) = match scale {
         Scale::Count => (linear, unit::count),
@@ -136,6 +140,7 @@ fn chart(
             }
         }),
     };
+
     let each = per_row(length, ROWS / 2);
     let rows = (0..length).step_by(each).map(|from| {
         let highest = series
@@ -152,6 +157,7 @@ fn chart(
             .chain(series.iter().map(|(name, _)| name.as_str())),
         rows,
     );
+
     let panel = time.panel("", [180, 170], &y, &lines, &[])?;
     let note = (each > 1).then(|| format!("Each row has the highest values of {each} seconds."));
     Ok(Some(

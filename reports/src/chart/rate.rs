@@ -26,6 +26,7 @@ pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, E
     if seconds.len() < 2 {
         return Ok(None);
     }
+
     seconds.sort_by_key(|second| second.offered);
     let each = per_row(seconds.len(), DOTS);
     let dot = |group: &[&Second]| {
@@ -38,6 +39,7 @@ pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, E
         )
     };
     let dots: Vec<_> = seconds.chunks(each).map(dot).collect();
+
     let names = ["p50", if supports_p99(seconds) { "p99" } else { "max" }];
     let what = if each == 1 {
         "one second".to_owned()
@@ -57,6 +59,7 @@ pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, E
         vec![panel(&dots, Vec::new(), &[])?],
         legend.collect(),
     );
+
     let rows = dots.iter().map(|(rate, times)| {
         named_row(
             unit::digits(*rate),

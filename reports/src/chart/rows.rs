@@ -71,6 +71,7 @@ impl Rows<'_> {
         let x = self.x[narrow];
         let cut = |row: &Row| truncated(&row.name, NAMES[narrow]);
         let y = Axis::names(self.rows.iter().map(cut));
+
         let mut svg = String::new();
         let edges = {
             let root = SVGBackend::with_string(&mut svg, (size.width, size.height)).into_drawing_area();
@@ -89,6 +90,7 @@ impl Rows<'_> {
                 .label_style(font())
                 .set_all_tick_mark_size(4)
                 .draw()?;
+
             let shaded = self.shaded.and_then(|(from, to)| x.place(from).zip(x.place(to)));
             chart.draw_series(shaded.map(|(from, to)| {
                 Rectangle::new([(from, y.from), (to, y.to)], Style::Outside.color().filled())
@@ -97,9 +99,11 @@ impl Rows<'_> {
             chart.draw_series(
                 upright.map(|at| PathElement::new([(at, y.from), (at, y.to)], stroke(Style::Edge))),
             )?;
+
             for (place, row) in y.places().zip(self.rows) {
                 chart.draw_series(row.bars.iter().filter_map(|(from, to, style)| {
-                    let (from, to) = (x.place(*from)?, x.place(*to)?);
+                    let from = x.place(*from)?;
+                    let to = x.place(*to)?;
                     // A fault fills the whole lane, so that it shows behind other bars.
                     let half = if matches!(style, Style::Band(_)) {
                         0.48
@@ -111,6 +115,7 @@ impl Rows<'_> {
                         style.color().filled(),
                     ))
                 }))?;
+
                 let line = row
                     .interval
                     .and_then(|(low, high)| x.place(low).zip(x.place(high)));
@@ -123,9 +128,11 @@ impl Rows<'_> {
                     Some(Circle::new((x.place(*at)?, place), 4, style.color().filled()))
                 }))?;
             }
+
             root.present()?;
             chart.plotting_area().get_pixel_range().0
         };
+
         Ok(Drawing {
             width: size.width,
             height: size.height,

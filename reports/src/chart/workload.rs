@@ -11,6 +11,7 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
     let Some(last) = summary.sizes.last() else {
         return Ok(None);
     };
+
     let line = |style, which: usize| {
         let sizes = summary.sizes.iter();
         let points = sizes.map(|(at, size)| ((*at as f64 / 1e9).min(time.end), Some(f64::from(size[which]))));
@@ -23,6 +24,7 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
         LegendEntry::line(Style::Series(0), "ready"),
         LegendEntry::line(Style::Series(1), "desired"),
     ];
+
     let demand = summary.demand.iter();
     let demand = demand.map(|(at, pods)| ((*at as f64 / 1e9).min(time.end), Some(*pods)));
     if let Some((_, last)) = summary.demand.last() {
@@ -35,16 +37,19 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
             "needed according to the metric",
         ));
     }
+
     let sizes = summary.sizes.iter().flat_map(|(_, size)| *size).map(f64::from);
     let most = sizes
         .chain(summary.demand.iter().map(|(_, pods)| *pods))
         .fold(1.0, f64::max);
     let y = Axis::counts(most + 0.5);
     let panel = time.panel("", [150, 150], &y, &lines, &[])?;
+
     let each = per_row(summary.sizes.len(), ROWS);
     let rows = summary.sizes.iter().step_by(each);
     let rows = rows.map(|(at, size)| named_row(unit::moment(*at), size.map(|pods| pods.to_string())));
     let table = Table::new(["at", "desired", "current", "ready"], rows);
+
     let description = "Where more pods are desired than ready, some are starting or cannot be scheduled.";
     let chart = Chart::new("Pods", description, vec![panel], time.legend(legend));
     Ok(Some(chart.data(

@@ -167,6 +167,7 @@ fn walk(value: &Value, path: String, leaves: &mut Vec<(String, String)>) {
             format!("{path}.{key}")
         }
     };
+
     match value {
         Value::Object(fields) => {
             if let Some(nanos) = duration(value) {

@@ -17,6 +17,7 @@ impl Comparison {
             .0;
         // The intervals hold jointly, so that more gates do not mean more false alarms.
         let family = gates.len() * arms.len().saturating_sub(1);
+
         for gate in gates {
             let value = |entry: &ComparedTrial<'_>| {
                 let summary = entry.is_valid().then_some(&entry.trial.summary)?;
@@ -25,6 +26,7 @@ impl Comparison {
                     None => summary.decided(gate.function, gate.metric),
                 }
             };
+
             for (arm, own) in arms.iter().zip(&trials).skip(1) {
                 let [base, other] =
                     [&trials[0], own].map(|trials| trials.iter().map(value).collect::<Vec<_>>());
@@ -35,6 +37,7 @@ impl Comparison {
                     self.pairing == Pairing::Paired,
                     family,
                 );
+
                 // A trial that never recovered, or in which nothing succeeded, has no value: leaving it out would flatter the arm.
                 let missing = own
                     .iter()

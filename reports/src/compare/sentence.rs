@@ -41,6 +41,7 @@ pub(super) fn notes(comparison: &Comparison, interleaved: bool) -> Vec<String> {
                 arm.label
             ));
         }
+
         let bad: Vec<String> = arm
             .trials
             .iter()
@@ -60,12 +61,14 @@ pub(super) fn notes(comparison: &Comparison, interleaved: bool) -> Vec<String> {
             ));
         }
     }
+
     notes.extend(certainty(comparison));
     if comparison.pairing == Pairing::Unpaired {
         notes.push("The trials are not paired, so any change in the machine between the arms appears as a difference.".into());
     } else if !interleaved && comparison.environment.iter().all(|fact| fact.name != "target") {
         notes.push("The trials are paired by plan, but the arms were not interleaved, so any change in the machine between them appears as a difference.".into());
     }
+
     if !comparison.environment.is_empty() {
         let names: Vec<String> = comparison
             .environment

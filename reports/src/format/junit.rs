@@ -125,6 +125,7 @@ fn suite<'a>(run: &JunitSuite<'a>) -> Suite<'a> {
                 .collect()
         }
     };
+
     // A lost write, a late generator or a target that did not start belongs to no expectation.
     if !run.passed && cases.iter().all(|case| case.element.is_none()) {
         cases.push(Case {
@@ -133,6 +134,7 @@ fn suite<'a>(run: &JunitSuite<'a>) -> Suite<'a> {
             reason: format!("{}: {}", run.verdict, reason(run.found)),
         });
     }
+
     if let JunitFound::Arm(comparison, arm) = run.found {
         let gates = comparison
             .gates
@@ -144,6 +146,7 @@ fn suite<'a>(run: &JunitSuite<'a>) -> Suite<'a> {
             reason: gate.shown.clone(),
         }));
     }
+
     let count = |element| cases.iter().filter(|case| case.element == Some(element)).count();
     Suite {
         name: run.name,

@@ -90,6 +90,7 @@ impl Figures {
                 .or_default()
                 .push((with(labels, key, value), count));
         };
+
         for (outcome, requests) in outcomes(&group.counts) {
             count(
                 "requests",
@@ -123,6 +124,7 @@ impl Figures {
                 bytes,
             );
         }
+
         let latency = &group.latency;
         for (percentile, nanos) in [
             (50, latency.p50),
@@ -151,6 +153,7 @@ impl Figures {
                 self.add_group(by, &with(trial, by, &group.name), group);
             }
         }
+
         for group in &breakdown.endpoints {
             let (load, step) = group.name.split_once('.').unwrap_or((&group.name, ""));
             let own = [
@@ -160,11 +163,10 @@ impl Figures {
             ];
             self.add_group("endpoint", &[&trial[..], &own].concat(), group);
         }
+
         for program in &summary.programs {
-            let (labels, peak) = (
-                with(trial, "program", &program.name),
-                program.rss.iter().copied().max().unwrap_or(0),
-            );
+            let labels = with(trial, "program", &program.name);
+            let peak = program.rss.iter().copied().max().unwrap_or(0);
             self.gauge(
                 "program_peak_rss_bytes",
                 "Peak resident memory.",
@@ -178,6 +180,7 @@ impl Figures {
                 program.cpu_time as f64 / 1e9,
             );
         }
+
         for failover in summary.cluster.iter().flat_map(|cluster| &cluster.failovers) {
             for (until, nanos) in [
                 ("new_leader", failover.time_to_new_leader),
@@ -201,6 +204,7 @@ impl Figures {
             let all = own.iter().chain(more);
             all.map(|(name, value)| label(name, value)).collect::<Labels>()
         };
+
         self.runs.push(of_run(&[
             ("experiment", &report.name),
             ("target", &report.target),
@@ -209,6 +213,7 @@ impl Figures {
             ("plan", &report.plan),
         ]));
         self.exit_codes.push((of_run(&[]), i64::from(report.exit_code)));
+
         for line in &report.expectations {
             let window = if line.when.is_empty() {
                 "always"
@@ -219,6 +224,7 @@ impl Figures {
             let labels = of_run(&[("expectation", &line.text), ("window", window)]);
             self.held.push((labels, held));
         }
+
         for trial in &report.trials {
             let number = trial.number.to_string();
             let of_trial = |name, value| of_run(&[("trial", &number), (name, value)]);
@@ -239,6 +245,7 @@ impl Figures {
                 }
             }
         }
+
         for (number, times) in &run.times {
             let labels = of_run(&[("trial", &number.to_string())]);
             for (all, one) in self.times.iter_mut().zip(times) {
@@ -254,17 +261,20 @@ impl Collector for Figures {
         for labels in &self.runs {
             family.encode_info(labels)?;
         }
+
         let help = "Exit code of the run: 0 is a pass.";
         let mut family = encoder.encode_descriptor("tally_exit_code", help, None, MetricType::Gauge)?;
         for (labels, code) in &self.exit_codes {
             family.encode_family(labels)?.encode_gauge(code)?;
         }
+
         let help = "Whether an expectation held; NaN if it could not be evaluated.";
         let mut family =
             encoder.encode_descriptor("tally_expectation_held", help, None, MetricType::Gauge)?;
         for (labels, held) in &self.held {
             family.encode_family(labels)?.encode_gauge(held)?;
         }
+
         let counters = [
             (
                 "tally_requests",
@@ -283,6 +293,7 @@ impl Collector for Figures {
                 family.encode_family(labels)?.encode_gauge(value)?;
             }
         }
+
         let optional = self
             .counters
             .iter()
@@ -295,6 +306,7 @@ impl Collector for Figures {
                     .encode_counter::<NoLabelSet, _, f64>(count, None)?;
             }
         }
+
         let histograms = [
             (
                 "tally_latency",

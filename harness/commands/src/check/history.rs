@@ -89,6 +89,7 @@ impl HistoryFlags {
                 self.failed_cas_is_mismatch,
             ),
         ];
+
         let name = self.model.as_deref().unwrap_or_default();
         if let Some((flag, models, _)) = flags
             .iter()
@@ -99,6 +100,7 @@ impl HistoryFlags {
                 models.join("` or `")
             ));
         }
+
         if name == "bank"
             && self
                 .initial
@@ -107,6 +109,7 @@ impl HistoryFlags {
         {
             return Err("--initial is the total of a bank, and must be an integer".to_owned());
         }
+
         Ok(AnyModel::named(name))
     }
 
@@ -139,15 +142,18 @@ pub(super) fn run(
     {
         return exit;
     }
+
     let conventions = Conventions {
         initial: Value::from(flags.initial.as_deref().filter(|value| *value != "nil")),
         nil_is_unknown: flags.nil_is_unknown,
         failed_cas_is_mismatch: flags.failed_cas_is_mismatch,
     };
-    let (mut exit, mut histories) = (Exit::Pass, Vec::new());
+    let mut exit = Exit::Pass;
+    let mut histories = Vec::new();
     let style = tally_runner::registry()
         .report_options()
         .color(output.is_colored());
+
     for file in files {
         let text = tally_tables::read_text(Path::new(file), MAX_FILE)
             .map_err(|error| error.of(Some(file)).to_string());
@@ -160,6 +166,7 @@ pub(super) fn run(
                 if doubt.is_some_and(|doubt| doubt.is_misread) {
                     imported.history.truncate(i64::MIN);
                 }
+
                 let checked = check(file, &imported, options, output);
                 exit = exit.worse(match checked.result.validity {
                     Validity::Valid => Exit::Pass,
@@ -178,6 +185,7 @@ pub(super) fn run(
             }
         }
     }
+
     if let Some(path) = flags.html.as_ref().filter(|_| !histories.is_empty()) {
         let page = tally_reports::to_html(&histories[0].result.checker, |doc| {
             for history in &histories {
@@ -192,6 +200,7 @@ pub(super) fn run(
             exit = exit.worse(Exit::Environment);
         }
     }
+
     output.document(&json!({ "exit_code": exit.code(), "histories": histories }));
     exit
 }
@@ -205,7 +214,9 @@ fn check(file: &str, imported: &Imported, options: &Options, output: &Output) ->
     } = imported;
     let doubt = origin.as_ref().and_then(|origin| origin.doubt.clone());
     let doubt = doubt.map(|doubt| Doubt::new(doubt.cause, doubt.remedy));
-    let (start, progress) = (Instant::now(), RefCell::new((0, None)));
+
+    let start = Instant::now();
+    let progress = RefCell::new((0, None));
     let found = check_history(history, options, &|| {
         let ((shown, display), seconds) = (&mut *progress.borrow_mut(), start.elapsed().as_secs());
         if std::mem::replace(shown, seconds) < seconds {
@@ -216,6 +227,7 @@ fn check(file: &str, imported: &Imported, options: &Options, output: &Output) ->
             display.get_or_insert_with(|| output.progress()).tick(&status);
         }
     });
+
     let time = |position: u64| imported.time(position);
     let violations = found.violations.iter().map(|violation| {
         let mut example = model_example(history, violation);
@@ -229,14 +241,17 @@ fn check(file: &str, imported: &Imported, options: &Options, output: &Output) ->
             evidence: example.evidence,
         }
     });
+
     // One of each kind comes first.
-    let (mut violations, mut seen) = (violations.collect::<Vec<_>>(), BTreeMap::new());
+    let mut violations = violations.collect::<Vec<_>>();
+    let mut seen = BTreeMap::new();
     violations.sort_by_cached_key(|violation| {
         *seen
             .entry(violation.kind.clone())
             .and_modify(|count| *count += 1)
             .or_insert(0)
     });
+
     let faults = nemesis.iter().map(|(position, name)| {
         let at = time(*position as u64);
         let effect = Some(Effect {
@@ -249,6 +264,7 @@ fn check(file: &str, imported: &Imported, options: &Options, output: &Output) ->
             ..FaultRecord::planned(name, name, "", at, 0)
         }
     });
+
     CheckedHistory {
         file: file.to_owned(),
         result: model_result(&history.model().to_string(), &found, doubt),

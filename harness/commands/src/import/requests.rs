@@ -148,10 +148,12 @@ fn read(file: &Path) -> Result<Option<Source>, TableError> {
     } else {
         Box::new(File::open(file).map_err(unreadable)?)
     };
+
     let mut bytes = Vec::new();
     let start = source.by_ref().take(START).read_to_end(&mut bytes);
     start.map_err(unreadable)?;
     let start = tally_tables::beginning(&bytes);
+
     if let Some((format, help)) = unsupported_format(&start) {
         let message = format!("this is {format}; `tally import` reads HAR files, curl commands and traces");
         return Err(TableError::new(message, help));
@@ -162,6 +164,7 @@ fn read(file: &Path) -> Result<Option<Source>, TableError> {
     {
         return Err(TableError::new("is empty", "save or copy the requests again"));
     }
+
     let is_har = is_meant_as_har(file, &start);
     if !is_har && !is_curl(&start) {
         if !is_piped {
@@ -172,6 +175,7 @@ fn read(file: &Path) -> Result<Option<Source>, TableError> {
             "copy a request from the browser as cURL, or save all as HAR; a trace is read from a file",
         ));
     }
+
     let limit = if is_har { MAX_HAR_BYTES } else { MAX_CURL_BYTES };
     if !is_piped && std::fs::metadata(file).map_err(unreadable)?.len() > limit {
         let help = "export it without the content of responses, or export fewer requests";
@@ -308,6 +312,7 @@ fn print(args: &Import, made: &Converted, output: &Output) -> Exit {
     if exit != Exit::Pass {
         return exit;
     }
+
     let reasons = made.imported.left_out.iter();
     let reasons: Vec<String> = reasons
         .map(|(reason, count)| format!("{count} {reason}"))
@@ -315,12 +320,14 @@ fn print(args: &Import, made: &Converted, output: &Output) -> Exit {
     if !reasons.is_empty() {
         output.note(&format!("left out: {}", reasons.join(", ")));
     }
+
     if made.static_files > 0 && !args.no_static {
         output.note(&format!(
             "{} request(s) are for static files; --no-static leaves them out",
             made.static_files
         ));
     }
+
     if !made.others.is_empty() {
         let mut others: Vec<_> = made.others.iter().collect();
         others.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
@@ -329,12 +336,14 @@ fn print(args: &Import, made: &Converted, output: &Output) -> Exit {
             "not taken over, for another server: {others}; --host chooses"
         ));
     }
+
     if !made.stale_tokens.is_empty() {
         let names = listed(made.stale_tokens.iter().map(|name| format!("`{name}`")));
         output.note(&format!(
             "sent as recorded, because no recorded response has the value: {names}; record from the first page on, with the content of responses"
         ));
     }
+
     for secret in &made.imported.secrets {
         output.note(&format!("to be set: {}, for {}", secret.variable, secret.place));
     }

@@ -22,6 +22,7 @@ pub(super) fn experiment(
     is_session: bool,
 ) -> Result<String, Wrong> {
     let common = common_headers(requests)?;
+
     let one = |recorded: &&Recorded| {
         let request = &recorded.request;
         let mut table = Table::from_iter([("request".to_owned(), text(&request.line()))]);
@@ -38,6 +39,7 @@ pub(super) fn experiment(
         }
         table
     };
+
     let pairs = [
         ("name", "requests"),
         ("pattern", "constant"),
@@ -47,6 +49,7 @@ pub(super) fn experiment(
         .map(|(key, value)| (key.to_owned(), text(value)))
         .into_iter()
         .collect();
+
     let mut phases = table([("measure", text(&args.length)), ("drain", text("10s"))]);
     let mut checks = Vec::new();
     match requests {
@@ -76,6 +79,7 @@ pub(super) fn experiment(
             load.insert("requests".to_owned(), Value::Array(all.collect()));
         }
     }
+
     let origin = requests.first().map_or("", |one| one.origin.as_str());
     let whole = file([
         ("version", Value::Integer(1)),
@@ -86,6 +90,7 @@ pub(super) fn experiment(
         ("check", Value::Array(checks)),
         ("expect", Value::Array(vec![table([("that", text(USUAL))])])),
     ])?;
+
     if whole.len() > MAX_FILE_BYTES {
         return Err(too_large());
     }

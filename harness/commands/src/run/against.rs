@@ -128,6 +128,7 @@ pub(super) fn plan(
 ) -> Result<ComparisonPlan, Exit> {
     let (mut source, mut own) = load(file, overrides, output)?;
     crate::compare::check_gates(&args.fail_if, &own.load_names(), output)?;
+
     let of_file = own.compare.as_ref().map(|compare| compare.arms.as_slice());
     let list = of_file.filter(|_| args.against.is_empty());
     let is_complete = list.is_some_and(|arms| arms.len() > 1);
@@ -148,6 +149,7 @@ pub(super) fn plan(
         }
         Exit::BadInput
     })?;
+
     let load = if is_live { load_live } else { load };
     if is_live {
         let alone = own;
@@ -159,6 +161,7 @@ pub(super) fn plan(
             ));
         }
     }
+
     let mut experiments = Vec::new();
     for arm in &arms {
         let mut pairs = Vec::new();
@@ -178,6 +181,7 @@ pub(super) fn plan(
         }
         experiments.push(pairs);
     }
+
     if let [only] = &arms[..] {
         let problem = format!("`{}` is the only arm, so there is nothing to compare", only.label);
         output.error(
@@ -187,6 +191,7 @@ pub(super) fn plan(
         return Err(Exit::BadInput);
     }
     must_be_fair(&arms, &experiments, output)?;
+
     let mut starts = Vec::new();
     for (arm, pairs) in arms.iter().zip(&experiments).filter(|_| !args.dry_run) {
         let pods = crate::workload::check(&pairs[0], args.in_cluster, output)
@@ -203,6 +208,7 @@ pub(super) fn plan(
         );
         return Err(Exit::BadInput);
     }
+
     Ok(ComparisonPlan {
         source,
         arms,

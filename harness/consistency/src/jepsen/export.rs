@@ -40,6 +40,7 @@ pub fn write(
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let ops = &history.operations;
+
     let mut moments: Vec<_> = nemesis
         .iter()
         .enumerate()
@@ -55,6 +56,7 @@ pub fn write(
     }
     moments.push((0, Moment::Origin));
     moments.sort_unstable_by_key(|(time, moment)| (*moment != Moment::Origin, *time, *moment));
+
     let model = history.model;
     let origin = serde_json::to_value(Origin { model, doubt })?;
     let writer = Writer {
@@ -68,6 +70,7 @@ pub fn write(
     } else {
         ("", "\n", "")
     };
+
     write!(out, "{open}")?;
     for (index, (time, moment)) in moments.into_iter().enumerate() {
         let mut fields = vec![("index", index.to_string()), ("time", time.to_string())];

@@ -132,12 +132,14 @@ impl Model for Append {
             .filter(|op| op.outcome != Outcome::Unknown);
         let mut ops: Vec<_> = ops.collect();
         ops.sort_by_key(|op| op.start);
+
         // For each key: the start of its last read, and the latest ends of its commits and of all its transactions.
         let (mut read, mut ends) = (FxHashMap::default(), FxHashMap::<Symbol, (i64, i64)>::default());
         let key_of = |step: &MicroOp| {
             let (MicroOp::Append(key, _) | MicroOp::Read(key, _)) = *step;
             key
         };
+
         let mut races = 0;
         for op in &ops {
             let mut earlier = op.micro_ops().iter().filter_map(|step| ends.get(&key_of(step)));
@@ -152,6 +154,7 @@ impl Model for Append {
                 }
             }
         }
+
         for op in ops.iter().filter(|op| op.is_ok()) {
             let appends = op
                 .micro_ops()
@@ -161,6 +164,7 @@ impl Model for Append {
                 .retained
                 .extend(appends.filter_map(|step| Some((op.end, *read.get(&key_of(step))?))));
         }
+
         // Transactions of one step cannot interleave.
         let has_steps = history.operations.iter().any(|op| op.micro_ops().len() > 1);
         if has_steps {

@@ -246,6 +246,7 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
             .map(|at| (*at, &history.operations[*at]))
             .filter(|(_, op)| op.outcome != Outcome::Fail)
     };
+
     let reads = || all().filter(|(_, op)| op.is_ok() && !op.is_write());
     let openings = || all().map(|(_, op)| op).filter(|op| op.function() == WRITE.name);
     let opened: Vec<i64> = openings().map(|op| op.numbers()[0]).collect();
@@ -255,9 +256,12 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
         openings().all(Operation::is_ok).then(|| sum(&opened))
     };
     let Some(total) = total else { return false };
-    let (ledger, untouched) = (final_ledger(history, indices), BTreeSet::from_iter(&opened));
+
+    let ledger = final_ledger(history, indices);
+    let untouched = BTreeSet::from_iter(&opened);
     for (read, op) in reads() {
-        let (balances, found) = (op.numbers(), sum(op.numbers()));
+        let balances = op.numbers();
+        let found = sum(op.numbers());
         // A replica that lags may not have all accounts yet, but then it has no transfer either.
         if !op.is_final
             && balances.len() < opened.len()
@@ -265,6 +269,7 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
         {
             continue;
         }
+
         let names = || (history.name(read), history.subject(read));
         if found != total {
             report.add(Anomaly::WrongTotal, || {
@@ -293,6 +298,7 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
             });
         }
     }
+
     let first = all()
         .filter(|(_, op)| is_transfer(op))
         .map(|(_, op)| op.end)

@@ -160,28 +160,29 @@ impl Counter {
         let (adds, mut reads): (Vec<_>, Vec<_>) = effective.partition(|at| ops[*at].is_write());
         reads.retain(|read| ops[*read].is_ok());
         reads.sort_by_key(|read| ops[*read].end);
+
         let step = adds.iter().map(|add| amount(&ops[*add]).abs()).fold(1, i128::max);
-        let (begun, acknowledged) = (
-            Sums::new(ops, adds.clone(), |op| op.start),
-            Sums::new(ops, adds, |op| op.end),
-        );
+        let begun = Sums::new(ops, adds.clone(), |op| op.start);
+        let acknowledged = Sums::new(ops, adds, |op| op.end);
         let only_grows = begun.before(i64::MAX).decrements == 0;
+
         // For each prefix of `reads`: the highest possible value among them, and its read.
         let mut highest = vec![(0, None)];
         // One lost add spoils all later reads, so each anomaly is reported for the read that is off by the most.
         let mut worst = BTreeMap::new();
+
         for (at, &read) in reads.iter().enumerate() {
-            let (op, value) = (&ops[read], amount(&ops[read]));
-            let (possible, certain) = (
-                begun.before(op.end.saturating_add(1)),
-                acknowledged.before(op.start),
-            );
+            let op = &ops[read];
+            let value = amount(&ops[read]);
+            let possible = begun.before(op.end.saturating_add(1));
+            let certain = acknowledged.before(op.start);
             let is_possible = (possible.decrements..=possible.increments).contains(&value);
             highest.push(if is_possible && value > highest[at].0 {
                 (value, Some(read))
             } else {
                 highest[at]
             });
+
             let seen = highest[reads[..at].partition_point(|other| ops[*other].end < op.start)];
             let low = (certain.increments + possible.decrements, certain.last);
             let low = if op.is_final && only_grows && seen.0 > low.0 {
@@ -190,6 +191,7 @@ impl Counter {
                 low
             };
             let high = (possible.increments + certain.decrements, certain.last);
+
             let behind = if op.is_final {
                 Anomaly::Lost
             } else {
@@ -205,12 +207,14 @@ impl Counter {
                 _ if value > high.0 => (behind, high),
                 _ => continue,
             };
+
             let found = (value.abs_diff(bound), read, bound, witness);
             let known = worst.entry(anomaly).or_insert(found);
             if found.0 > known.0 {
                 *known = found;
             }
         }
+
         for (anomaly, (distance, read, bound, witness)) in worst {
             report.add(anomaly, || explain(history, read, bound, witness));
             if matches!(anomaly, Anomaly::Lost | Anomaly::Duplicated) {
@@ -219,6 +223,7 @@ impl Counter {
                 *report.counts.entry(anomaly).or_default() += u64::from(further);
             }
         }
+
         if let Sum {
             time,
             last: Some(add),

@@ -162,6 +162,7 @@ impl Element {
                 .copied()
                 .filter(|add| ops[*add].outcome != Outcome::Fail)
         };
+
         let first_seen = self
             .seen
             .iter()
@@ -172,6 +173,7 @@ impl Element {
                 history.unexpected(read, value, self.adds.first().copied())
             });
         }
+
         let added = adds().count();
         if let Some(copies) = self
             .seen
@@ -185,10 +187,12 @@ impl Element {
                 (sentence, [read].into_iter().chain(adds()).collect())
             });
         }
+
         let witnesses = adds().filter(|add| ops[*add].is_ok()).chain(first_seen);
         let Some(witness) = witnesses.min_by_key(|index| ops[*index].end) else {
             return;
         };
+
         let is_missing = |at: &usize| self.seen.binary_search(&(*at as u32)).is_err();
         let explain = |read: usize, witness: usize, when: &str| {
             let (name, set, before) = (history.name(read), history.subject(read), history.name(witness));
@@ -205,6 +209,7 @@ impl Element {
                 vec![read, witness],
             )
         };
+
         let after =
             |witness: usize| reads.partition_point(|read| ops[*read].start <= ops[witness].end)..reads.len();
         let later = after(witness);
@@ -220,6 +225,7 @@ impl Element {
             }
             return report.add(Anomaly::Lost, || explain(reads[*at], witness, " at the end"));
         }
+
         if finals.iter().all(is_missing) {
             report.cannot_tell(
                 format!(
@@ -230,6 +236,7 @@ impl Element {
                 "the service has to be available after the last add, so that the set can be read",
             );
         }
+
         // Until an add is acknowledged, one quorum may have it and the next may not.
         if read_your_writes
             && let Some(add) = adds()

@@ -55,8 +55,10 @@ pub(super) fn read(
     fault: &FaultTable<'_>,
     diagnostics: &mut Diagnostics,
 ) {
-    let (candidates, before) = (fault.candidates(), diagnostics.count());
+    let candidates = fault.candidates();
+    let before = diagnostics.count();
     let Some(first) = candidates.first() else { return };
+
     let mut nodes = candidates.iter().flat_map(|name| service.nodes_of(name));
     let is_cluster = nodes.any(|node| node.cluster.is_some());
     if is_cluster && !service.kind().has(Feature::PeerLinks) && keys.from != [CLIENTS] {
@@ -69,11 +71,13 @@ pub(super) fn read(
             );
         return;
     }
+
     network.links.outgoing = is_cluster && network.failure != NetworkFailure::Refuse;
     match &nodes_named(&keys.from, "from", service, fault, diagnostics)[..] {
         [one] if one != LOAD && !is_cluster => network.from = Some(one.clone()),
         several => network.links.peers = several.to_vec(),
     }
+
     let ports = service.nodes().flat_map(|node| &node.ports);
     let mut ports: Vec<&str> = ports.map(|port| port.name.as_str()).collect();
     ports.sort_unstable();
@@ -93,6 +97,7 @@ pub(super) fn read(
             .ports
             .push(declared.map_or(&**port, |port| &port.name).to_owned());
     }
+
     if let Some(Sets(sets)) = &keys.sets {
         let others = ["program", "role", "pick", "from", "direction", "topology"];
         fault.refuse(
@@ -130,6 +135,7 @@ pub(super) fn read(
                 .help("raise `count` in [[program]]");
         }
     }
+
     if diagnostics.count() == before && !has_undeclared {
         check_links(network, first, service, fault, diagnostics);
     }
@@ -190,6 +196,7 @@ fn check_links(
                 ),
             )
         };
+
         fault
             .invalid(key, "F0701", message, diagnostics)
             .label("it would have no effect")

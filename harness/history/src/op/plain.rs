@@ -59,6 +59,7 @@ impl RequestRecord {
         else {
             return false;
         };
+
         let Op {
             id: _,
             load: _,
@@ -72,6 +73,7 @@ impl RequestRecord {
         else {
             return false;
         };
+
         checks.is_empty() && samples.is_empty() && function.bytes().all(is_literal)
     }
 

@@ -198,6 +198,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                     } if name.kind(self.values) != CellType::String => self.parsed(node).map(Value::of),
                     _ => None,
                 };
+
                 let value = value.map_or_else(|| self.value(node), Ok)?;
                 Ok((!value.is_true()).then(|| Why {
                     text: format!("{} is {}", message(node), value.shown()),
@@ -236,11 +237,13 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
         let b = self.single(right)?;
         let a = self.typed(left, a, &b);
         let b = self.typed(right, b, &a);
+
         for (node, other) in [(left, &b), (right, &a)] {
             if matches!(node, Node::Body) {
                 self.require_utf8(node, &other.text())?;
             }
         }
+
         let is_missing = matches!(a, Value::Missing) || matches!(b, Value::Missing);
         let holds = match operator {
             Operator::Equal => a.equals(&b)?,
@@ -255,6 +258,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
         if holds {
             return Ok(None);
         }
+
         let (seen, value, operator, wanted) = if is_given(left) && !is_given(right) {
             (right, b, operator.flipped(), a)
         } else {
@@ -271,6 +275,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
             Operator::Contains if value.is_absent() => "and should contain",
             Operator::Contains => "without",
         };
+
         // The count is 0 although the condition expects some.
         let is_none = matches!(seen, Node::Count(_)) && !value.is_true();
         Ok(Some(Why {

@@ -50,17 +50,20 @@ fn stance(node: &Node<Bound>, negated: bool, status: Status, values: Option<&Val
         },
         _ => return Stance::Allows,
     };
+
     let holds = |status: Status| {
         let headers: &Headers<'_> = &|_| None;
         let view = ResponseView::undecodable(status, headers, String::new(), Duration::ZERO);
         (judge(node, &view, values.unwrap_or(&Values::NONE)) == CheckOutcome::Passed) != negated
     };
+
     // `status >= 200` holds for every status, so it singles out none.
     let extremes = match status {
         Status::Http(_) => [200, 399, 400, 599].map(Status::Http),
         Status::Named(..) => ["00000", "ERR", "OK", "XX000"].map(|name| Status::named(name, Meaning::Done)),
         Status::Grpc(_) => [0, 1, 15, 16].map(|code| Status::Grpc(Code::numbered(code))),
     };
+
     if !holds(status) {
         Stance::Excludes
     } else if is_exclusion || extremes.into_iter().all(holds) {

@@ -84,7 +84,9 @@ impl Statement {
 
 /// Each statement, followed by the templates of its parameters.
 pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
-    let (mut statements, mut statement, mut at) = (Vec::new(), Statement::default(), 0);
+    let mut statements = Vec::new();
+    let mut statement = Statement::default();
+    let mut at = 0;
     while let Some(next) = unit(&text[at..]) {
         let rest = &text[at..];
         if rest.starts_with("--") || rest.starts_with("/*") {
@@ -92,6 +94,7 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
             statement.sql.push(' ');
             continue;
         }
+
         let quote = match next {
             "'" | "\"" => Some(next),
             "$" if !statement.is_in_word() => dollar_quote(rest),
@@ -102,7 +105,9 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
             Some(quote) => quoted(rest, quote, has_escapes).ok_or_else(|| unclosed(at, text, quote))?,
             None => (next, is_parameter(next)),
         };
-        let (end, after) = (at + token.len(), &rest[token.len()..]);
+
+        let end = at + token.len();
+        let after = &rest[token.len()..];
         let result = match quote {
             None if token == ";" => {
                 statements.extend(std::mem::take(&mut statement).finish());
@@ -120,6 +125,7 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
         result.map_err(|(message, help)| ParseError::new(at, end, message, help))?;
         at = end;
     }
+
     statements.extend(statement.finish());
     Ok(statements)
 }

@@ -41,8 +41,10 @@ pub(super) fn commands(source: &str) -> Result<Vec<Vec<Word>>, ParseError> {
 /// Applies the escaping rules of `cmd.exe` and splits the text into commands.
 fn passed(source: &str) -> Vec<Vec<Passed>> {
     let mut characters = source.char_indices().filter(|(_, c)| *c != '\r').peekable();
-    let (mut lines, mut line) = (Vec::new(), Vec::new());
+    let mut lines = Vec::new();
+    let mut line = Vec::new();
     let mut quoted = false;
+
     while let Some((at, character)) = characters.next() {
         let before = line.last().map_or(' ', |(_, before): &Passed| *before);
         let next = characters.peek().map_or('\n', |(_, next)| *next);
@@ -54,6 +56,7 @@ fn passed(source: &str) -> Vec<Vec<Passed>> {
                 if source[at + 1 + blank..].starts_with('\n') {
                     while characters.next_if(|(place, _)| *place < at + 1 + blank).is_some() {}
                 }
+
                 let next = characters.peek().map_or('\n', |(_, next)| *next);
                 // In quotes `^` is literal to cmd.exe, but older browsers use it there too, to escape everything but letters and
                 // digits.
@@ -85,6 +88,7 @@ fn passed(source: &str) -> Vec<Vec<Passed>> {
             _ => line.push((at, character)),
         }
     }
+
     lines.push(line);
     lines
 }
@@ -95,12 +99,14 @@ fn words(line: &[Passed], generated: bool) -> Vec<Word> {
     let mut word: Option<Word> = None;
     let mut quoted = false;
     let mut at = 0;
+
     while let Some((place, character)) = line.get(at).copied().filter(|_| words.len() <= MAX_WORDS) {
         at += 1;
         if !quoted && character.is_whitespace() {
             words.extend(word.take().map(|word| Word { end: place, ..word }));
             continue;
         }
+
         let current = word.get_or_insert_with(|| Word {
             text: Text::default(),
             start: place,
@@ -131,6 +137,7 @@ fn words(line: &[Passed], generated: bool) -> Vec<Word> {
             other => current.text.push(other),
         }
     }
+
     let end = line.last().map_or(0, |(place, last)| place + last.len_utf8());
     words.extend(word.map(|word| Word { end, ..word }));
     words

@@ -66,8 +66,10 @@ pub fn curl(source: &str, read: &dyn Fn(&str) -> Result<String, String>) -> Resu
     } else {
         shell::commands(source)?
     };
+
     let mut imported = Imported::default();
-    let (mut secrets, mut budget) = (Secrets::default(), Budget::default());
+    let mut secrets = Secrets::default();
+    let mut budget = Budget::default();
     for words in &commands {
         let program = words.iter().position(|word| !is_prefix(word));
         let Some(program) = program.filter(|at| words[*at].text.plain().is_some_and(is_curl)) else {
@@ -82,6 +84,7 @@ pub fn curl(source: &str, read: &dyn Fn(&str) -> Result<String, String>) -> Resu
         };
         calls.read_all(&words[program + 1..])?;
     }
+
     if imported.requests.is_empty() {
         return Err(ParseError::new(
             0,
@@ -176,6 +179,7 @@ impl Calls<'_> {
                 end: word.end,
             },
         };
+
         let text = value.text.clone();
         match meaning {
             Meaning::Url => call.urls.push(value),

@@ -11,6 +11,7 @@ pub fn unsupported_format(start: &str) -> Option<(&'static str, &'static str)> {
             .lines()
             .any(|line| marks.iter().any(|mark| line.starts_with(mark)))
     };
+
     // A recording or a curl command may carry any of these as a body.
     let is_har = super::is_har(start) && start.contains("\"entries\"");
     Some(if is_har {

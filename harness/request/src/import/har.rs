@@ -249,6 +249,7 @@ fn taken(entry: &Entry<'_>, has_sizes: bool, secrets: &mut Secrets) -> Result<Re
         _ if entry.size() > MAX_REQUEST_BYTES => return Err("larger than 1 MiB"),
         _ => {}
     }
+
     let method = Method::new(&sent.method).ok_or("not over http")?;
     let mut headers = Vec::new();
     for Pair { name, value } in &sent.headers.0 {
@@ -267,6 +268,7 @@ fn taken(entry: &Entry<'_>, has_sizes: bool, secrets: &mut Secrets) -> Result<Re
             put(&mut headers, name, value.trim().into());
         }
     }
+
     let has_type = headers
         .iter()
         .any(|(name, _)| name.eq_ignore_ascii_case("content-type"));
@@ -276,6 +278,7 @@ fn taken(entry: &Entry<'_>, has_sizes: bool, secrets: &mut Secrets) -> Result<Re
     }
     let body = body.map(content).transpose()?.flatten();
     let body = body.map(|body| body.as_str().into());
+
     // Plain text always makes a valid template.
     let recorded = recorded(method, url, headers, body, secrets).map_err(|_| "not readable")?;
     let took = entry.time.integer().unwrap_or(0).max(0);

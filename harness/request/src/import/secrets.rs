@@ -83,6 +83,7 @@ impl Secrets {
             .chars()
             .map(fits)
             .collect();
+
         // Cookies change all the time in a recording; one session is enough for a load, so those of a server share one variable.
         let identity = if name == "COOKIE" {
             self.server.as_str()
@@ -94,6 +95,7 @@ impl Secrets {
             .indices
             .entry((name.clone(), identity.to_owned()))
             .or_insert(next);
+
         if index == next {
             let mut variable = name.clone();
             while self.numbers.contains_key(&variable) {
@@ -108,6 +110,7 @@ impl Secrets {
                 value: String::new(),
             });
         }
+
         value.clone_into(&mut self.known[index].value);
         let mut text = Text::default();
         text.push_variable(&self.known[index].variable);

@@ -218,6 +218,7 @@ impl Shell<'_> {
         {
             return Err(request_too_large(at, at + 1));
         }
+
         self.count += 1;
         match self.characters.peek().map(|(_, next)| *next) {
             Some('\'') if !quoted => {

@@ -48,6 +48,7 @@ pub(super) fn judge(
         .iter()
         .filter(|second| phase.contains(&second.second))
         .collect();
+
     // A rate that was not sent on time was not tested, whatever the expectations say.
     let exit = match exit {
         Exit::Pass if !trial.generator.valid => Exit::Inconclusive,
@@ -57,6 +58,7 @@ pub(super) fn judge(
     if exit == Exit::Pass && backlog.is_none() {
         return Sustained::Yes;
     }
+
     // By Little's law, the requests in flight are the rate times the time that each takes.
     let fills = |nanos: f64, share: f64| {
         concurrency
@@ -65,6 +67,7 @@ pub(super) fn judge(
     };
     let service = trial.summary.window("").map_or(0, |window| window.service.p99) as f64;
     let reason = worst(&report.claims).map_or_else(String::new, |claim| claim.text.clone());
+
     match (exit, backlog) {
         _ if fills(concurrency.unloaded, 0.95) => Sustained::NotOffered(OUT_OF_CONNECTIONS),
         (Exit::Fail, _) => Sustained::No(reason),

@@ -35,6 +35,7 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
             .filter(|run| (run.rate, run.confirms, run.held) == (like.rate, like.confirms, like.held))
             .count()
     };
+
     if let Some(last) = runs
         .last()
         .filter(|last| last.held.is_none() && attempts(last) < ATTEMPTS)
@@ -44,6 +45,7 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
             confirms: last.confirms,
         };
     }
+
     let decided = || runs.iter().filter_map(|run| deciding(runs, run.rate));
     let high = decided()
         .filter(|run| run.held != Some(true))
@@ -55,6 +57,7 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
     let is_wide = |low: u64, high: &RateRun| {
         high.rate > low + 1 && high.rate as f64 > low as f64 * high.held.map_or(1.25, |_| PRECISION)
     };
+
     match (low, high) {
         (None, None) => run(start),
         (Some(low), None) if low.rate < *rates.end() => run(low.rate * 2),

@@ -90,6 +90,7 @@ pub(super) fn run_rest(
             };
         }
     };
+
     let slots = plan.slots();
     let earlier = writer.record().trials.clone();
     let mut exit = earlier.iter().map(exit_of).fold(Exit::Pass, Exit::worse);
@@ -100,6 +101,7 @@ pub(super) fn run_rest(
         {
             continue;
         }
+
         let Some(experiment) = plan.experiment(*slot) else {
             continue;
         };
@@ -112,6 +114,7 @@ pub(super) fn run_rest(
             plan.pairs(),
             experiment.seed
         ));
+
         let settings = of_arm(&plan.arms[slot.arm], settings, writer.arm(slot.arm));
         let mut finished = execute(&plan.source, experiment, &settings, interrupt, output);
         // A comparison is about timings, even if the experiment expects nothing of them.
@@ -120,6 +123,7 @@ pub(super) fn run_rest(
             finished.exit = finished.exit.worse(Exit::Inconclusive);
         }
         exit = exit.worse(finished.exit);
+
         let written = writer.add_trial(ArmTrial {
             arm: slot.arm,
             pair: slot.pair,
@@ -135,6 +139,7 @@ pub(super) fn run_rest(
             exit = exit.worse(Exit::Environment);
             break;
         }
+
         if interrupt.is_set() || (fail_fast && finished.exit != Exit::Pass) {
             break;
         }
@@ -147,6 +152,7 @@ pub(super) fn run_rest(
             break;
         }
     }
+
     let status = match exit {
         Exit::Interrupted | Exit::Terminated => RunStatus::Interrupted,
         _ => RunStatus::Complete,

@@ -29,6 +29,7 @@ pub fn present(
         output.error("there is only one arm to compare", Some(help));
         return (Exit::BadInput, None);
     }
+
     link_runs(&mut gathered.arms, directory);
     let mut comparison = match Comparison::of(&gathered.arms, gathered.interleaved, &registry().reports) {
         Ok(comparison) => comparison,
@@ -41,6 +42,7 @@ pub fn present(
         }
     };
     comparison.apply_gates(gates, &gathered.arms, &registry().reports);
+
     let options = registry().report_options().color(output.is_colored());
     let render = format.and_then(|format| format.comparison);
     match render.map(|render| render(&comparison, &gathered.arms, options)) {
@@ -51,6 +53,7 @@ pub fn present(
             return (Exit::Bug, Some(comparison));
         }
     }
+
     let exit = match write(&comparison, &gathered.arms, directory) {
         Ok(page) => {
             let place = format!("comparison: {}", page.display());
@@ -65,6 +68,7 @@ pub fn present(
             Exit::Environment
         }
     };
+
     let verdicts = comparison.gates.iter().map(|gate| match gate.passed {
         Some(true) => Exit::Pass,
         Some(false) => Exit::Fail,

@@ -71,6 +71,7 @@ impl PodCounts {
             Some(period) => ((0..=record.end).step_by(period as usize).collect(), PERIOD / 2),
             None => (moments(record), 0),
         };
+
         let first = record.syncs[0]
             .pods
             .wanted
@@ -80,9 +81,11 @@ impl PodCounts {
             wanted: first,
             ready: first,
         }]);
+
         // When pods that start will be ready.
         let mut coming: Vec<u64> = Vec::new();
-        let (mut wanted, mut ready) = (first, first);
+        let mut wanted = first;
+        let mut ready = first;
         for at in moments {
             while let Some(up) = coming.first().copied().filter(|up| *up <= at) {
                 coming.remove(0);
@@ -93,6 +96,7 @@ impl PodCounts {
                     ready,
                 });
             }
+
             let measured = counts
                 .0
                 .iter()
@@ -105,6 +109,7 @@ impl PodCounts {
                 unready: 0,
                 starting: coming.len() as u32,
             };
+
             let desired = decide(Instant::from_nanos(at), record.sync_at(at + earlier), pods)?;
             if desired != wanted {
                 wanted = desired;

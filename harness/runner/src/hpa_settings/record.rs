@@ -128,8 +128,13 @@ pub(super) struct Record {
 impl Record {
     /// Reads the lines of a trial.
     pub(super) fn of(lines: &[WorkloadLine]) -> Result<Self, String> {
-        let (mut version, mut rule, mut syncs) = (String::new(), None, Vec::new());
-        let (mut steps, mut pods, mut starts) = (vec![(0, Size::default())], Pods::default(), Vec::new());
+        let mut version = String::new();
+        let mut rule = None;
+        let mut syncs = Vec::new();
+        let mut steps = vec![(0, Size::default())];
+        let mut pods = Pods::default();
+        let mut starts = Vec::new();
+
         for line in lines {
             let at = line.at.max(0).unsigned_abs();
             let mut wanted = steps[steps.len() - 1].1.wanted;
@@ -149,12 +154,14 @@ impl Record {
                 WorkloadFact::Pulled { .. } => {}
                 WorkloadFact::Gone { uid } => drop(pods.0.remove(uid.as_str())),
             }
+
             let now = (at, pods.size(wanted));
             match steps.last_mut().filter(|last| last.0 == at) {
                 Some(last) => *last = now,
                 None => steps.push(now),
             }
         }
+
         let (name, spec) = rule.ok_or("the workload had no HorizontalPodAutoscaler")?;
         let sync = |(at, desired, metrics): (u64, u32, &Value)| {
             let before = |gap: u64| {
@@ -175,6 +182,7 @@ impl Record {
                     .collect(),
             }
         };
+
         let syncs: Vec<RecordedSync> = syncs
             .into_iter()
             .map(sync)
@@ -183,6 +191,7 @@ impl Record {
         if syncs.is_empty() {
             return Err("its autoscaler read no metric during the trial".into());
         }
+
         starts.sort_unstable();
         Ok(Self {
             name,

@@ -131,6 +131,7 @@ fn behaviours() -> impl Strategy<Value = Behaviour> {
     ];
     let obstacle = prop::option::weighted(0.3, select(obstacles));
     let shares = (select(vec![0.0, 0.0, 0.2, 1.0]), select(vec![0.0, 0.2]));
+
     (
         any::<u64>(),
         defect,
@@ -224,7 +225,8 @@ fn trial(
     send: impl FnOnce(&Experiment, &Plan, &Reader<'_>) -> Vec<RequestRecord>,
 ) -> Judgement {
     let experiment = tally_config::parse(text, format).unwrap();
-    let (service, plan) = (experiment.service().unwrap(), Plan::expand(&experiment, format));
+    let service = experiment.service().unwrap();
+    let plan = Plan::expand(&experiment, format);
     let loads = BoundLoads::at(
         &experiment,
         service,
@@ -233,6 +235,7 @@ fn trial(
         "case",
     )
     .unwrap();
+
     // A trial syncs its files several times.
     let root = tempfile::tempdir_in("/dev/shm")
         .or_else(|_| tempfile::tempdir())
@@ -247,6 +250,7 @@ fn trial(
     static ENVIRONMENT: std::sync::LazyLock<Environment> =
         std::sync::LazyLock::new(|| Environment::observe("debug"));
     let run = RunWriter::create(root.path(), "case", start, &1, &1, ENVIRONMENT.clone()).unwrap();
+
     let writer = run.trial(1).unwrap();
     let directory = writer.directory().to_owned();
     let contract = Contract {
@@ -254,8 +258,10 @@ fn trial(
         ..contract(&experiment, service, &plan)
     };
     writer.contract(&contract).unwrap();
+
     let writer = tally_trial::SharedWriter::from(writer);
-    let (recorder, faults) = (Recorder::new(writer.clone()), crash(&plan));
+    let recorder = Recorder::new(writer.clone());
+    let faults = crash(&plan);
     let reader = Reader {
         loads: &loads,
         recorder: &recorder,
@@ -263,6 +269,7 @@ fn trial(
         transport,
         cx: &tally_core::Silent(|| 0, || false),
     };
+
     let final_reads = send(&experiment, &plan, &reader);
     writer.write(|writer| writer.document(FINAL_READS, &final_reads));
     reader.read_all(plan.phases.drain, &|_, _| {}).unwrap();
@@ -270,6 +277,7 @@ fn trial(
         writer.write(|writer| writer.fault(fault));
     }
     writer.finish().unwrap();
+
     let finished = TrialResult {
         faults,
         ..TrialResult::default()
@@ -287,8 +295,10 @@ fn is_observable(design: &Design, truth: &Truth) -> bool {
 
 fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> {
     let (judgement, truth) = run(&Registry::default(), design, behaviour);
-    let (exit, check) = (judgement.exit(), &judgement.check);
+    let exit = judgement.exit();
+    let check = &judgement.check;
     let context = format!("{exit:?} for {truth:?}: {:?}\n{check:?}", judgement.warnings);
+
     let is_readable = behaviour.encoding != Encoding::Unknown
         && (design.is_register || matches!(behaviour.obstacle, None | Some(Obstacle::Busy)));
     if is_observable(design, &truth) {
@@ -297,6 +307,7 @@ fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> 
     } else {
         prop_assert_ne!(exit, Exit::Unsafe, "{}", context);
     }
+
     // An error status counts as a success only where the check names it.
     let tolerated = design.check.is_some_and(|check| check.contains("429")) && behaviour.status == 429;
     let is_redirect = behaviour.status < 400;
@@ -310,12 +321,14 @@ fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> 
             .check
             .is_some_and(|check| is_redirect || check.contains("status"));
     let was_late = design.read_your_writes && behaviour.is_eventual && !design.is_register;
+
     if exit == Exit::Fail {
         prop_assert!(missed_rate || failed_check || was_late, "{}", context);
     }
     if missed_rate || truth.acknowledged == 0 {
         prop_assert_ne!(exit, Exit::Pass, "{}", context);
     }
+
     let is_flawless = behaviour.defect.is_none() && behaviour.errors < 1.0 && is_readable;
     // The load may overwrite the only key before it reads it after the fault.
     let is_untested = design.is_register
@@ -333,6 +346,7 @@ fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> 
     if is_flawless && !is_too_short && !is_untested && !missed_rate && !failed_check && !was_late {
         prop_assert_eq!(exit, Exit::Pass, "{}", context);
     }
+
     if is_readable {
         prop_assert_eq!(check.lost.count, u64::from(truth.lost), "{}", context);
     }

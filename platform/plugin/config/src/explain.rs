@@ -44,6 +44,7 @@ fn platform(config: &PlatformConfig) -> String {
             config.faulty()
         ),
     };
+
     let scaler = match config.scaler {
         Scaler::Fixed(count) => format!("{count} sets per operation"),
         Scaler::Threshold => format!(
@@ -59,6 +60,7 @@ fn platform(config: &PlatformConfig) -> String {
             config.bounds.min, config.bounds.max
         ),
     };
+
     let work = Operation::ALL.map(|operation| match config.work_of(operation) {
         Some(work) => format!(
             "{operation} {} {} {}{}",
@@ -72,6 +74,7 @@ fn platform(config: &PlatformConfig) -> String {
         ),
         None => format!("{operation} none"),
     });
+
     let dispatch = match config.dispatch {
         Dispatch::Event => "",
         Dispatch::Report => "dispatched by the report's polling; ",

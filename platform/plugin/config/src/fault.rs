@@ -174,6 +174,7 @@ impl FaultTarget for Members {
                 diagnostics,
             );
         }
+
         let keys = MemberKeys::read(table, diagnostics)?;
         let member = keys.member.and_then(|name| member(&name, table, diagnostics));
         let roles = [
@@ -190,6 +191,7 @@ impl FaultTarget for Members {
                 NodeId::Worker(_) => FaultType::Worker,
                 NodeId::Replica(..) | NodeId::Control => FaultType::Follower,
             }));
+
         let is_allowed = match common.pick {
             Pick::One | Pick::Minority => true,
             Pick::Majority => role == Some(FaultType::Follower),
@@ -209,6 +211,7 @@ impl FaultTarget for Members {
                 );
         }
         check_role(role?, kind.map(|kind| kind.needs), table, diagnostics);
+
         let of_member = member.and_then(NodeId::set).map(|set| set.operation);
         let operation = keys.operation.and_then(Operation::from_name).or(of_member);
         let Value::Object(plugin) = json!(MemberSelector {

@@ -271,7 +271,8 @@ fn check_bounds(config: &PlatformConfig, table: &Reader, diagnostics: &mut Diagn
 
 /// Refuses settings that the protocol does not support.
 fn check_protocol(config: &PlatformConfig, table: &Reader, diagnostics: &mut Diagnostics) {
-    let (protocol, replicas) = (config.protocol, config.replicas);
+    let protocol = config.protocol;
+    let replicas = config.replicas;
     let is_overridden = |key| table.place_of(key).set.is_some();
     let mut refuse = |key, code, message: String, label: &str, help: &str| {
         table
@@ -280,6 +281,7 @@ fn check_protocol(config: &PlatformConfig, table: &Reader, diagnostics: &mut Dia
             .help(help);
     };
     let lacks = |what: &str| format!("`protocol = \"{protocol}\"` has no {what}");
+
     if protocol == Protocol::None {
         // With `--set` or as an arm, a file can run without replicas although it has keys about them.
         if table.has("replicas") && (is_overridden("replicas") || !is_overridden("protocol")) {
@@ -302,6 +304,7 @@ fn check_protocol(config: &PlatformConfig, table: &Reader, diagnostics: &mut Dia
             &help,
         );
     }
+
     let changes = protocol.leader_changes();
     if let Some(leader) = config.leader.filter(|leader| !changes.contains(leader)) {
         let help = match changes {
@@ -316,6 +319,7 @@ fn check_protocol(config: &PlatformConfig, table: &Reader, diagnostics: &mut Dia
             &help,
         );
     }
+
     if config.leader_lock && protocol != Protocol::Collect {
         refuse(
             "leader_lock",
@@ -325,6 +329,7 @@ fn check_protocol(config: &PlatformConfig, table: &Reader, diagnostics: &mut Dia
             "remove it, or write `protocol = \"collect\"`",
         );
     }
+
     if config.dispatch == Dispatch::Whole && protocol != Protocol::None {
         let message = format!("`dispatch = \"whole\"` has no replicas, and `protocol` is \"{protocol}\"");
         let help = "write `protocol = \"none\"` as well, or compare with `--against whole`, which does";

@@ -81,6 +81,7 @@ fn operation(n: u64, count: u64, state: &mut u64, pool: &[String]) -> Line {
     let id = RequestId(u128::from(n) << 96 | u128::from(next(1 << 31)) << 64 | u128::from(next(1 << 31)));
     let reference = trace(&expression);
     let value = |outcome: &Outcome| outcome.to_string();
+
     let tasks = reference
         .tasks
         .iter()
@@ -105,6 +106,7 @@ fn operation(n: u64, count: u64, state: &mut u64, pool: &[String]) -> Line {
             done: Moment::from_nanos(1_767_262_500_000_000_000 + n * 100_000 + 90_000 + next(900_000)),
         });
     let mut tasks: Vec<_> = tasks.collect();
+
     let due = n * 100_000;
     let sent = due + next(80_000);
     if may_be_sampled(n, count) {
@@ -112,6 +114,7 @@ fn operation(n: u64, count: u64, state: &mut u64, pool: &[String]) -> Line {
             certify(task, CertificateKind::Valid);
         }
     }
+
     Line {
         sent: Some(sent),
         first_byte: Some(sent + 400_000 + next(200_000)),

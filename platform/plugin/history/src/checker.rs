@@ -303,6 +303,7 @@ impl PlatformChecker {
                 format!("{outcome} for a request that was never sent")
             });
         }
+
         if op.attempts > 1 {
             self.recovered
                 .note_id(op.n, op.id, || format!("answered after {} attempts", op.attempts));
@@ -313,6 +314,7 @@ impl PlatformChecker {
             self.failed.note_id(op.n, op.id, || failure.to_string());
             return;
         }
+
         let correct = self.oracle.evaluate(&op.expression);
         if *outcome != correct && self.oracle.lacks(&op.expression) {
             self.sample.lines.remove(&op.n);

@@ -64,6 +64,7 @@ pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<
                     .zip(more)
                     .for_each(|(sum, more)| *sum += more);
             }
+
             for task in &part.tasks {
                 let Some(layer) = part.layers.get_mut(task.layer.index()) else {
                     continue;
@@ -74,6 +75,7 @@ pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<
             part.waits.extend(Waits::of(&head, &part.tasks));
             Ok(())
         })?;
+
         for part in parts {
             for (sum, partial) in total
                 .layers
@@ -93,6 +95,7 @@ pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<
             }
         }
     }
+
     let any_whole = total.operations != [0; 4];
     let layers = Layer::LAYERS
         .into_iter()

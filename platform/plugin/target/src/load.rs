@@ -163,12 +163,15 @@ impl Load for PlatformLoad<'_> {
             drain,
             &trial.experiment.platform().of_layer(slowest).timing,
         );
+
         let cx = trial.with_grace(2 * GRACE);
         let mut rereader = Rereader::new(self.world.http(), &self.recorder, &cx);
         if !trial.is_cancelled() {
             rereader.resubmit_unresolved(&self.driver.address);
         }
-        let (mut end, mut next) = (None, Instant::now() + REREAD_INTERVAL);
+
+        let mut end = None;
+        let mut next = Instant::now() + REREAD_INTERVAL;
         while !self.recorder.outstanding().is_empty() {
             if trial.is_cancelled() {
                 deadline.shorten(now(), GRACE.min(drain));
@@ -183,11 +186,13 @@ impl Load for PlatformLoad<'_> {
             }
             std::thread::sleep(POLL_INTERVAL);
         }
+
         let pending = rereader.read_outstanding();
         if end == Some(DrainEnd::StillAnswering) {
             self.recorder.overdue(&pending);
         }
         rereader.reread_sample();
+
         let counts = self.recorder.counts();
         trial.step(&format!(
             "drained: {} of {} accepted answered",

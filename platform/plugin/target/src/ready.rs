@@ -28,6 +28,7 @@ pub fn wait_until_ready(
     };
     let started = Instant::now();
     let mut client = Client::new(world.http(), Duration::from_secs(2));
+
     loop {
         let status = client
             .status()
@@ -39,6 +40,7 @@ pub fn wait_until_ready(
             .take(Operation::ALL.len())
             .map(|layer| layer["ready"].as_u64().unwrap_or(0))
             .collect();
+
         if ready.len() == 4 && ready.iter().all(|sets| *sets >= wanted) {
             let sets: u64 = ready.iter().sum();
             cx.step(&format!(
@@ -48,6 +50,7 @@ pub fn wait_until_ready(
             ));
             return Ok(());
         }
+
         let waited = started.elapsed();
         if waited > timeout || cx.is_cancelled() {
             return Err(format!(
@@ -56,6 +59,7 @@ pub fn wait_until_ready(
                 world.logs()
             ));
         }
+
         let served = ready.iter().filter(|sets| **sets >= wanted).count();
         cx.status(&format!(
             "waiting for workers: {served} of 4 operations have theirs"

@@ -49,6 +49,7 @@ pub fn rehearse(plan: Plan, target: SocketAddr, writer: TrialWriter) -> Result<R
         agents: 0,
     };
     let driver = &LoadDriver::new(&plan, address, Share::ALL).map_err(|error| error.to_string())?;
+
     let writer = SharedWriter::from(writer);
     let recorder = Recorder::new(writer.clone(), driver.lookup(), None);
     let record = &|event| match event {
@@ -56,6 +57,7 @@ pub fn rehearse(plan: Plan, target: SocketAddr, writer: TrialWriter) -> Result<R
         Event::Answer(answer) => recorder.answer(&answer),
         Event::Missed(_) => {}
     };
+
     let ((start, (_stream, answers)), done) = (driver.connect()?, &AtomicBool::new(false));
     let lanes = std::thread::scope(|scope| {
         scope.spawn(move || driver.listen(&answers, done, record));
@@ -64,6 +66,7 @@ pub fn rehearse(plan: Plan, target: SocketAddr, writer: TrialWriter) -> Result<R
         done.store(true, Ordering::Release);
         lanes.map_err(|error| error.to_string())
     })?;
+
     let reports: Vec<_> = lanes.into_iter().map(|lane| lane.report).collect();
     let counts = recorder.counts();
     recorder.finish();

@@ -25,7 +25,9 @@ pub(super) fn draw(steps: &[Step]) -> Result<Chart, Error> {
 }
 
 fn drawing(steps: &[Step], width: i32) -> Drawing {
-    let (mut svg, mut y, inner) = (Svg::default(), 4, (width - LEFT - 4).min(420));
+    let mut svg = Svg::default();
+    let mut y = 4;
+    let inner = (width - LEFT - 4).min(420);
     for (at, step) in steps.iter().enumerate() {
         let Some((model, dependency)) = step
             .model
@@ -34,6 +36,7 @@ fn drawing(steps: &[Step], width: i32) -> Drawing {
         else {
             continue;
         };
+
         let mut lines: Vec<_> = model
             .summary
             .split("; ")
@@ -42,6 +45,7 @@ fn drawing(steps: &[Step], width: i32) -> Drawing {
         if lines.len() > MAX_LINES {
             lines.splice(MAX_LINES - 1.., ["\u{2026}".to_owned()]);
         }
+
         let height = LINE * (lines.len() as i32 + 1) + 12;
         svg.rect("v-box", LEFT, y, inner, height);
         let client = model.client.map(|client| format!(", client {client}"));
@@ -55,11 +59,13 @@ fn drawing(steps: &[Step], width: i32) -> Drawing {
             svg.text("v-text", LEFT + 12, y + LINE * row + 1, line);
         }
         y += height;
+
         let reason = wrap(&dependency.reason, width - ARROW - 44);
         svg.text("v-name", ARROW + 12, y + 26, &dependency.kind);
         for (line, row) in reason.iter().zip(0..) {
             svg.text("f-t", ARROW + 40, y + 26 + LINE * row, line);
         }
+
         let length = LINE * reason.len() as i32 + 28;
         let end = if at + 1 < steps.len() {
             "m-5 -8l5 8l5 -8".to_owned()

@@ -37,7 +37,8 @@ fn client(step: &Step) -> Option<u64> {
 }
 
 pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) -> Result<Chart, Error> {
-    let (steps, mut lanes) = (&violation.evidence, Vec::<Vec<&Step>>::new());
+    let steps = &violation.evidence;
+    let mut lanes = Vec::<Vec<&Step>>::new();
     for step in steps {
         match lanes
             .iter_mut()
@@ -47,12 +48,15 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
             None => lanes.push(vec![step]),
         }
     }
+
     let mut events: Vec<u64> = steps
         .iter()
         .flat_map(|step| [step.sent, step.done])
         .flatten()
         .collect();
-    let (first, last) = (events.iter().copied().min(), events.iter().copied().max());
+    let first = events.iter().copied().min();
+    let last = events.iter().copied().max();
+
     let faults = faults.iter().enumerate().filter_map(|(index, fault)| {
         let from = fault.effective.as_ref()?.at;
         let to = fault
@@ -75,6 +79,7 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
     );
     events.sort_unstable();
     events.dedup();
+
     let mut legend = vec![
         LegendEntry::filled(Style::Series(0), "area", "operation, from request to response"),
         LegendEntry::filled(Style::Series(1), "area", "\u{2717} its result is impossible"),
@@ -86,6 +91,7 @@ pub(super) fn draw(violation: &Violation, faults: &[FaultRecord], clock: Clock) 
             &format!("{} {}", fault.band.label, fault.name),
         )
     }));
+
     let blamed = steps.iter().rfind(|step| Some(step.op) == violation.request);
     let layout = Layout {
         lanes,
@@ -139,7 +145,9 @@ impl Layout<'_> {
             let place = self.events.partition_point(|event| *event < at) as i32;
             (left + (width - left) * (2 * place + 1) / (2 * self.events.len().max(1) as i32)).min(width - 4)
         };
-        let (mut front, mut y) = (Svg::default(), TOP);
+
+        let mut front = Svg::default();
+        let mut y = TOP;
         for lane in &self.lanes {
             front.path("s-g", &format!("M0 {y}H{width}"));
             if let Some(client) = client(lane[0]) {
@@ -148,10 +156,8 @@ impl Layout<'_> {
                 front.text("f-t", 0, y + LINE, "final read");
             }
             for step in lane {
-                let (from, to) = (
-                    x(step.sent.or(step.done).unwrap_or(0)),
-                    x(step.done.unwrap_or(u64::MAX)),
-                );
+                let from = x(step.sent.or(step.done).unwrap_or(0));
+                let to = x(step.done.unwrap_or(u64::MAX));
                 let lines = wrap(&self.label(step), width - left - 4);
                 let longest = lines
                     .iter()
@@ -167,6 +173,7 @@ impl Layout<'_> {
                 y += 24;
             }
         }
+
         let mut svg = Svg::default();
         let mut free = 0;
         for fault in &self.faults {
@@ -183,6 +190,7 @@ impl Layout<'_> {
             free = from.max(free).min(width - length) + length;
             svg.text("f-t", free - length, TOP - 5, &fault.band.label);
         }
+
         svg.path("s-a", &format!("M0 {y}H{width}"));
         free = 0;
         for at in &self.events {
@@ -195,6 +203,7 @@ impl Layout<'_> {
                 free = x(*at) + half + CHAR;
             }
         }
+
         svg.0 += &front.0;
         svg.finish(width, y + LINE + 6)
     }

@@ -92,6 +92,7 @@ fn report_cycle(history: &History, cycle: &[Edge], report: &mut Report) {
     if !report.count(anomaly) {
         return;
     }
+
     let dependencies = pairs().map(|(edge, next)| {
         let (from, to) = (history.name(edge.from as usize), history.name(next.from as usize));
         let what = format!(
@@ -111,6 +112,7 @@ fn report_cycle(history: &History, cycle: &[Edge], report: &mut Report) {
         }
     });
     let dependencies: Vec<_> = dependencies.collect();
+
     let reasons: Vec<_> = dependencies
         .iter()
         .map(|dependency| dependency.reason.as_str())

@@ -104,7 +104,10 @@ impl Graph {
         const DONE: u32 = u32::MAX;
         // The lowest height of `open` that each vertex reaches; 0 before it is visited.
         let mut low = vec![0; 4 * self.transactions as usize];
-        let (mut components, mut open, mut path) = (Vec::new(), Vec::new(), Vec::new());
+        let mut components = Vec::new();
+        let mut open = Vec::new();
+        let mut path = Vec::new();
+
         for root in (0..self.transactions).map(|node| 2 * node) {
             let mut entering = Some(root).filter(|root| low[*root as usize] == 0);
             loop {
@@ -113,6 +116,7 @@ impl Graph {
                     low[vertex as usize] = open.len() as u32;
                     path.push((vertex, open.len(), self.edges_from(vertex)));
                 }
+
                 let Some((vertex, height, edges)) = path.last_mut() else {
                     break;
                 };
@@ -128,6 +132,7 @@ impl Graph {
                     }
                     continue;
                 }
+
                 if low[*vertex as usize] as usize == *height {
                     let members = &mut open[*height - 1..];
                     for member in &*members {
@@ -142,6 +147,7 @@ impl Graph {
                 path.pop();
             }
         }
+
         components.sort_unstable();
         components
     }

@@ -43,6 +43,7 @@ pub(super) fn dependencies(
             .zip(&orders)
             .filter_map(|(key, order)| Some((key, order.as_ref()?)))
     };
+
     // A transaction without a response has committed if one of its appends was read.
     let mut committed: Vec<bool> = history.operations.iter().map(|op| op.is_ok()).collect();
     for (key, order) in ordered() {
@@ -50,6 +51,7 @@ pub(super) fn dependencies(
             committed[key.appends[*at].txn] = true;
         }
     }
+
     let mut edges = Vec::new();
     for (done, (key, order)) in ordered().enumerate() {
         let unread = key.unread(order, &committed);
@@ -70,6 +72,7 @@ pub(super) fn dependencies(
             );
             break;
         }
+
         key.add_edges(order, &unread, &mut edges);
         if isolation >= Isolation::SnapshotIsolation {
             key.check_lost_update(order, report);
@@ -155,6 +158,7 @@ impl Key<'_> {
     /// The appends that were read, in the order in which they took effect; none if the reads show no such order.
     fn version_order(&self, report: &mut Report) -> Option<Vec<usize>> {
         self.check_final_reads(report);
+
         let mut writers = FxHashMap::default();
         for (at, append) in self.appends.iter().enumerate() {
             let writer = writers.entry(append.element).or_insert(at);
@@ -170,6 +174,7 @@ impl Key<'_> {
                 return None;
             }
         }
+
         let Some(longest) = self
             .reads
             .iter()
@@ -177,6 +182,7 @@ impl Key<'_> {
         else {
             return Some(Vec::new());
         };
+
         let order = self.resolve(longest, &writers, report)?;
         for read in &self.reads {
             if let Some((own, other)) = read

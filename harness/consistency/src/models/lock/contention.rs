@@ -187,8 +187,10 @@ impl Contention {
         if attempt == Attempt::Failed {
             return;
         }
+
         self.declines |= attempt == Attempt::Declined;
         self.fastest = self.fastest.min(now.saturating_sub(begun));
+
         let (start, opens) = self.witness_times(timeline, now);
         for (holder, counts) in self.holders.iter_mut().zip([true, start < begun && opens <= now]) {
             if let Some(holder) = holder.as_mut().filter(|holder| holder.key == key) {
@@ -200,6 +202,7 @@ impl Contention {
                 return;
             }
         }
+
         // A guard needs a user to spare.
         let parked = u32::from(self.holders[WITNESS].is_some());
         let role = if [begun, now]
@@ -215,6 +218,7 @@ impl Contention {
         } else {
             return;
         };
+
         if attempt == Attempt::Granted {
             self.holders[role].get_or_insert(Holder {
                 user,

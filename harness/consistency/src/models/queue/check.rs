@@ -140,6 +140,7 @@ impl<'a> Queue<'a> {
             .unknown
             .iter()
             .all(|index| matches!(ops[*index].action, Action::Dequeue(_)));
+
         let mut missing = Vec::new();
         for (value, element) in &self.elements {
             let acknowledged = element
@@ -157,10 +158,13 @@ impl<'a> Queue<'a> {
                 }
             }
         }
+
         let excused = if promise.redelivers { 0 } else { self.unknown.len() };
         for (value, enqueue, drain) in missing.iter().skip(excused) {
             report.add(Anomaly::Lost, || {
-                let (queue, value, name) = (history.subject(*drain), history.symbols.show(*value), history.name(*enqueue));
+                let queue = history.subject(*drain);
+                let value = history.symbols.show(*value);
+                let name = history.name(*enqueue);
                 let mut sentence = format!("{queue} was empty at the end and never delivered {value}, although {name} had been acknowledged");
                 if excused > 0 {
                     sentence += &format!("; {} elements are missing, and dequeues without a response explain at most {excused}", missing.len());
@@ -169,6 +173,7 @@ impl<'a> Queue<'a> {
             });
         }
         report.undelivered += missing.len().min(excused) as u64;
+
         missing.sort_by_key(|(_, enqueue, _)| ops[*enqueue].start);
         let mut pairs = missing.iter().rev().zip(self.unknown.iter().rev().take(excused));
         pairs.all(|((_, enqueue, _), dequeue)| ops[*enqueue].start <= ops[*dequeue].start)

@@ -19,13 +19,17 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
         initial: history.initial,
         budget,
     };
-    let (keys, mut bad_reads) = (history.by_key(), Vec::new());
-    let (mut is_tested, mut hard, mut undecided) = (false, Vec::new(), Vec::new());
+    let keys = history.by_key();
+    let mut bad_reads = Vec::new();
+    let mut is_tested = false;
+    let mut hard = Vec::new();
+    let mut undecided = Vec::new();
     let violated = |calls: &[Call], report: &mut Report| {
         report.add(Anomaly::Nonlinearizable, || {
             explain::describe(history, &explain::shrink(&solver, calls))
         });
     };
+
     // Every key gets a short search first, so that a hard one cannot use up the time of the others.
     for indices in &keys {
         let calls: Vec<Call> = indices.iter().filter_map(|index| call(history, *index)).collect();
@@ -39,6 +43,7 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
                 && call.effect.compared().is_some()
                 && written.is_some_and(|end| end < call.start)
         });
+
         if history.declared.is_some() || has_unique_values(history, &calls) {
             check_unique(history, calls, &mut bad_reads, report);
             continue;
@@ -53,6 +58,7 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
         }
     }
     declared::blame(history, bad_reads, report);
+
     for calls in hard {
         match solver.decide(&calls, u64::MAX) {
             Decision::Linearizable => {}
@@ -60,6 +66,7 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
             Decision::Stopped { limit, ordered } => undecided.push((calls, limit, ordered)),
         }
     }
+
     if let Some((calls, limit, ordered)) = undecided.first() {
         report.cannot_tell(
             format!(
@@ -73,6 +80,7 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
             "use more keys or fewer clients, or run `tally check` with a higher `--time-limit` or `--memory-limit`",
         );
     }
+
     if !is_tested && history.declared.is_some() {
         report.cannot_tell(
             UNTESTED.to_owned(),

@@ -101,11 +101,13 @@ pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>)
     else {
         unreachable!("writes alone are always linearizable");
     };
+
     let (source, is_possible) = source(history, blamed, value);
     let is_mismatch = matches!(blamed.effect, Effect::Differs(_));
     if !is_possible && !is_mismatch {
         return history.unexpected(blamed.index, value, source);
     }
+
     let show = |value| history.symbols.show(value);
     let found = if is_mismatch { "something other than " } else { "" };
     let mut sentence = format!(
@@ -114,6 +116,7 @@ pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>)
         show(value),
         history.subject(blamed.index)
     );
+
     let earlier = core.iter().filter(|call| call.end < blamed.start);
     let contrary =
         earlier.filter(|call| is_mismatch || call.effect.stores().or(call.effect.needs()) != Some(value));
@@ -133,6 +136,7 @@ pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>)
         sentence += &format!(" although {} replaced that value", history.name(rival.index));
     }
     sentence += ", and no order of the operations explains that";
+
     if core.len() > MAX_SHOWN {
         sentence = format!(
             "no order explains {} operations on {}, of which the last {MAX_SHOWN} are shown",
@@ -140,6 +144,7 @@ pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>)
             history.subject(blamed.index)
         );
     }
+
     let shown = core.iter().rev().take(MAX_SHOWN).map(|call| call.index);
     (
         sentence,

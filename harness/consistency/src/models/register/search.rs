@@ -187,9 +187,11 @@ impl<'a> Search<'a> {
                 is_required,
             },
         );
+
         let (mut required, mut optional): (Vec<_>, Vec<_>) = calls.partition(|call| call.is_required);
         required.sort_by_key(|call| call.end);
         optional.sort_by_key(|call| (call.effect, call.end, call.start));
+
         let (mut classes, mut first) = (BTreeMap::<_, Vec<_>>::new(), 0);
         for class in optional.chunk_by(|a, b| a.effect == b.effect) {
             classes
@@ -198,11 +200,10 @@ impl<'a> Search<'a> {
                 .push(first..first + class.len());
             first += class.len();
         }
-        let (state, count, starts) = (
-            states.of(solver.initial),
-            required.len(),
-            order_by_start(&required),
-        );
+
+        let state = states.of(solver.initial);
+        let count = required.len();
+        let starts = order_by_start(&required);
         let is_isolated_read = required.iter().enumerate().map(|(at, call)| {
             matches!(call.effect, Effect::Read(_))
                 && (at == 0 || required[at - 1].end < call.start)
@@ -210,6 +211,7 @@ impl<'a> Search<'a> {
                     .get(at + 1)
                     .is_none_or(|next| call.end < required[*next].start)
         });
+
         let producers = |calls: &[Call<State>], starts: &[usize]| {
             Lists::new(
                 states.count(),
@@ -219,12 +221,14 @@ impl<'a> Search<'a> {
                     .filter_map(|at| Some((calls[*at].effect.stores()?, *at))),
             )
         };
+
         let mut expiries: Vec<_> = optional
             .iter()
             .map(|call| call.end)
             .filter(|end| *end < i64::MAX)
             .collect();
         expiries.sort_unstable();
+
         Self {
             mode,
             expiries,
@@ -260,11 +264,14 @@ impl<'a> Search<'a> {
         let mut stack = Vec::new();
         self.take_reads();
         self.list_required(&mut stack);
-        let (mut ordered, mut next_poll) = (self.at.taken, POLL_INTERVAL);
+
+        let mut ordered = self.at.taken;
+        let mut next_poll = POLL_INTERVAL;
         while ordered < self.required.len() {
             let Some((from, next)) = stack.pop() else {
                 return Decision::Violated;
             };
+
             self.steps += 1;
             if self.steps >= next_poll {
                 next_poll = self.steps + POLL_INTERVAL;
@@ -281,6 +288,7 @@ impl<'a> Search<'a> {
                     return Decision::Stopped { limit, ordered };
                 }
             }
+
             self.return_to(from);
             let effect = match next {
                 Move::Required(at) => self.required[at].effect,
@@ -293,6 +301,7 @@ impl<'a> Search<'a> {
             if !self.advance(next, effect) {
                 continue;
             }
+
             if self.at.usage == 0
                 && self.taken[from.taken..]
                     .iter()

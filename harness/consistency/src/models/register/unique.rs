@@ -182,6 +182,7 @@ fn sources(
                 .or(Some(*write));
         }
     }
+
     // The initial value is what the first read returns that no write explains, unless a write had been acknowledged before.
     let first_acknowledged = writes().map(|write| write.end).min().unwrap_or(i64::MAX);
     let is_unexplained = |read: &&Access| {
@@ -195,6 +196,7 @@ fn sources(
     if let Some(read) = first.filter(|_| initial == InitialState::PresumedEmpty) {
         problem = problem.or(Some((read.id, Problem::NotEmpty)));
     }
+
     let source = sources
         .entry(first.and_then(|read| read.value))
         .or_insert(Source {
@@ -216,12 +218,14 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
         problem,
         ..Checked::default()
     };
+
     let mut groups = Groups::with_capacity(accesses.len() + 1);
     groups.push(Group {
         first: (i64::MIN, None),
         last: (i64::MIN, None),
         write: None,
     });
+
     let mut first_acknowledged = i64::MAX;
     for access in accesses.iter().take_while(|access| access.end < i64::MAX) {
         let mut blame = |anomaly, others: &[Option<u64>]| {
@@ -234,11 +238,13 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
                 ops,
             });
         };
+
         if access.kind == Kind::Read {
             checked.is_tested |= first_acknowledged < access.start;
         } else {
             first_acknowledged = first_acknowledged.min(access.end);
         }
+
         let Some(source) = sources.get_mut(&access.value) else {
             // The key has vanished, or has a value out of nowhere.
             match groups.between(0, access.start).filter(|_| access.value.is_none()) {
@@ -255,7 +261,9 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
             blame(Anomaly::Early, &[write]);
             continue;
         }
-        let (own_first, own_last) = ((access.end, Some(access.id)), (access.start, Some(access.id)));
+
+        let own_first = (access.end, Some(access.id));
+        let own_last = (access.start, Some(access.id));
         match source.group {
             // Each operation on an ambiguous value is a group of its own: it shows only that the value was there at some moment.
             _ if source.is_ambiguous => {

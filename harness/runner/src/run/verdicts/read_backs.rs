@@ -53,7 +53,8 @@ enum Subject {
 
 impl Form {
     fn text(self, subject: Subject, rate: u64, millis: u64, seed: u64) -> String {
-        let (put, get) = ("request = 'PUT /{{ id }}'", "GET /{{ id }}");
+        let put = "request = 'PUT /{{ id }}'";
+        let get = "GET /{{ id }}";
         let value = "that = \"json('$.value') == n\"";
         let (protocol, write, read, that) = match self {
             Self::Status => ("", put, get, "that = 'status == 200'"),
@@ -97,6 +98,7 @@ impl Form {
                 "",
             ),
         };
+
         let count = if matches!(self, Self::AnyNode | Self::AllNodes) {
             "count = 2"
         } else {
@@ -107,6 +109,7 @@ impl Form {
              [[program]]\nname = 'store'\n{count}\ncommand = ['store', '{{{{ port }}}}']\n[target]\nprogram = 'store'\n{protocol}\n\
              [[load]]\nname = 'write'\nrate = '{rate}/s'\n{write}\n"
         );
+
         text += &if self == Self::Register {
             format!(
                 "[[load]]\nname = 'read'\npattern = 'poisson'\nrate = '{}/s'\ndata = 'KEYS'\nrequest = 'GET /case-{{{{ row.key }}}}'\n\
@@ -117,6 +120,7 @@ impl Form {
         } else {
             format!("[[check]]\nname = 'kept'\nwhen = 'after'\nrequest = '{read}'\n{that}\n")
         };
+
         text + &if matches!(subject, Subject::Durable | Subject::Forgets | Subject::ReusesIds) {
             format!(
                 "[[fault]]\nname = 'crash'\nkind = 'kill'\nat = '{}ms'\nfor = '100ms'\n[[expect]]\nthat = 'wrong == 0'\n",
@@ -195,15 +199,15 @@ impl Store {
             .split(|c: char| !c.is_ascii_digit())
             .next();
         let key: u64 = digits.unwrap().parse().unwrap();
-        let (now, node) = (
-            self.now.get(),
-            node.unwrap_or_else(|| self.random.borrow_mut().random_range(0..2)),
-        );
+
+        let now = self.now.get();
+        let node = node.unwrap_or_else(|| self.random.borrow_mut().random_range(0..2));
         let mut sent = Sent::scheduled(n, now);
         self.now.set(now + MILLISECOND / 10);
         (sent.sent_ns, sent.attempts) = (Some(now), 1);
         (sent.first_byte_ns, sent.last_byte_ns) = (self.now.get(), self.now.get());
         sent.node = matches!(self.form, Form::AnyNode | Form::AllNodes).then_some(node);
+
         let is_down = match self.subject {
             Subject::Durable | Subject::Forgets | Subject::ReusesIds => {
                 (self.middle..self.middle + 100 * MILLISECOND).contains(&now)
@@ -214,6 +218,7 @@ impl Store {
             (sent.error, sent.failure) = (Some(SendError::Unknown), Some(Failure::Timeout));
             return Exchange { sent, response: None };
         }
+
         let copies = 1 + u8::from(self.subject == Subject::Duplicates);
         let (status, body) = if self.subject == Subject::RefusesEverything {
             (503, "\"busy\"".to_owned())
@@ -245,6 +250,7 @@ impl Store {
                 (None, _) => (404, String::new()),
             }
         };
+
         sent.status = status;
         let response = Response::parse(format!("HTTP/1.1 {status} X\r\n\r\n{body}").as_bytes());
         Exchange { sent, response }

@@ -106,6 +106,7 @@ fn tree(terms: &Terms, level: Level, stream: &mut Stream, out: &mut String) -> R
     } else {
         0
     };
+
     let mut values = [Residue::new(0, 1); MAX_FANOUT as usize];
     let mut operator_offsets = [0; MAX_FANOUT as usize];
     out.push('(');
@@ -124,7 +125,9 @@ fn tree(terms: &Terms, level: Level, stream: &mut Stream, out: &mut String) -> R
         };
     }
     out.push(')');
-    let (values, operator_offsets) = (&values[..fanout], &operator_offsets[1..fanout]);
+
+    let values = &values[..fanout];
+    let operator_offsets = &operator_offsets[1..fanout];
     // A divisor in parentheses that is 0 cannot be replaced by a number without losing depth, so the division becomes a sum.
     if operation == Operation::Div && values[1..].iter().any(|value| value.is_zero()) {
         for offset in operator_offsets {

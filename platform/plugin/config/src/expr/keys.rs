@@ -142,6 +142,7 @@ fn shape(
             table.lacks(format!("`{}` is missing {context}", names[0]), help, diagnostics);
         }
     }
+
     let terms = Terms {
         operations: keys.ops.unwrap_or(Terms::default().operations),
         values: keys.values,
@@ -161,6 +162,7 @@ fn shape(
         },
         ShapeKind::Mixed => mixed(parts, table, diagnostics)?,
     };
+
     if shape.max_operands() > MAX_OPERANDS {
         diagnostics
             .at(
@@ -280,6 +282,7 @@ impl FromValue for OperationWeights {
                     .wrong_type("`ops` is a list of operations or a table of weights", diagnostics);
             }
         }
+
         let weights = weights.map(Option::unwrap_or_default);
         if diagnostics.count() == before && weights == [0; 4] {
             diagnostics

@@ -80,6 +80,7 @@ pub(crate) fn operand(
     let fraction = stream.below(scale);
     // -3 with fraction .25 is -3.25: the fraction moves away from zero.
     let magnitude = value.unsigned_abs() * scale + fraction;
+
     let negative = value < 0;
     if negative {
         out.push_str("(-");
@@ -96,6 +97,7 @@ pub(crate) fn operand(
     if negative {
         out.push(')');
     }
+
     Residue::new(
         if negative {
             -(magnitude as i64)

@@ -101,6 +101,7 @@ impl Auditor<'_> {
         if let Some(text) = &job.expression {
             return self.check_unsplit_task(sampled, reference, present, task, text);
         }
+
         let index = usize::from(job.task.index);
         let expected = reference.tasks.get(index).filter(|expected| {
             expected.operation == job.operation
@@ -109,7 +110,8 @@ impl Auditor<'_> {
                 && sampled.id == Some(job.task.request)
         });
         let Some(expected) = expected else {
-            let (left, right) = (quoted(&job.left), quoted(&job.right));
+            let left = quoted(&job.left);
+            let right = quoted(&job.right);
             let what = match job.operation {
                 Operation::Call => format!("a call of {left} with {right}"),
                 operation => format!("{left} {} {right}", operation.symbol()),
@@ -121,11 +123,13 @@ impl Auditor<'_> {
             );
             return self.report_flaw("other_task", &detail);
         };
+
         if std::mem::replace(&mut present[index], true) {
             self.report_flaw("repeated_task", &format!("task {index} appears twice"));
         }
         if expected.outcome != task.outcome {
-            let (expected, found) = (quoted_outcome(&expected.outcome), quoted_outcome(&task.outcome));
+            let expected = quoted_outcome(&expected.outcome);
+            let found = quoted_outcome(&task.outcome);
             self.report_flaw(
                 "other_result",
                 &format!("task {index} is {expected}, not {found}"),

@@ -30,10 +30,12 @@ impl Waits {
                 critical_path: whole.service(),
             });
         }
+
         let dependencies = operands(&head.expression);
         if dependencies.is_empty() || dependencies.len() != tasks.len() {
             return None;
         }
+
         let sorted = tasks
             .iter()
             .enumerate()
@@ -53,6 +55,7 @@ impl Waits {
             }
             &copy
         };
+
         let mut longest: Vec<u64> = Vec::with_capacity(tasks.len());
         for (task, operands) in tasks.iter().zip(&dependencies) {
             let below = operands
@@ -61,6 +64,7 @@ impl Waits {
             let below = below.max().copied().unwrap_or(0);
             longest.push(below.saturating_add(task.service()));
         }
+
         let first = tasks.iter().map(|task| task.ready).min()?;
         let last = tasks.iter().map(|task| task.done).max()?;
         Some(Self {

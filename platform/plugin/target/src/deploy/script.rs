@@ -55,6 +55,7 @@ impl Script {
             .stderr(Stdio::piped())
             .spawn()
             .map_err(|error| format!("{name}: {error}"))?;
+
         // Read on another thread, because a full pipe would block the program.
         let output = child.stdout.take().map(|mut pipe| {
             std::thread::spawn(move || {
@@ -62,6 +63,7 @@ impl Script {
                 pipe.read_to_string(&mut text).map(|_| text).unwrap_or_default()
             })
         });
+
         let mut stderr_tail = VecDeque::new();
         for line in child
             .stderr
@@ -76,6 +78,7 @@ impl Script {
                 stderr_tail.pop_front();
             }
         }
+
         let status = child.wait().map_err(|error| format!("{name}: {error}"))?;
         let text = output.and_then(|thread| thread.join().ok()).unwrap_or_default();
         if status.success() {

@@ -177,6 +177,7 @@ impl<'a> ClusterFault<'a> {
             };
             return self.processes(|pod| container(pod).resume().map(state)).map(Some);
         }
+
         if let Some(node) = &self.node {
             let nodes = self.operator.nodes().map_err(FaultError::of)?;
             if !nodes
@@ -186,6 +187,7 @@ impl<'a> ClusterFault<'a> {
                 return Ok(None);
             }
         }
+
         let mut pods = self.operator.pods();
         let mut evidence = Vec::new();
         for target in &self.targets {

@@ -142,7 +142,8 @@ fn explain_member(
     observations: &[Observation],
     answered: &[Answered],
 ) {
-    let (nodes, effective) = (targets(record), own.start);
+    let nodes = targets(record);
+    let effective = own.start;
     let is_about_target =
         |observation: &&Observation| observation.node.is_some_and(|node| nodes.contains(&node));
     let detection = observations
@@ -157,6 +158,7 @@ fn explain_member(
             observation.note.as_deref().unwrap_or("no remark")
         ),
     });
+
     if is_idle_liar(record, effective, answered) {
         (record.effective, record.symptom) = (None, None);
         record.problem = Some(format!("{} got no task to lie about", record.target));
@@ -166,6 +168,7 @@ fn explain_member(
         let problem = format!("no request needed the operation of {}", record.target);
         record.problem.get_or_insert(problem);
     }
+
     let healed = record.healed.as_ref().map(|healed| healed.at);
     let restored: Option<Vec<u64>> = nodes
         .iter()
@@ -174,6 +177,7 @@ fn explain_member(
     let Some(restored_at) = restored.and_then(|times| times.into_iter().max().or(healed)) else {
         return;
     };
+
     let sets: Vec<SetId> = nodes.iter().filter_map(|node| node.set()).collect();
     let first = |is_relevant: &dyn Fn(&SetId) -> bool| {
         let relevant = answered
@@ -182,6 +186,7 @@ fn explain_member(
         let done = relevant.filter_map(|request| request.done);
         done.filter(|done| *done >= restored_at).min()
     };
+
     // A drained set computed its answers before the fault, however late a client reads them.
     let drained = observations
         .iter()
@@ -194,6 +199,7 @@ fn explain_member(
     // A spare set may get no task for a long time, which says nothing about its repair.
     let spare =
         caught_up_at(answered, &is_in_layer, restored_at).filter(|done| own.is_some_and(|own| *done < own));
+
     let is_left_waiting = |request: &Answered| request.done.is_none() && request.intended >= restored_at;
     let (at, evidence) = match (own, first(&is_in_layer)) {
         _ if let Some(done) = spare => (done, "the set is ready again, and no request waits for it"),
@@ -202,6 +208,7 @@ fn explain_member(
         (None, None) if answered.iter().any(is_left_waiting) => return,
         (None, None) => (restored_at, "the set is ready again; no task came its way"),
     };
+
     let evidence = if record.kind == "corrupt" && record.detected.is_none() {
         "the lies ended without being detected, and nothing was replaced"
     } else {

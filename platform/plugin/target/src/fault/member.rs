@@ -212,7 +212,9 @@ impl<M: Members> Fault for MemberFault<'_, M> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let (mut total, mut evidence, mut at) = (Count::default(), Vec::new(), self.injection.cx.now());
+        let mut total = Count::default();
+        let mut evidence = Vec::new();
+        let mut at = self.injection.cx.now();
         for victim in self.victims.clone() {
             // The counts at the end of the fault.
             let mut end: Option<HarmCount> = None;
@@ -221,6 +223,7 @@ impl<M: Members> Fault for MemberFault<'_, M> {
                     evidence.push(text);
                     return Ok(Some(String::new()));
                 }
+
                 let count = self.count(&victim)?;
                 // A Byzantine member ends the fault itself and may send no further messages, so none are awaited.
                 let is_honest = count.is_over && matches!(self.fault, MessageFault::Lie(_));
@@ -242,6 +245,7 @@ impl<M: Members> Fault for MemberFault<'_, M> {
             })?;
             at = healed.at;
         }
+
         if total.seen > 0 {
             let recovery = match self.fault {
                 MessageFault::Network { .. } => "messages pass again",

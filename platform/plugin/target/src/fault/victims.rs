@@ -118,6 +118,7 @@ impl Selection {
             FaultType::Leader => MemberRole::Leader,
             FaultType::Follower => MemberRole::Follower,
         };
+
         let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
         let mut ready: Vec<&SetRecord> = sets
             .iter()
@@ -126,6 +127,7 @@ impl Selection {
             .collect();
         ready.sort_by_key(|set| set.id);
         ready.shuffle(&mut rng);
+
         let mut victims = Vec::new();
         for set in ready {
             let mut members: Vec<_> = set
@@ -150,6 +152,7 @@ impl Selection {
                 break;
             }
         }
+
         if victims.is_empty() {
             if let Some(named) = self.members.member {
                 return Err(FaultError(format!("{named} is in no ready set")));

@@ -21,6 +21,7 @@ pub(super) fn lines(
         at: 0,
         fact: HpaFact::Server(version),
     }];
+
     let mut specs = BTreeMap::new();
     for (at, fact) in received {
         let at = since(at, trial_start);
@@ -40,6 +41,7 @@ pub(super) fn lines(
             }),
         }
     }
+
     let settled = |one: &&Observation| (one.at + HPA_SETTLES).as_nanos() <= now;
     lines.extend(
         observations
@@ -47,6 +49,7 @@ pub(super) fn lines(
             .filter(settled)
             .filter_map(|one| metric_line(one, trial_start)),
     );
+
     lines.sort_by_key(|line| line.at);
     lines
 }

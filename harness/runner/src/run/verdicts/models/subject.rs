@@ -79,11 +79,10 @@ impl Subject {
     /// The status and the body of the response to an operation.
     fn apply(&self, lists: &mut Lists, function: &str, key: &str, mut body: Value, now: u64) -> (u16, Value) {
         let list = lists.entry(key.to_owned()).or_default();
-        let (first, grants) = (
-            list.first().map(|(value, _)| *value),
-            self.has(Defect::GrantsEverything),
-        );
+        let first = list.first().map(|(value, _)| *value);
+        let grants = self.has(Defect::GrantsEverything);
         let element = (body.as_u64().unwrap_or_default(), now);
+
         match function {
             "get" => return (200, json!(first)),
             "list" => {
@@ -142,13 +141,15 @@ impl Subject {
 
     /// Serves a request that is sent at `now`. It takes effect at once, so requests are served in the order of their times.
     fn serve(&self, n: u64, request: &[u8], node: u16, now: u64) -> Exchange {
-        let (mut nodes, is_after) = (self.nodes.borrow_mut(), now >= self.down.end);
+        let mut nodes = self.nodes.borrow_mut();
+        let is_after = now >= self.down.end;
         if is_after && !self.has_restarted.replace(true) {
             if self.has(Defect::Forgets) {
                 nodes[0].clear();
             }
             nodes[1] = nodes[0].clone();
         }
+
         let end = now
             + self
                 .random
@@ -171,11 +172,13 @@ impl Subject {
             },
             response: None,
         };
+
         if self.down.contains(&now) {
             return failed(SendError::Refused, Failure::Refused, end);
         } else if is_after && self.has(Defect::Stalls) {
             return failed(SendError::Unknown, Failure::Timeout, now + TIMEOUT);
         }
+
         let (head, body) = str::from_utf8(request).unwrap().split_once("\r\n\r\n").unwrap();
         let words: Vec<_> = head.splitn(5, [' ', '/']).collect();
         let is_write = ["put", "cas", "delete", "push", "acquire", "increment", "transfer"]
@@ -193,6 +196,7 @@ impl Subject {
                 self.apply(&mut nodes[own], words[2], words[3], body, now + n)
             }
         };
+
         if self.down.contains(&end) {
             return failed(SendError::Unknown, Failure::Reset, end);
         }
