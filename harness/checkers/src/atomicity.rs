@@ -19,21 +19,9 @@ pub(crate) struct Atomicity {
 
 /// Whether a fault had ended a process at that time. A relay or a proxy then resets writes that reach no service.
 fn is_down(faults: &[FaultRecord], at: u64) -> bool {
-    let ends_process = |fault: &&FaultRecord| {
-        [
-            "kill",
-            "power-loss",
-            "stop",
-            "memory",
-            "pod-delete",
-            "evict",
-            "rollout",
-            "node-kill",
-        ]
-        .contains(&fault.kind.as_str())
-    };
-    faults.iter().filter(ends_process).any(|fault| {
-        fault.effective.as_ref().is_some_and(|effect| effect.at < at)
+    faults.iter().any(|fault| {
+        fault.recorded_kind().ends_process()
+            && fault.effective.as_ref().is_some_and(|effect| effect.at < at)
             && fault.healed.as_ref().is_none_or(|healed| at < healed.at)
     })
 }

@@ -1,6 +1,6 @@
 //! A program that outlives disk errors may serve from memory what its disk lacks. Only a restart shows what the disk has.
 
-use tally_history::{Coverage, FaultRecord};
+use tally_history::{Coverage, FaultRecord, RecordedKind};
 
 /// The restarts after the disk errors that were tested least; none if no program outlived any.
 pub(crate) fn coverage(faults: &[FaultRecord]) -> Option<Coverage> {
@@ -29,14 +29,14 @@ pub(crate) fn coverage(faults: &[FaultRecord]) -> Option<Coverage> {
 
 /// The pages of a failed sync stay in the page cache, which outlasts the process.
 fn needs_power_loss(error: &FaultRecord) -> bool {
-    error.kind == "disk-fail"
+    error.recorded_kind() == RecordedKind::DiskFail
 }
 
 /// Whether `later` took from `node` whatever `error` kept from reaching its disk.
 fn tests_disk(later: &FaultRecord, error: &FaultRecord, node: &String) -> bool {
     let aftermath = &later.aftermath;
-    let drops_memory =
-        aftermath.restarted.contains(node) && (later.kind == "power-loss" || !needs_power_loss(error));
+    let drops_memory = aftermath.restarted.contains(node)
+        && (later.recorded_kind() == RecordedKind::PowerLoss || !needs_power_loss(error));
 
     aftermath.retired.contains(node) || drops_memory && later.end() > error.end()
 }

@@ -134,12 +134,7 @@ impl FaultTarget for Service {
     }
 
     fn may_overlap(&self, one: &Fault, other: &Fault) -> bool {
-        let stops_it = |fault: &Fault| {
-            matches!(
-                fault.kind.info().needs,
-                Capability::Processes | Capability::Memory
-            ) || fault.kind.name() == "power-loss"
-        };
+        let stops_it = |fault: &Fault| fault.kind.info().stops_process;
         let is_of_disk = |fault: &Fault| fault.kind.info().needs == Capability::Disk;
         let has_choice = |fault: &Fault| fault.selector.among.len() > 1 && fault.selector.pick != Pick::All;
         let roles = one

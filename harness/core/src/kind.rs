@@ -21,6 +21,8 @@ pub struct KindInfo {
     pub stored_name: &'static str,
     /// The capability that it needs.
     pub needs: Capability,
+    /// Whether it ends or suspends a process.
+    pub stops_process: bool,
     /// What it does.
     pub help: &'static str,
 }
@@ -32,7 +34,16 @@ impl KindInfo {
             name,
             stored_name: name,
             needs,
+            stops_process: matches!(needs, Capability::Processes | Capability::Memory),
             help,
+        }
+    }
+
+    /// Declares that it stops a process, although its capability does not imply that.
+    pub const fn stopping_process(self) -> Self {
+        Self {
+            stops_process: true,
+            ..self
         }
     }
 

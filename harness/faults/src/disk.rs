@@ -31,7 +31,8 @@ const POWER_LOSS: KindInfo = KindInfo::new(
     "power-loss",
     Capability::Disk,
     "The host loses power: the process is killed, and what it wrote but did not sync is lost, wholly or in part.",
-);
+)
+.stopping_process();
 
 keys! {
     struct Keys in "[[fault]]" {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::aftermath::Aftermath;
 use crate::cluster::FaultScope;
 use crate::extra::Extra;
+use crate::recorded_kind::RecordedKind;
 
 /// Version of all files in a run directory. Within a version, fields are only added.
 pub const SCHEMA_VERSION: u32 = 1;
@@ -78,6 +79,11 @@ impl FaultRecord {
     /// The evidence in `recovered` if clients saw no outage.
     pub const NO_OUTAGE: &str = "no outage: the first success of a request that was due since";
 
+    /// The kind that `kind` names.
+    pub fn recorded_kind(&self) -> RecordedKind {
+        RecordedKind::from_name(&self.kind)
+    }
+
     /// Whether clients of a service saw neither errors nor a stall, so that there was nothing to recover from.
     pub fn had_no_outage(&self) -> bool {
         let recovered = self.recovered.as_ref();
@@ -86,7 +92,7 @@ impl FaultRecord {
 
     /// When it was over; none if it may still be active. A disk fault or a memory limit without an effect still ends by itself.
     pub fn end(&self) -> Option<u64> {
-        let is_timed = self.kind.starts_with("disk-") || self.kind == "memory";
+        let is_timed = self.recorded_kind().is_timed();
         let expired = self.requested.filter(|_| is_timed && self.effective.is_none());
         let healed = self.healed.as_ref().map(|healed| healed.at);
         healed.or(expired.map(|requested| requested.saturating_add(self.duration)))

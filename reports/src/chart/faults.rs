@@ -1,6 +1,6 @@
 //! Faults as windows behind a chart.
 
-use tally_history::FaultRecord;
+use tally_history::{FaultRecord, RecordedKind};
 
 use super::LegendEntry;
 use super::palette::Style;
@@ -31,9 +31,9 @@ impl Band {
         Self {
             label: format!("F{}", index + 1),
             name: fault.name.clone(),
-            pattern: match fault.kind.as_str() {
-                "kill" => 0,
-                "pause" => 1,
+            pattern: match fault.recorded_kind() {
+                RecordedKind::Kill => 0,
+                RecordedKind::Pause => 1,
                 _ => 2,
             },
             requested: seconds(fault.requested.unwrap_or(fault.planned)),
