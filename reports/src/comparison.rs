@@ -6,6 +6,7 @@ use tally_history::Extra;
 use crate::metric::MetricResult;
 use crate::statistics::Interval;
 use crate::table::{Layout, Table, Text};
+use crate::verdict::Verdict;
 use crate::{phrase, row};
 
 /// The most values shown for one expectation on one arm.
@@ -112,6 +113,13 @@ pub struct TrialLine {
     /// Why the trial is invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub void: Option<String>,
+}
+
+impl TrialLine {
+    /// Whether its run passed.
+    pub(crate) fn passed(&self) -> bool {
+        Verdict::from_word(&self.verdict) == Verdict::Pass
+    }
 }
 
 /// A setting, or a fact of the machine, with its value on each arm.

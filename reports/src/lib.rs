@@ -23,6 +23,7 @@ mod service;
 mod statistics;
 mod table;
 pub mod unit;
+mod verdict;
 
 pub use arm::{Arm, ArmTrials, ComparedRun, ComparedTrial};
 pub use capacity::{Capacity, RateRun};

@@ -363,6 +363,11 @@ pub struct Warning {
     pub remedy: String,
 }
 
+impl Warning {
+    /// The `code` of a warning that says why a trial has no result.
+    pub const NOT_PLAYED: &str = "not-played";
+}
+
 /// The target name of a run in virtual time, which is fully determined by its seed and plan.
 pub(crate) const SIMULATED: &str = "sim";
 
@@ -394,6 +399,9 @@ impl TrialReport {
 }
 
 impl RunReport {
+    /// How `sentence` begins if the verdict rests on an unknown claim. Stored reports have this text.
+    pub const CANNOT_TELL: &str = "Cannot tell: ";
+
     /// The first of the trials that went worst.
     pub(crate) fn worst_trial(&self) -> Option<&TrialReport> {
         self.trials.iter().min_by_key(|trial| {

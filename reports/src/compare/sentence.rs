@@ -45,7 +45,7 @@ pub(super) fn notes(comparison: &Comparison, interleaved: bool) -> Vec<String> {
         let bad: Vec<String> = arm
             .trials
             .iter()
-            .filter(|trial| trial.verdict != "PASS")
+            .filter(|trial| !trial.passed())
             .map(|t| t.verdict.clone())
             .collect();
         if !bad.is_empty() {

@@ -64,7 +64,7 @@ impl<'a> JunitSuite<'a> {
     pub fn of_arms(comparison: &'a Comparison, names: &'a [String], seconds: f64) -> Vec<Self> {
         let arms = comparison.arms.iter().zip(names).enumerate();
         let suite = |(place, (arm, name)): (usize, (&'a ArmResult, &'a String))| {
-            let failed = arm.trials.iter().find(|trial| trial.verdict != "PASS");
+            let failed = arm.trials.iter().find(|trial| !trial.passed());
             Self {
                 name,
                 verdict: failed.map_or("PASS", |trial| trial.verdict.as_str()),
@@ -205,7 +205,7 @@ fn reason(found: JunitFound<'_>) -> String {
         JunitFound::Run(report) => report.sentence.clone(),
         JunitFound::Arm(comparison, arm) => {
             let trials = comparison.arms.get(arm).map_or(&[][..], |arm| &arm.trials);
-            let failed = trials.iter().filter(|trial| trial.verdict != "PASS").count();
+            let failed = trials.iter().filter(|trial| !trial.passed()).count();
             format!("{failed} of {} trials did not pass", trials.len())
         }
     }

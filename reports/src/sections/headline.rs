@@ -2,16 +2,12 @@
 
 use crate::document::{Detail, Document};
 use crate::run_report::RunReport;
-use crate::table::Tone;
+use crate::verdict::Verdict;
 
 pub(super) fn headline(doc: &mut Document, report: &RunReport) {
-    let tone = match report.verdict.as_str() {
-        "PASS" => Tone::Good,
-        "FAIL" | "UNSAFE" | "BUG" => Tone::Bad,
-        _ => Tone::Doubtful,
-    };
-    let (reason, rest) = reason(report);
-    doc.verdict(tone, &report.verdict, reason, report.exit_code);
+    let verdict = Verdict::from_word(&report.verdict);
+    let (reason, rest) = reason(report, verdict);
+    doc.verdict(verdict.tone(), &report.verdict, reason, report.exit_code);
     if doc.shows(Detail::Full) {
         doc.title(if report.title.is_empty() {
             &report.name
@@ -24,7 +20,7 @@ pub(super) fn headline(doc: &mut Document, report: &RunReport) {
 }
 
 /// The reason for the verdict, and what the report's sentences say besides. They begin with the cause of any verdict but a pass.
-fn reason(report: &RunReport) -> (String, &str) {
+fn reason(report: &RunReport, verdict: Verdict) -> (String, &str) {
     let count = |result| {
         report
             .expectations
@@ -35,31 +31,35 @@ fn reason(report: &RunReport) -> (String, &str) {
     let all = report.expectations.len();
     let failed = count(Some(false));
 
-    let reason = match (report.verdict.as_str(), all) {
+    let reason = match (verdict, all) {
         _ if report.trials.is_empty() => "nothing was measured".to_owned(),
-        ("PASS", 0) => "no expectations, and no violation found".to_owned(),
-        ("PASS", 1) => "the expectation held".to_owned(),
-        ("PASS", 2) => "both expectations held".to_owned(),
-        ("PASS", _) => format!("all {all} expectations held"),
-        ("FAIL", 1) if failed > 0 => "the expectation failed".to_owned(),
-        ("FAIL", _) if failed > 0 => match count(None) {
+        (Verdict::Pass, 0) => "no expectations, and no violation found".to_owned(),
+        (Verdict::Pass, 1) => "the expectation held".to_owned(),
+        (Verdict::Pass, 2) => "both expectations held".to_owned(),
+        (Verdict::Pass, _) => format!("all {all} expectations held"),
+        (Verdict::Fail, 1) if failed > 0 => "the expectation failed".to_owned(),
+        (Verdict::Fail, _) if failed > 0 => match count(None) {
             0 => format!("{failed} of {all} expectations failed"),
             unknown => format!("{failed} of {all} expectations failed, {unknown} could not be evaluated"),
         },
         _ => {
             let (cause, rest) = report.sentence.split_once(". ").unwrap_or((&report.sentence, ""));
             // The first warning repeats a doubt in full, with its remedy.
-            let doubt = cause.strip_prefix("Cannot tell: ").map(|doubt| {
-                // A quoted name may have a colon.
-                let mut clauses = doubt.match_indices(": ").map(|(at, _)| &doubt[..at]);
-                clauses
-                    .find(|clause| clause.matches('`').count() % 2 == 0)
-                    .unwrap_or(doubt)
-            });
-            return (doubt.unwrap_or(cause).trim_end_matches('.').to_owned(), rest);
+            let cause = cause
+                .strip_prefix(RunReport::CANNOT_TELL)
+                .map_or(cause, first_clause);
+            return (cause.trim_end_matches('.').to_owned(), rest);
         }
     };
     (reason, &report.sentence)
+}
+
+/// `text` up to its first colon outside a quoted name.
+fn first_clause(text: &str) -> &str {
+    text.match_indices(": ")
+        .map(|(at, _)| &text[..at])
+        .find(|clause| clause.matches('`').count() % 2 == 0)
+        .unwrap_or(text)
 }
 
 /// Where the load went, if that was a user's service.

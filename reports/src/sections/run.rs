@@ -267,7 +267,7 @@ pub(super) fn expectations(doc: &mut Document, lines: &[&ExpectationLine]) {
 pub(super) fn warnings(doc: &mut Document, report: &RunReport, most: usize) {
     // If nothing ran, the sentence at the top already says why.
     if report.trials.is_empty()
-        && matches!(&report.warnings[..], [only] if only.code == "not-played")
+        && matches!(&report.warnings[..], [only] if only.code == Warning::NOT_PLAYED)
         && !doc.shows(Full)
     {
         return;

@@ -111,7 +111,7 @@ pub(super) fn assemble(
     let exit = results.exit;
 
     let problem = |(number, problem): &(u32, String)| Warning {
-        code: "not-played".into(),
+        code: Warning::NOT_PLAYED.into(),
         kind: Reason::Stopped,
         text: format!("trial {number} has no result: {problem}"),
         remedy: String::new(),

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use tally_checkers::CheckReport;
 use tally_history::{Counts, FailureCount, Function, Group, Metric, Validity, WindowSummary};
 use tally_output::Exit;
-use tally_reports::{Claim, ClaimState, Reason};
+use tally_reports::{Claim, ClaimState, Reason, RunReport};
 
 use super::assess::Judgement;
 use super::report_data::violation_counts;
@@ -65,7 +65,7 @@ fn cause(exit: Exit, trials: &[Judgement], problem: Option<&str>) -> Option<Stri
             }
             text
         }
-        ClaimState::Unknown(_) => format!("Cannot tell: {}", closed(explanation(claim, trials))),
+        ClaimState::Unknown(_) => format!("{}{}", RunReport::CANNOT_TELL, closed(explanation(claim, trials))),
         _ => format!("There is no result: {}", closed(&claim.text)),
     })
 }
