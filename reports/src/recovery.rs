@@ -183,30 +183,7 @@ impl RecoveryComparison {
                 experiments,
                 violations,
             });
-
-            let all = trials(arm).count();
-            let invalid = trials(arm).filter(|trial| !trial.validity().counts()).count();
-            notes.extend((invalid > 0).then(|| {
-                format!(
-                    "{invalid} of {all} trials of {} are invalid, so their timings are left out.",
-                    arm.label
-                )
-            }));
-            notes.extend(
-                arm.runs
-                    .iter()
-                    .filter(|run| run.report.exit_code != 0)
-                    .map(|run| format!("{} did not pass: {}.", run.id, run.report.verdict)),
-            );
-            notes.extend(
-                arm.runs
-                    .iter()
-                    .filter_map(|run| Some(format!("{}: {}.", run.id, run.changed.as_ref()?))),
-            );
-            notes.extend(
-                arm.is_simulated()
-                    .then(|| format!("{} ran in virtual time.", arm.label)),
-            );
+            notes.extend(caveats(arm));
         }
 
         let faults: Vec<_> = names
@@ -277,6 +254,33 @@ impl RecoveryComparison {
             doc.note("If a fault repeats within a trial, its slowest recovery counts. An end that was not observed counts as later than all others.");
         });
     }
+}
+
+/// What to know before trusting the times of `arm`.
+fn caveats(arm: &Arm) -> Vec<String> {
+    let mut notes = Vec::new();
+    let all = trials(arm).count();
+    let invalid = trials(arm).filter(|trial| !trial.validity().counts()).count();
+    if invalid > 0 {
+        notes.push(format!(
+            "{invalid} of {all} trials of {} are invalid, so their timings are left out.",
+            arm.label
+        ));
+    }
+
+    for run in arm.runs.iter().filter(|run| run.report.exit_code != 0) {
+        notes.push(format!("{} did not pass: {}.", run.id, run.report.verdict));
+    }
+    for run in &arm.runs {
+        if let Some(change) = &run.changed {
+            notes.push(format!("{}: {change}.", run.id));
+        }
+    }
+
+    if arm.is_simulated() {
+        notes.push(format!("{} ran in virtual time.", arm.label));
+    }
+    notes
 }
 
 fn cell(time: Option<&Estimate>, is_page: bool) -> Text {

@@ -138,6 +138,44 @@ impl Lanes {
             }
         }
     }
+
+    /// The periods without a leader, and those with several.
+    fn leadership(&mut self, cluster: &ClusterSummary) {
+        for (lane, counts, style) in [
+            ("no leader", 0..1, NO_LEADER),
+            ("2+ leaders", 2..usize::MAX, SEVERAL_LEADERS),
+        ] {
+            for period in cluster
+                .roles
+                .iter()
+                .filter(|period| period.is_leader && counts.contains(&period.seen.holders.len()))
+            {
+                self.period(lane, period, style, "");
+            }
+        }
+    }
+
+    /// The times from each fault to a new leader and to the first write.
+    fn failovers(&mut self, cluster: &ClusterSummary, faults: &[FaultRecord]) {
+        for (index, lane) in ["to new leader", "to first write"].into_iter().enumerate() {
+            for failover in &cluster.failovers {
+                let effect = faults
+                    .iter()
+                    .find(|fault| fault.name == failover.fault)
+                    .and_then(|fault| fault.effective.as_ref());
+                if let Some((effect, took)) =
+                    effect.zip([failover.time_to_new_leader, failover.time_to_first_write][index])
+                {
+                    self.bar(
+                        lane,
+                        (seconds(effect.at), seconds(effect.at + took)),
+                        FAILOVER,
+                        "time since the fault",
+                    );
+                }
+            }
+        }
+    }
 }
 
 fn seconds(nanos: u64) -> f64 {
@@ -203,37 +241,8 @@ pub(crate) fn lanes(time: &Timeline, trial: &TrialReport) -> Result<Chart, Error
         }
     }
 
-    for (lane, counts, style) in [
-        ("no leader", 0..1, NO_LEADER),
-        ("2+ leaders", 2..usize::MAX, SEVERAL_LEADERS),
-    ] {
-        for period in cluster
-            .roles
-            .iter()
-            .filter(|period| period.is_leader && counts.contains(&period.seen.holders.len()))
-        {
-            lanes.period(lane, period, style, "");
-        }
-    }
-
-    for (index, lane) in ["to new leader", "to first write"].into_iter().enumerate() {
-        for failover in &cluster.failovers {
-            let effect = faults
-                .iter()
-                .find(|fault| fault.name == failover.fault)
-                .and_then(|fault| fault.effective.as_ref());
-            if let Some((effect, took)) =
-                effect.zip([failover.time_to_new_leader, failover.time_to_first_write][index])
-            {
-                lanes.bar(
-                    lane,
-                    (seconds(effect.at), seconds(effect.at + took)),
-                    FAILOVER,
-                    "time since the fault",
-                );
-            }
-        }
-    }
+    lanes.leadership(cluster);
+    lanes.failovers(cluster, faults);
 
     let x = [10, 4].map(|ticks| Axis::time(time.end, ticks));
     let panel = Rows {

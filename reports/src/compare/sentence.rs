@@ -27,39 +27,7 @@ pub fn title(first: &Arm, labels: &[impl AsRef<str>]) -> String {
 pub(super) fn notes(comparison: &Comparison, interleaved: bool) -> Vec<String> {
     let mut notes = Vec::new();
     for arm in &comparison.arms {
-        let invalid = arm.trials.iter().filter(|trial| !trial.valid).count();
-        if invalid > 0 {
-            let reasons: std::collections::BTreeSet<&str> = arm
-                .trials
-                .iter()
-                .filter_map(|trial| trial.void.as_deref())
-                .collect();
-            let reasons = Vec::from_iter(reasons).join("; ");
-            notes.push(format!(
-                "{invalid} of {} trials of {} are invalid ({reasons}): their timings are left out, but their violations count.",
-                arm.trials.len(),
-                arm.label
-            ));
-        }
-
-        let bad: Vec<String> = arm
-            .trials
-            .iter()
-            .filter(|trial| !trial.passed())
-            .map(|t| t.verdict.clone())
-            .collect();
-        if !bad.is_empty() {
-            let mut words = bad.clone();
-            words.sort();
-            words.dedup();
-            notes.push(format!(
-                "{} of {} trials of {} did not pass: {}.",
-                bad.len(),
-                arm.trials.len(),
-                arm.label,
-                words.join(", ")
-            ));
-        }
+        note_trials(arm, &mut notes);
     }
 
     notes.extend(certainty(comparison));
@@ -78,6 +46,43 @@ pub(super) fn notes(comparison: &Comparison, interleaved: bool) -> Vec<String> {
         notes.push(format!("The arms' environments differ in {}.", list(&names)));
     }
     notes
+}
+
+/// Notes the trials of `arm` that are invalid or did not pass.
+fn note_trials(arm: &ArmResult, notes: &mut Vec<String>) {
+    let invalid = arm.trials.iter().filter(|trial| !trial.valid).count();
+    if invalid > 0 {
+        let reasons: std::collections::BTreeSet<&str> = arm
+            .trials
+            .iter()
+            .filter_map(|trial| trial.void.as_deref())
+            .collect();
+        let reasons = Vec::from_iter(reasons).join("; ");
+        notes.push(format!(
+            "{invalid} of {} trials of {} are invalid ({reasons}): their timings are left out, but their violations count.",
+            arm.trials.len(),
+            arm.label
+        ));
+    }
+
+    let bad: Vec<String> = arm
+        .trials
+        .iter()
+        .filter(|trial| !trial.passed())
+        .map(|t| t.verdict.clone())
+        .collect();
+    if !bad.is_empty() {
+        let mut words = bad.clone();
+        words.sort();
+        words.dedup();
+        notes.push(format!(
+            "{} of {} trials of {} did not pass: {}.",
+            bad.len(),
+            arm.trials.len(),
+            arm.label,
+            words.join(", ")
+        ));
+    }
 }
 
 fn certainty(comparison: &Comparison) -> Option<String> {

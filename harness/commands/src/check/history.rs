@@ -206,12 +206,7 @@ pub(super) fn run(
 }
 
 fn check(file: &str, imported: &Imported, options: &Options, output: &Output) -> CheckedHistory {
-    let Imported {
-        history,
-        nemesis,
-        origin,
-        ..
-    } = imported;
+    let Imported { history, origin, .. } = imported;
     let doubt = origin.as_ref().and_then(|origin| origin.doubt.clone());
     let doubt = doubt.map(|doubt| Doubt::new(doubt.cause, doubt.remedy));
 
@@ -252,8 +247,23 @@ fn check(file: &str, imported: &Imported, options: &Options, output: &Output) ->
             .or_insert(0)
     });
 
-    let faults = nemesis.iter().map(|(position, name)| {
-        let at = time(*position as u64);
+    CheckedHistory {
+        file: file.to_owned(),
+        result: model_result(&history.model().to_string(), &found, doubt),
+        violations,
+        clock: if imported.has_times() {
+            Clock::Time
+        } else {
+            Clock::Position
+        },
+        faults: nemesis_faults(imported),
+    }
+}
+
+/// Each event of the nemesis, as a fault without a duration.
+fn nemesis_faults(imported: &Imported) -> Vec<FaultRecord> {
+    let faults = imported.nemesis.iter().map(|(position, name)| {
+        let at = imported.time(*position as u64);
         let effect = Some(Effect {
             at,
             evidence: String::new(),
@@ -264,16 +274,5 @@ fn check(file: &str, imported: &Imported, options: &Options, output: &Output) ->
             ..FaultRecord::planned(name, name, "", at, 0)
         }
     });
-
-    CheckedHistory {
-        file: file.to_owned(),
-        result: model_result(&history.model().to_string(), &found, doubt),
-        violations,
-        clock: if imported.has_times() {
-            Clock::Time
-        } else {
-            Clock::Position
-        },
-        faults: faults.collect(),
-    }
+    faults.collect()
 }

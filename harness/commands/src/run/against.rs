@@ -191,13 +191,31 @@ pub(super) fn plan(
         return Err(Exit::BadInput);
     }
     must_be_fair(&arms, &experiments, output)?;
+    if !args.dry_run {
+        must_start_alike(&arms, &experiments, args, output)?;
+    }
 
+    Ok(ComparisonPlan {
+        source,
+        arms,
+        experiments,
+    })
+}
+
+/// Refuses arms whose workloads would begin with different numbers of pods.
+fn must_start_alike(
+    arms: &[Arm],
+    experiments: &[Vec<Experiment>],
+    args: &Run,
+    output: &Output,
+) -> Result<(), Exit> {
     let mut starts = Vec::new();
-    for (arm, pairs) in arms.iter().zip(&experiments).filter(|_| !args.dry_run) {
+    for (arm, pairs) in arms.iter().zip(experiments) {
         let pods = crate::workload::check(&pairs[0], args.in_cluster, output)
             .inspect_err(|_| output.note(&format!("that was arm `{}`", arm.label)))?;
         starts.extend(pods.map(|pods| (&arm.label, pods)));
     }
+
     if let Some((other, pods)) = starts.iter().find(|(_, pods)| *pods != starts[0].1) {
         let (first, least) = starts[0];
         output.error(
@@ -208,12 +226,7 @@ pub(super) fn plan(
         );
         return Err(Exit::BadInput);
     }
-
-    Ok(ComparisonPlan {
-        source,
-        arms,
-        experiments,
-    })
+    Ok(())
 }
 
 /// Refuses arms whose results could not be compared, before anything is run.

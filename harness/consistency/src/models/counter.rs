@@ -224,24 +224,30 @@ impl Counter {
             }
         }
 
-        if let Sum {
-            time,
-            last: Some(add),
-            ..
-        } = acknowledged.before(i64::MAX)
-            && !reads
-                .iter()
-                .any(|read| ops[*read].is_final && time < ops[*read].start)
-        {
-            report.cannot_tell(
-                format!(
-                    "{} has no final read after {}",
-                    history.subject(add),
-                    history.name(add)
-                ),
-                "the service has to be available after the last add, so that the counter can be read",
-            );
-        }
+        require_final_read(history, &acknowledged, &reads, report);
+    }
+}
+
+/// Without a final read after the last acknowledged add, a loss would go unnoticed.
+fn require_final_read(history: &History, acknowledged: &Sums, reads: &[usize], report: &mut Report) {
+    let ops = &history.operations;
+    if let Sum {
+        time,
+        last: Some(add),
+        ..
+    } = acknowledged.before(i64::MAX)
+        && !reads
+            .iter()
+            .any(|read| ops[*read].is_final && time < ops[*read].start)
+    {
+        report.cannot_tell(
+            format!(
+                "{} has no final read after {}",
+                history.subject(add),
+                history.name(add)
+            ),
+            "the service has to be available after the last add, so that the counter can be read",
+        );
     }
 }
 

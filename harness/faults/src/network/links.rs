@@ -78,25 +78,7 @@ pub(super) fn read(
         several => network.links.peers = several.to_vec(),
     }
 
-    let ports = service.nodes().flat_map(|node| &node.ports);
-    let mut ports: Vec<&str> = ports.map(|port| port.name.as_str()).collect();
-    ports.sort_unstable();
-    ports.dedup();
-    let mut has_undeclared = false;
-    for port in keys.ports.iter().flat_map(|ports| &ports.0) {
-        let declared = service
-            .nodes()
-            .flat_map(|node| &node.ports)
-            .find(|declared| declared.is_called(port));
-        if declared.is_none() && !(service.kind().has(Feature::AnyPort) && port.parse::<u16>().is_ok()) {
-            unknown_name(fault, "ports", ("port", port), &ports, diagnostics);
-        }
-        has_undeclared |= declared.is_none();
-        network
-            .links
-            .ports
-            .push(declared.map_or(&**port, |port| &port.name).to_owned());
-    }
+    let has_undeclared = read_ports(network, keys, service, fault, diagnostics);
 
     if let Some(Sets(sets)) = &keys.sets {
         let others = ["program", "role", "pick", "from", "direction", "topology"];
@@ -139,6 +121,37 @@ pub(super) fn read(
     if diagnostics.count() == before && !has_undeclared {
         check_links(network, first, service, fault, diagnostics);
     }
+}
+
+/// Reads `ports`, and returns whether it has one that no node declares.
+fn read_ports(
+    network: &mut NetworkFault,
+    keys: &Keys,
+    service: &Service,
+    fault: &FaultTable<'_>,
+    diagnostics: &mut Diagnostics,
+) -> bool {
+    let ports = service.nodes().flat_map(|node| &node.ports);
+    let mut ports: Vec<&str> = ports.map(|port| port.name.as_str()).collect();
+    ports.sort_unstable();
+    ports.dedup();
+
+    let mut has_undeclared = false;
+    for port in keys.ports.iter().flat_map(|ports| &ports.0) {
+        let declared = service
+            .nodes()
+            .flat_map(|node| &node.ports)
+            .find(|declared| declared.is_called(port));
+        if declared.is_none() && !(service.kind().has(Feature::AnyPort) && port.parse::<u16>().is_ok()) {
+            unknown_name(fault, "ports", ("port", port), &ports, diagnostics);
+        }
+        has_undeclared |= declared.is_none();
+        network
+            .links
+            .ports
+            .push(declared.map_or(&**port, |port| &port.name).to_owned());
+    }
+    has_undeclared
 }
 
 /// The nodes that `names` stand for.
