@@ -323,6 +323,13 @@ fn planted_arrows_are_found() {
             "tally",
             "[dependencies]\ntally-sqs.workspace = true\ntally-etcd.optional = true",
         ),
+        (
+            "harness/load",
+            "tally-load",
+            "[dependencies]\ntally-host.workspace = true\ntally-programs.workspace = true",
+        ),
+        ("harness/programs", "tally-programs", ""),
+        ("harness/targets/host", "tally-host", ""),
         ("stranger", "tally-stranger", ""),
     ]
     .map(|(path, name, rest)| {
@@ -336,6 +343,7 @@ fn planted_arrows_are_found() {
         arrows::violations(&planted),
         [
             "harness/cli: tally-sqs must be optional, behind the feature `platform`",
+            "harness/load: the layer `load` may not use tally-host",
             "platform/io/sqs: an adapter may not use the adapter tally-etcd",
             "platform/logic/model: the layer `platform logic` may not use tally-sqs",
             "platform/logic/model: it does no IO, so it may not use tokio",

@@ -18,19 +18,15 @@ const LAYERS: &[Layer] = &[
     Layer("plug-in", &["platform/plugin"], &["commands", "platform worlds"]),
     Layer("commands", &["harness/commands"], &["runner"]),
     Layer("runner", &["harness/runner"], &["targets", "reports", "checkers"]),
-    Layer(
-        "mechanisms",
-        &[
-            "harness/targets/programs",
-            "harness/targets/proxy",
-            "harness/targets/disk",
-        ],
-        &["trial", "network"],
-    ),
     Layer("targets", &["harness/targets"], &["cluster"]),
     Layer("cluster", &["harness/cluster"], &["load"]),
     // A driver is supervised like any program.
     Layer("load", &["harness/load"], &["mechanisms"]),
+    Layer(
+        "mechanisms",
+        &["harness/programs", "harness/proxy", "harness/disk"],
+        &["trial", "network"],
+    ),
     Layer(
         "trial",
         &["harness/trial", "harness/agents", "harness/faults"],

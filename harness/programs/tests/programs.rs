@@ -14,7 +14,7 @@ mod desk;
 mod ends;
 #[path = "programs/faults.rs"]
 mod faults;
-#[path = "../../../../tests/support/skip.rs"]
+#[path = "../../../tests/support/skip.rs"]
 mod skip;
 #[path = "programs/software.rs"]
 mod software;

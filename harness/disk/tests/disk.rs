@@ -4,7 +4,7 @@
 
 #[path = "disk/aimed.rs"]
 mod aimed;
-#[path = "../../../../tests/support/skip.rs"]
+#[path = "../../../tests/support/skip.rs"]
 mod skip;
 #[path = "disk/states.rs"]
 mod states;
