@@ -15,6 +15,7 @@ use tally_agents::{Assignment, Data, Harness, SealingKey};
 use tally_clients::Endpoint;
 use tally_config::{Connection, Plan, Service, Url};
 use tally_request::{Schema, Scope};
+use tally_supervisor::poll_until;
 use tally_trial::TrialError;
 
 use crate::client::{ServiceClient, id_prefix};
@@ -138,13 +139,12 @@ fn endpoints(
 fn check_reach(endpoint: &Endpoint) -> Result<(), String> {
     let begun = Instant::now();
     for address in std::iter::once(&endpoint.address).chain(&endpoint.others) {
-        while let Err(error) = TcpStream::connect_timeout(address, REACH_TIMEOUT) {
-            if begun.elapsed() >= REACH_TIMEOUT || address.ip().is_loopback() {
-                return Err(format!(
-                    "its pod cannot reach {address} ({error}), although the service is ready: check the address that it listens on, and any NetworkPolicy or firewall"
-                ));
-            }
-            std::thread::sleep(RETRY);
+        let give_up = || begun.elapsed() >= REACH_TIMEOUT || address.ip().is_loopback();
+        let connect = || TcpStream::connect_timeout(address, REACH_TIMEOUT);
+        if let Err(error) = poll_until(RETRY, give_up, connect) {
+            return Err(format!(
+                "its pod cannot reach {address} ({error}), although the service is ready: check the address that it listens on, and any NetworkPolicy or firewall"
+            ));
         }
     }
     Ok(())

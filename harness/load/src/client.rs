@@ -9,6 +9,7 @@ use tally_clients::{Endpoint, Options, Routing};
 use tally_config::{Service, Url};
 use tally_core::Context as _;
 use tally_request::Scope;
+use tally_supervisor::poll_until;
 use tally_trial::{Trial, TrialError};
 
 use crate::probe::Probe;
@@ -201,15 +202,13 @@ impl<'a> ServiceClient<'a> {
     /// The number of tries, and the last reason.
     pub fn poll(&self, timeout: Duration) -> Result<(), (u32, String)> {
         let until = Instant::now() + timeout;
+        let give_up = || Instant::now() >= until || self.trial.is_cancelled() || self.probe.is_futile();
+
         let mut tries = 0;
-        while let Err(why) = self.ask() {
+        poll_until(POLL_INTERVAL, give_up, || {
             tries += 1;
-            if Instant::now() >= until || self.trial.is_cancelled() || self.probe.is_futile() {
-                return Err((tries, why));
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
-        Ok(())
+            self.ask().map_err(|why| (tries, why))
+        })
     }
 
     /// Completes the preparation with what only the running server can provide.

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use tally_local::{Operator, StateFile};
+use tally_supervisor::poll_until;
 
 use crate::args::Down;
 use crate::status::{state_file_error, state_file_help};
@@ -100,15 +101,16 @@ fn remove(data: &Path) -> Result<(), String> {
 fn stop(state: &tally_local::State) -> Result<(), String> {
     let mut operator = Operator::new(state.supervisor).map_err(|error| error.to_string())?;
     operator.shutdown().map_err(|error| error.to_string())?;
+
     let deadline = Instant::now() + STOP_TIMEOUT;
-    while is_alive(state.supervisor) || crate::status::is_running(state.process) {
-        if Instant::now() > deadline {
+    let give_up = || Instant::now() > deadline;
+    poll_until(Duration::from_millis(10), give_up, || {
+        if is_alive(state.supervisor) || crate::status::is_running(state.process) {
             return Err(format!(
                 "the supervisor (process {}) does not stop",
                 state.process
             ));
         }
-        std::thread::sleep(Duration::from_millis(10));
-    }
-    Ok(())
+        Ok(())
+    })
 }

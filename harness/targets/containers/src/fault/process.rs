@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use tally_cluster::in_parallel;
 use tally_core::{Fault, FaultError, Injection, Stop, sleep_until};
 use tally_history::{Effect, FaultScope, Victim};
+use tally_supervisor::poll_until;
 
 use super::OVERTIME;
 use crate::agent::Call;
@@ -170,18 +171,14 @@ impl<'a> ContainerFault<'a> {
 
     fn until<T>(&self, limit: Duration, seen: impl Fn() -> Result<T, String>) -> Result<T, String> {
         let begun = Instant::now();
-        loop {
-            match seen() {
-                Err(_)
-                    if begun.elapsed() < limit
-                        && !self.injection.cx.is_cancelled()
-                        && self.subject.fleet().broken.get().is_none() =>
-                {
-                    std::thread::sleep(POLL_INTERVAL);
-                }
-                result => return result.map_err(|why| format!("after {:.1?}, {why}", begun.elapsed())),
-            }
-        }
+        let give_up = || {
+            begun.elapsed() >= limit
+                || self.injection.cx.is_cancelled()
+                || self.subject.fleet().broken.get().is_some()
+        };
+
+        poll_until(POLL_INTERVAL, give_up, seen)
+            .map_err(|why| format!("after {:.1?}, {why}", begun.elapsed()))
     }
 
     fn until_gone(&self, hit: &mut Hit) -> Result<Option<String>, String> {
