@@ -118,11 +118,17 @@ impl Pool {
     }
 
     /// Finds the connection for a request, at the address whose turn it is if possible; none if all are full and no more are allowed.
-    pub(crate) fn choose(&mut self, now: u64) -> Option<Choice> {
+    /// Of the busy ones, it prefers `unflushed`, where the request can share a system call with the one before it.
+    pub(crate) fn choose(&mut self, now: u64, unflushed: Option<u32>) -> Option<Choice> {
         let address = self.next_address(now);
-        let own = self.take_idle(address, now);
+        let idle = self.take_idle(address, now);
+        let shared = || {
+            let unflushed = unflushed.filter(|slot| self.addresses[address].shared.contains(slot));
+            unflushed.or_else(|| self.least_busy(address))
+        };
+
         // Behind a load balancer, more connections reach more servers.
-        if let Some(slot) = own.or_else(|| self.least_busy(address).filter(|_| self.life.is_none())) {
+        if let Some(slot) = idle.or_else(|| shared().filter(|_| self.life.is_none())) {
             return Some(Choice::Open(slot));
         }
         if !self.vacant.is_empty() && self.quota.acquire(false) {

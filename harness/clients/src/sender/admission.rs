@@ -185,7 +185,7 @@ impl Sender<'_> {
             return self.pool.choose_at(self.pool.own + origin, now);
         }
         let Some(routing) = &self.options.routing else {
-            return self.pool.choose(now);
+            return self.pool.choose(now, self.unflushed);
         };
         let client = match &self.supply {
             Supply::Scripted(scripted) => scripted.script.client(id),
