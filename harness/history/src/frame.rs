@@ -399,7 +399,7 @@ pub fn fold_frames<State: Send>(
         match result {
             Ok(Ok(state)) => states.push(state),
             Ok(Err(error)) if first_error.as_ref().is_none_or(|known| error.0 < known.0) => {
-                first_error = Some(error)
+                first_error = Some(error);
             }
             Ok(Err(_)) => {}
             Err(panic) => std::panic::resume_unwind(panic),

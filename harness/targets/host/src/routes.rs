@@ -95,7 +95,7 @@ impl ProxiedRoutes {
         for link in &opened.all {
             let local_port = scope::port(scope, &link.port.key);
             let addresses = listed.get(&link.to).map_or(addresses, std::slice::from_ref);
-            let mut to = local_port.map_or_else(|| addresses.to_vec(), address::local_port);
+            let mut to = local_port.map_or_else(|| addresses.to_vec(), address::own);
             let same_family = to
                 .iter()
                 .filter(|address| address.is_ipv4() == to[0].is_ipv4())

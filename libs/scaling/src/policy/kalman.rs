@@ -13,7 +13,6 @@ use crate::reserve::Reserve;
 use crate::saturation::Saturation;
 use crate::scale_down::ScaleDown;
 use crate::shortfall::Shortfall;
-use crate::station::Station;
 use crate::surge::Surge;
 use crate::{Decision, Policy, Rules, Signal};
 
