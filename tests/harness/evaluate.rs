@@ -190,3 +190,19 @@ fn a_topic_outside_the_summary_prints_its_result_when_run_alone() {
 
     sandbox.tally(&["evaluate", "--only", "cold"]).expect(2);
 }
+
+#[test]
+fn a_simulation_does_not_replace_a_measured_report() {
+    let sandbox = Sandbox::new();
+    let measured = "# Tally's platform beside Kubernetes\n\nWritten by `tally evaluate --target kind`.\n";
+    sandbox.write("README.md", measured);
+
+    let refused = sandbox
+        .tally(&["evaluate", "--only", "dependent", "--trials", "1", "--out", "."])
+        .expect(2);
+    assert!(refused.err.contains("another kind of target"), "{}", refused.err);
+    assert_eq!(
+        std::fs::read_to_string(sandbox.path("README.md")).unwrap(),
+        measured
+    );
+}

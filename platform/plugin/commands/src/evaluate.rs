@@ -48,7 +48,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         return Exit::Pass;
     }
     let into = args.into.as_deref().unwrap_or(schedule.root());
-    if let Err(exit) = check_output_dir(&topics, into, output) {
+    if let Err(exit) = check_output_dir(&topics, venue(target), into, output) {
         return exit;
     }
     if let Err(error) = std::fs::create_dir_all(into) {

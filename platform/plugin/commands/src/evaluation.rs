@@ -218,8 +218,13 @@ pub(crate) fn format_estimate(time: Duration) -> String {
 
 const REPORT: &str = "evaluation.html";
 
-/// Checks that [`write`] would replace only files of an earlier evaluation.
-pub(crate) fn check_output_dir(topics: &[&Topic], into: &Path, output: &Output) -> Result<(), Exit> {
+/// Checks that [`write`] would replace only files of an earlier evaluation on the same kind of target.
+pub(crate) fn check_output_dir(
+    topics: &[&Topic],
+    venue: Venue,
+    into: &Path,
+    output: &Output,
+) -> Result<(), Exit> {
     let charts = topics.iter().flat_map(|topic| {
         [
             (".svg", Kind::Chart),
@@ -234,7 +239,18 @@ pub(crate) fn check_output_dir(topics: &[&Topic], into: &Path, output: &Output) 
     ];
     charts
         .chain(documents)
-        .try_for_each(|(name, kind)| overwrite::check(&into.join(name), kind, output))
+        .try_for_each(|(name, kind)| overwrite::check(&into.join(name), kind, output))?;
+
+    // A forgotten `--target` must not replace hours of measurements with a simulation.
+    let earlier = std::fs::read_to_string(into.join("README.md")).unwrap_or_default();
+    if earlier.is_empty() || merge::is_of(venue, &earlier) {
+        return Ok(());
+    }
+    output.error(
+        &format!("{} has the report of another kind of target", into.display()),
+        Some("check --target, choose another place with --out, or remove that report"),
+    );
+    Err(Exit::BadInput)
 }
 
 /// Writes the page, the Markdown and its charts; returns the path of the page. The Markdown keeps the other topics of an

@@ -24,7 +24,7 @@ pub struct Evaluation {
 /// # Errors
 /// If a chart cannot be drawn or the page is too large; both are bugs.
 pub fn evaluation_html(evaluation: &Evaluation) -> Result<String, Error> {
-    tally_reports::to_html(evaluation.title(), |doc| evaluation.write(doc))
+    tally_reports::to_html(evaluation.venue.title(), |doc| evaluation.write(doc))
 }
 
 /// `README.md` with its charts and figures, each with its file name.
@@ -52,17 +52,20 @@ pub fn evaluation_summary(evaluation: &Evaluation) -> String {
     tally_reports::to_text(options, |doc| doc.table(evaluation.summary()))
 }
 
-impl Evaluation {
-    const fn title(&self) -> &'static str {
-        match self.venue {
-            Venue::Simulation => "Tally's platform beside Kubernetes, in virtual time",
-            Venue::Processes => "Tally's platform beside models of Kubernetes, on local processes",
-            Venue::Cluster => "Tally's platform beside Kubernetes",
+impl Venue {
+    /// The title of its evaluation.
+    pub const fn title(self) -> &'static str {
+        match self {
+            Self::Simulation => "Tally's platform beside Kubernetes, in virtual time",
+            Self::Processes => "Tally's platform beside models of Kubernetes, on local processes",
+            Self::Cluster => "Tally's platform beside Kubernetes",
         }
     }
+}
 
+impl Evaluation {
     fn write(&self, doc: &mut Document) {
-        doc.title(self.title());
+        doc.title(self.venue.title());
         let origin = Text::from("Written by ")
             .then_code(&self.command)
             .then(format!(" ({}).", self.builds()));

@@ -1,9 +1,17 @@
 //! Replaces some topics of a Markdown report. The trials of the others are usually gone, so their text is kept.
 
+use tally_platform_reports::Venue;
+
 use super::TOPICS;
 
 /// Begins the line that names the command and the build.
 const ORIGIN: &str = "Written by `";
+
+/// Whether a report has the title of `venue`.
+pub(super) fn is_of(venue: Venue, report: &str) -> bool {
+    let heading = report.lines().next().unwrap_or_default();
+    heading.trim_end().ends_with(venue.title())
+}
 
 /// The text before the first topic.
 fn opening(report: &str) -> &str {
