@@ -117,6 +117,10 @@ fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
     }
     assert_eq!(result["topics"][0]["recoveries"][1]["arms"][1], "pbft");
 
+    let figures = std::fs::read_to_string(sandbox.path("runs/evaluation-sim/recovery.csv")).unwrap();
+    let lies = format!("\nwrong,plain pods,1,19500,{}\n", windows[3]["wrong"][0]);
+    assert!(figures.contains(&lies), "{figures}");
+
     let markdown = std::fs::read_to_string(sandbox.path("runs/evaluation-sim/README.md")).unwrap();
     for part in [
         "| Dependent expressions: p99 latency",

@@ -101,8 +101,16 @@ impl Evaluation {
             "Values are medians over the trials. A difference is estimated from pairs of trials that had the same requests, so it need \
              not equal the ratio of the medians. Its 95 % interval is in brackets, and needs six pairs.",
         );
+        doc.paragraph(
+            "Better or worse needs the whole interval on that side, for ratios by more than 2 %. A setting shown as \
+             none has its default, or does not apply to that arm.",
+        );
+
         for section in &self.sections {
             doc.section(Detail::Brief, section.title, |doc| {
+                if section.venue != self.venue {
+                    doc.paragraph(SimulationError::ClusterModel.to_string());
+                }
                 section.write(doc);
             });
         }

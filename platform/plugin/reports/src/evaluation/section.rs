@@ -111,6 +111,14 @@ impl EvaluationSection {
                 csv.extend(csv_lines(&key, &self.arms[index], &metric.arms[1]));
             }
         }
+
+        for arm in &self.arms {
+            for (pair, run) in (1..).zip(&arm.runs) {
+                let checked = run.trials.first().and_then(|trial| trial.correctness.as_ref());
+                let wrong = checked.map(|found| found.wrong.to_string()).unwrap_or_default();
+                csv += &format!("wrong,{},{pair},{},{wrong}\n", arm.label, run.seed);
+            }
+        }
         csv
     }
 
