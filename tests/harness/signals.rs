@@ -70,6 +70,7 @@ fn the_first_signal_ends_the_run_and_keeps_the_record() {
         send(job.process(), signal);
         let done = job.wait().expect(code);
         assert_eq!(done.json()["exit_code"], code);
+        assert!(done.err.contains("trial 1 of 1: INTERRUPTED"), "{}", done.err);
         let record = record(&sandbox);
         assert_eq!(
             (&record["status"], &record["exit_code"]),

@@ -121,6 +121,10 @@ pub(super) fn run_rest(
         let mut trials = finished.report.iter().flat_map(|report| &report.trials);
         if trials.any(|trial| !trial.validity().counts()) {
             finished.exit = finished.exit.worse(Exit::Inconclusive);
+            output.note(&format!(
+                "trial {} of {label} is invalid, so this run cannot pass; `tally compare` judges the others",
+                slot.pair
+            ));
         }
         exit = exit.worse(finished.exit);
 

@@ -79,8 +79,11 @@ impl TrialRun<'_> {
         }
 
         let trials = self.experiment.trials.max(1);
-        let text = format!("trial {} of {trials}: {}", self.number, judgement.exit().word());
-        hooks.with_progress(&mut |progress| match judgement.exit() {
+        let exit = judgement
+            .exit()
+            .worse(self.interrupt.exit().unwrap_or(Exit::Pass));
+        let text = format!("trial {} of {trials}: {}", self.number, exit.word());
+        hooks.with_progress(&mut |progress| match exit {
             Exit::Pass => progress.step(&text),
             _ => progress.failed(&text),
         });
