@@ -33,6 +33,8 @@ LOADS = {
     "writes": "request = 'SETBIT bits {{ n }} 1'" + READ_BACK,
     "scenario": "steps = [{ request = 'SETBIT bits {{ n }} 1', effect = 'write' }]" + READ_BACK,
     "register": "model = 'register'\nkeys = 64\nread = 'GET {{ key }}'\nwrite = 'SET {{ key }} {{ value }}'",
+    "append": "model = 'append'\nbegin = 'MULTI'\ncommit = 'EXEC'\n"
+    "read = 'LRANGE {{ key }} 0 -1'\nappend = 'RPUSH {{ key }} {{ value }}'",
 }
 
 
@@ -62,7 +64,7 @@ def measure(tally, folder):
 
 
 def main():
-    cases = ["writes:50000:60", "writes:50000:600", "scenario:20000:25", "register:20000:25"]
+    cases = ["writes:50000:60", "writes:50000:600", "scenario:20000:25", "register:20000:25", "append:10000:25"]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("tally", type=lambda path: Path(path).resolve())
     parser.add_argument("cases", nargs="*", default=cases, help="LOAD:RATE:SECONDS, such as writes:1000:28800")

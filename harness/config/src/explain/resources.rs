@@ -1,17 +1,24 @@
 //! Estimates the memory and disk space of a trial of a service. `tests/benchmarks/soak.py` compares them with real runs.
 
+use tally_consistency::AnyModel;
+
 use crate::{Load, Plan, RequestSpec, Service};
 
-/// Bytes of memory: for any run, for each of its seconds, and for each operation that a model checks.
-const BASE_MEMORY: f64 = 70e6;
+/// Bytes of memory: for any run, for each of its seconds, and for each operation or transaction that a model checks.
+const BASE_MEMORY: f64 = 60e6;
 const SECOND_MEMORY: f64 = 3e3;
-const MODEL_MEMORY: f64 = 600.0;
+const OPERATION_MEMORY: f64 = 250.0;
+const TRANSACTION_MEMORY: f64 = 800.0;
+
+/// The read-back works in batches, so its memory grows with the writes only until those are full.
+const READ_MEMORY: f64 = 70.0;
+const MAX_READ_MEMORY: f64 = 65e6;
 
 /// Bytes in the run directory: for each second, request, read-back, and operation of a model.
 const SECOND_RECORD: f64 = 3e3;
-const REQUEST_RECORD: f64 = 20.0;
-const READ_RECORD: f64 = 8.0;
-const MODEL_RECORD: f64 = 30.0;
+const REQUEST_RECORD: f64 = 17.0;
+const READ_RECORD: f64 = 6.0;
+const MODEL_RECORD: f64 = 15.0;
 
 /// Bytes of temporary files: for each request or iteration, each write or read of it, and each change of a scenario's item.
 const ROW_SCRATCH: f64 = 56.0;
@@ -34,7 +41,11 @@ impl Needs {
         self.scratch += (requests + scenario.map_or(0.0, |_| iterations)) * ROW_SCRATCH;
 
         if spec.model.is_some() || spec.register.is_some() {
-            self.memory += requests * MODEL_MEMORY;
+            let each = match spec.model.as_ref().map(|spec| spec.model) {
+                Some(AnyModel::Append(_)) => TRANSACTION_MEMORY,
+                _ => OPERATION_MEMORY,
+            };
+            self.memory += requests * each;
             self.record += requests * MODEL_RECORD;
         }
 
@@ -44,6 +55,7 @@ impl Needs {
                 own.steps.iter().filter(|step| step.effect.is_some()).count()
             });
             let writes = iterations * effects as f64;
+            self.memory += (writes * READ_MEMORY).min(MAX_READ_MEMORY);
             self.record += writes * checks * READ_RECORD;
             self.scratch +=
                 writes * ((1.0 + checks) * LEDGER_SCRATCH + scenario.map_or(0.0, |_| ITEM_SCRATCH));
