@@ -28,8 +28,9 @@ NOBODY = 65534
 # k6 speaks HTTP/2 only over TLS.
 NOT_FOR_K6 = ("node-http2", "node-http2-small", "nginx-http2")
 CONNECTIONS = 16
-# The least that Tally should send per CPU-second, as a share of what wrk sends.
-AIM_FOR_WRK = 1.0
+# The least that Tally should send per CPU-second, as a multiple of what the peer sends.
+AIM_FOR_WRK = 1.1
+AIM_FOR_H2LOAD = 1.0
 
 
 @dataclass
@@ -297,18 +298,19 @@ def beside_wrk(work: Path, options: argparse.Namespace) -> bool:
 
 
 def over_http2(work: Path, options: argparse.Namespace) -> bool:
-    """The same over HTTP/2, beside h2load; there is no aim."""
+    """The same over HTTP/2, beside h2load."""
     head("requests per CPU-second", "ratio", "Tally", "h2load")
     # h2load does not reconnect when nginx ends a connection, as it does after 1,000 requests by default.
     os.environ["NGINX_DIRECTIVES"] = "keepalive_requests 1000000000;"
+    met = True
     with serving("nginx-http2", work) as (url, *_):
         for streams in (1, 10):
             h2load = ["h2load", f"--clients={CONNECTIONS}", f"-m{streams}", f"--duration={options.seconds}", url]
             ours = partial(tally_efficiency, work, url, "2", CONNECTIONS * streams, options.seconds)
             theirs = partial(peer_efficiency, work, h2load, r"(\d+) succeeded, 0 failed")
             name = f"HTTP/2, {CONNECTIONS} connections, {CONNECTIONS * streams} requests in flight"
-            efficiency_row(name, ours, theirs, options.rounds)
-    return True
+            met &= efficiency_row(name, ours, theirs, options.rounds) >= AIM_FOR_H2LOAD
+    return met
 
 
 def main() -> None:
