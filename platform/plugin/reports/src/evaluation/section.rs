@@ -114,7 +114,11 @@ impl EvaluationSection {
 
         for arm in &self.arms {
             for (pair, run) in (1..).zip(&arm.runs) {
-                let checked = run.trials.first().and_then(|trial| trial.correctness.as_ref());
+                let checked = run
+                    .report
+                    .trials
+                    .first()
+                    .and_then(|trial| trial.correctness.as_ref());
                 let wrong = checked.map(|found| found.wrong.to_string()).unwrap_or_default();
                 csv += &format!("wrong,{},{pair},{},{wrong}\n", arm.label, run.seed);
             }
