@@ -71,7 +71,11 @@ impl Aim<'_> {
         let mut faults = Vec::new();
         for kind in kinds {
             let at = after.unwrap_or(self.lead()) + faults.len() as u64 * HEAD_START;
-            faults.push(placed(self.allowed.fault(kind, &[])?, at));
+            let fault = self.allowed.fault(kind, &[])?;
+            if !faults.iter().all(|outer| self.allowed.may_overlap(outer, &fault)) {
+                return None;
+            }
+            faults.push(placed(fault, at));
         }
 
         let at = end(&faults) + self.pause_after(&faults);
@@ -134,17 +138,15 @@ impl Aim<'_> {
                 self.allowed,
             )?;
             let needs_cause = fault.is_disk_error() || during == Moment::Shutdown;
-            Some((
-                fault,
-                round,
-                strikes::cause(during, self.allowed).filter(|_| needs_cause),
-            ))
+            let cause = strikes::cause(during, &fault, self.allowed).filter(|_| needs_cause);
+            Some((fault, round, cause))
         };
 
         let detour = match site.during {
             // The start after a clean shutdown. A trigger stays armed through it.
             Moment::Recovery if progress.takes_detour => armed(Moment::Load)
                 .zip(self.allowed.fault(STOP, &[]))
+                .filter(|((fault, ..), stop)| self.allowed.may_overlap(fault, stop))
                 .map(|((fault, round, _), stop)| (fault, round, Some(stop))),
             // It was only seen after a restart, so it may be recovery that goes on once the program is ready.
             Moment::Load if progress.stats.times.is_empty() && !progress.takes_detour => {

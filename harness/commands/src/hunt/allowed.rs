@@ -74,10 +74,23 @@ impl Allowed {
             .find_map(|kind| self.fault(kind, &[]))
     }
 
+    /// Whether two faults have the same candidates. Others must not overlap, because more nodes would be faulty than in the file.
+    pub(super) fn may_overlap(&self, one: &Occurrence, other: &Occurrence) -> bool {
+        let candidates = |fault| {
+            self.selector(fault)
+                .map(|selector| (&selector.among, &selector.node_role))
+        };
+        candidates(one) == candidates(other)
+    }
+
+    fn selector(&self, fault: &Occurrence) -> Option<&Selector> {
+        let found = self.faults.iter().find(|(one, _)| one.origin() == fault.origin());
+        found.map(|(_, selector)| selector)
+    }
+
     /// Chooses the victim now, so that a fault and its follow-up hit the same node.
     pub(super) fn pin(&self, fault: &mut Occurrence, seed: u64) {
-        let found = self.faults.iter().find(|(one, _)| one.origin() == fault.origin());
-        if let Some((_, selector)) = found
+        if let Some(selector) = self.selector(fault)
             && selector.among.len() > 1
             && selector.pick == Pick::One
             && selector.node_role.is_none()

@@ -103,18 +103,19 @@ fn fault(strike: Strike, site: &Site, allowed: &Allowed) -> Option<Occurrence> {
     let is_reachable = match site.during {
         Moment::Load => true,
         Moment::Startup => !fault.is_disk_error(),
-        Moment::Recovery => !fault.is_disk_error() || cause(site.during, allowed).is_some(),
-        Moment::Shutdown => cause(site.during, allowed).is_some(),
+        Moment::Recovery => !fault.is_disk_error() || cause(site.during, &fault, allowed).is_some(),
+        Moment::Shutdown => cause(site.during, &fault, allowed).is_some(),
     };
     is_reachable.then_some(fault)
 }
 
-/// The fault that brings a moment about while another disk fault waits for it.
-pub(super) fn cause(moment: Moment, allowed: &Allowed) -> Option<Occurrence> {
+/// The fault that brings a moment about while another one is `waiting` for it.
+pub(super) fn cause(moment: Moment, waiting: &Occurrence, allowed: &Allowed) -> Option<Occurrence> {
     let kinds: &[&str] = match moment {
         Moment::Load | Moment::Startup => &[],
         Moment::Recovery => &[KILL, STOP],
         Moment::Shutdown => &[STOP],
     };
-    kinds.iter().find_map(|kind| allowed.fault(kind, &[]))
+    let mut faults = kinds.iter().filter_map(|kind| allowed.fault(kind, &[]));
+    faults.find(|fault| allowed.may_overlap(waiting, fault))
 }

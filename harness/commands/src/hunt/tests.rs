@@ -342,3 +342,33 @@ fn a_run_with_several_strikes_shrinks_to_the_blamed_one_first() {
     });
     assert_eq!(shrunk, case.parts[2]);
 }
+
+#[test]
+fn a_shutdown_is_struck_only_on_a_node_that_may_be_stopped() {
+    let site = Site {
+        during: Moment::Shutdown,
+        on: DiskCall::Write,
+        file: "./db".into(),
+    };
+    for (stopped, is_struck) in [("db-0", true), ("db-1", false)] {
+        let text = r#"
+version = 1
+name = "pair"
+phases.measure = "9s"
+program = [{ name = "db", count = 2, command = ["store", "{{ port }}", "{{ folder }}"] }]
+target.program = "db"
+load = [{ name = "put", rate = "9/s", request = "PUT /" }]
+fault = [
+  { name = "full", kind = "disk-full", program = "db-0", at = "1s", for = "1s" },
+  { name = "stop", kind = "stop", program = "STOPPED", at = "4s", for = "1s" },
+]"#
+        .replace("STOPPED", stopped);
+        let experiment = tally_config::parse(&text, tally_faults::format()).unwrap();
+        let allowed = &Allowed::of(&parse(&text), &experiment)[0];
+
+        assert_eq!(
+            !strikes::at(&site, &SiteStats::default(), allowed).is_empty(),
+            is_struck
+        );
+    }
+}
