@@ -1,5 +1,8 @@
 //! Patterns for the paths on a disk.
 
+/// The length of the random part of a name from `mkstemp`.
+const RANDOM_SUFFIX: usize = 6;
+
 /// Whether the key `file` selects `path`. A pattern that begins with `./` is for the whole path, and `#` in it for a number.
 pub(crate) fn selects(pattern: Option<&str>, path: &str) -> bool {
     let Some(pattern) = pattern else { return true };
@@ -22,9 +25,15 @@ pub(crate) fn anchored(path: &str) -> String {
 /// The pattern for `path` and the paths that differ from it only in numbers. It has no secret, and is safe to print.
 pub(crate) fn generalize(path: &str) -> String {
     let mut pattern = String::new();
+    let mut is_temporary = false;
     for piece in tally_secrets::mask(path).split_inclusive(|c: char| !c.is_ascii_alphanumeric()) {
         let word = piece.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
-        pattern += &without_numbers(word);
+        if is_temporary && word.len() >= RANDOM_SUFFIX || is_fan_out(piece) {
+            pattern.push('#');
+        } else {
+            pattern += &without_numbers(word);
+        }
+        is_temporary = (is_temporary || matches!(word, "tmp" | "temp")) && !piece.ends_with('/');
 
         let separator = piece[word.len()..].chars();
         pattern.extend(separator.map(|c| {
@@ -36,6 +45,12 @@ pub(crate) fn generalize(path: &str) -> String {
         }));
     }
     anchored(&pattern)
+}
+
+/// Whether `piece` is a directory named after one byte of a hash. `db` is far more often a word.
+fn is_fan_out(piece: &str) -> bool {
+    piece != "db/"
+        && matches!(piece.as_bytes(), [high, low, b'/'] if high.is_ascii_hexdigit() && low.is_ascii_hexdigit())
 }
 
 /// Hashes and random names count as numbers, because they differ in the next run.
@@ -96,6 +111,13 @@ mod tests {
             ("17", "./#", "18", "LOCK"),
             ("snap.9", "./snap.#", "snap.10", "snap.10.tmp"),
             ("wal/000A-1f.log", "./wal/#-#.log", "wal/deadbeef-2.log", "wal"),
+            (
+                "bf/tmp_obj_ShoAuS",
+                "./#/tmp_obj_#",
+                "0a/tmp_obj_XAOd7J",
+                "db/tmp_obj_ShoAuS",
+            ),
+            ("tmp/journal", "./tmp/journal", "tmp/journal", "tmp/snapshot"),
             ("seg12", "./seg#", "seg3", "seg"),
             ("{{\u{1b}*", "./????", "{{\u{1b}*", "name"),
         ] {
