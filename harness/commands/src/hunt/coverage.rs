@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Serialize;
+use tally_history::FaultRecord;
 
 use super::case::Case;
 use super::runner::Run;
@@ -27,6 +28,8 @@ pub(super) struct Coverage {
     last_unconfirmed: String,
     /// The faults of the file that took effect in no checked run, each with the last reason.
     pub(super) untested: BTreeMap<String, String>,
+    /// The disk errors after which the next fault came before the service had recovered, by kind and site.
+    recovery_not_seen: Counts,
     victims: Counts,
     /// The faults that hit a node which had just taken up its role.
     successors: Counts,
@@ -44,6 +47,19 @@ pub(super) struct Coverage {
 
 fn add(counts: &mut Counts, name: &str, count: u64) {
     *counts.entry(name.to_owned()).or_default() += count;
+}
+
+/// Whether the outage of `fault` lasted until a later fault, whose restart may be what ended it.
+pub(super) fn outlasts_next(fault: &FaultRecord, all: &[FaultRecord]) -> bool {
+    let later = all
+        .iter()
+        .filter(|other| other.planned >= fault.planned + fault.duration);
+    let next = later.filter_map(|other| Some(other.effective.as_ref()?.at)).min();
+    let recovered = fault
+        .recovered
+        .as_ref()
+        .map_or(u64::MAX, |recovered| recovered.at);
+    next.is_some_and(|next| next < recovered)
 }
 
 impl Coverage {
@@ -92,6 +108,16 @@ impl Coverage {
             };
             let kind = fault.kind();
             add(&mut self.faults, kind, 1);
+            if fault.is_disk_error() && outlasts_next(record, &run.trial.faults) {
+                let words = ["kind", "on", "file"]
+                    .into_iter()
+                    .filter_map(|key| fault.get(key));
+                add(
+                    &mut self.recovery_not_seen,
+                    &words.collect::<Vec<_>>().join(" "),
+                    1,
+                );
+            }
             if fault.successor_within().is_some() {
                 add(&mut self.successors, kind, 1);
             }
@@ -123,6 +149,7 @@ impl fmt::Display for Coverage {
             ("on a new leader", &self.successors),
             ("crash states", &self.crash_states),
             ("operations checked", &self.examined),
+            ("recovery not seen", &self.recovery_not_seen),
         ];
         for (label, counts) in rows.into_iter().filter(|(_, counts)| !counts.is_empty()) {
             let counts: Vec<String> = counts
@@ -130,6 +157,12 @@ impl fmt::Display for Coverage {
                 .map(|(name, count)| format!("{name}: {count}"))
                 .collect();
             write!(f, "\n  {label:<20}{}", counts.join(", "))?;
+        }
+        if !self.recovery_not_seen.is_empty() {
+            write!(
+                f,
+                "\n  the next fault came first; to see whether the service needs a restart, run such an error alone"
+            )?;
         }
         if self.checked > 0 && self.examined.is_empty() {
             write!(

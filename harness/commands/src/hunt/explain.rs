@@ -1,8 +1,8 @@
 //! Tells what the crashes of a finding did to the disk.
 
-use tally_history::FaultRecord;
+use tally_history::{FaultRecord, RecordedKind};
 
-/// How many crashes are explained, and how many damaged files of each.
+/// How many crashes and disk errors are explained, and how many damaged files of each.
 const MAX_CRASHES: usize = 2;
 const MAX_FILES: usize = 5;
 
@@ -16,7 +16,7 @@ pub(super) fn explain(faults: &[FaultRecord], suspects: &[String]) -> Vec<String
         crashes.truncate((blamed + 1).max(MAX_CRASHES));
     }
 
-    let mut lines = Vec::new();
+    let mut lines = disk_errors(faults, crashes.last().map_or(u64::MAX, |crash| crash.planned));
     for fault in &crashes[crashes.len().saturating_sub(MAX_CRASHES)..] {
         for trace in &fault.aftermath.traces {
             lines.push(format!(
@@ -37,4 +37,19 @@ pub(super) fn explain(faults: &[FaultRecord], suspects: &[String]) -> Vec<String
         lines.extend(files.map(|file| format!("  {}/{} lost {}", file.node, file.path, file.detail)));
     }
     lines
+}
+
+/// The last errors that began `until` then. Their damage may be much older than the last calls before a crash.
+fn disk_errors(faults: &[FaultRecord], until: u64) -> Vec<String> {
+    let mut lines = Vec::new();
+    for fault in faults.iter().filter(|fault| fault.planned <= until) {
+        if matches!(
+            fault.recorded_kind(),
+            RecordedKind::DiskFail | RecordedKind::DiskDegraded
+        ) && let Some(effect) = &fault.effective
+        {
+            lines.push(format!("during `{}`, {}", fault.name, effect.evidence));
+        }
+    }
+    lines.split_off(lines.len().saturating_sub(MAX_CRASHES))
 }

@@ -11,6 +11,8 @@ use tally_history::{Effect, FaultRecord, Victim};
 use super::aim::{Aim, Patience};
 use super::allowed::{Allowed, STORAGE};
 use super::case::{Case, end};
+use super::coverage::outlasts_next;
+use super::explain::explain;
 use super::progress::Progress;
 use super::shrink::shrink;
 use super::sites::SiteCoverage;
@@ -371,4 +373,35 @@ fault = [
             is_struck
         );
     }
+}
+
+/// A failed sync at time 10, and a power loss at 30.
+fn error_then_crash(recovered: u64) -> [FaultRecord; 2] {
+    let effect = |at| {
+        Some(Effect {
+            at,
+            evidence: "a sync failed".into(),
+        })
+    };
+    [("disk-fail", 10), ("power-loss", 30)].map(|(kind, at)| FaultRecord {
+        effective: effect(at),
+        recovered: effect(recovered),
+        ..FaultRecord::planned(kind, kind, "", at, 5)
+    })
+}
+
+#[test]
+fn an_outage_that_the_follow_up_ends_is_no_recovery() {
+    for (recovered, outlasts) in [(20, false), (40, true)] {
+        let faults = error_then_crash(recovered);
+        assert_eq!(outlasts_next(&faults[0], &faults), outlasts);
+    }
+}
+
+#[test]
+fn a_finding_names_the_error_before_its_crash() {
+    assert_eq!(
+        explain(&error_then_crash(20), &[]),
+        ["during `disk-fail`, a sync failed"]
+    );
 }
