@@ -8,17 +8,18 @@ use crate::{Load, Plan, RequestSpec, Service};
 const BASE_MEMORY: f64 = 60e6;
 const SECOND_MEMORY: f64 = 3e3;
 const OPERATION_MEMORY: f64 = 250.0;
-const TRANSACTION_MEMORY: f64 = 800.0;
+const TRANSACTION_MEMORY: f64 = 850.0;
 
 /// The read-back works in batches, so its memory grows with the writes only until those are full.
 const READ_MEMORY: f64 = 70.0;
 const MAX_READ_MEMORY: f64 = 65e6;
 
-/// Bytes in the run directory: for each second, request, read-back, and operation of a model.
+/// Bytes in the run directory: for each second, request, read-back, and operation or transaction of a model.
 const SECOND_RECORD: f64 = 3e3;
 const REQUEST_RECORD: f64 = 17.0;
 const READ_RECORD: f64 = 6.0;
-const MODEL_RECORD: f64 = 15.0;
+const OPERATION_RECORD: f64 = 15.0;
+const TRANSACTION_RECORD: f64 = 260.0;
 
 /// Bytes of temporary files: for each request or iteration, each write or read of it, and each change of a scenario's item.
 const ROW_SCRATCH: f64 = 56.0;
@@ -41,12 +42,12 @@ impl Needs {
         self.scratch += (requests + scenario.map_or(0.0, |_| iterations)) * ROW_SCRATCH;
 
         if spec.model.is_some() || spec.register.is_some() {
-            let each = match spec.model.as_ref().map(|spec| spec.model) {
-                Some(AnyModel::Append(_)) => TRANSACTION_MEMORY,
-                _ => OPERATION_MEMORY,
+            let (memory, record) = match spec.model.as_ref().map(|spec| spec.model) {
+                Some(AnyModel::Append(_)) => (TRANSACTION_MEMORY, TRANSACTION_RECORD),
+                _ => (OPERATION_MEMORY, OPERATION_RECORD),
             };
-            self.memory += requests * each;
-            self.record += requests * MODEL_RECORD;
+            self.memory += requests * memory;
+            self.record += requests * record;
         }
 
         let checks = service.checks_of(&load.name, true).count() as f64;
