@@ -25,6 +25,7 @@ topics=(
   'scenario-memory 1 tests/zoo/scenario.py memory "$TALLY"'
   'soak 1 tests/zoo/scenario.py flat "$TALLY"'
   'long-runs 22 tests/benchmarks/soak.py "$TALLY"'
+  'killed-run 2 tests/benchmarks/killed_soak.py "$TALLY"'
   'capacity 2 tests/zoo/capacity.py "$TALLY"'
   'coordinator 1 tests/benchmarks/coordinator.py "$TALLY"'
   'containers 2 tests/benchmarks/containers.py "$TALLY"'
