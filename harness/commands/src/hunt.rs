@@ -31,7 +31,7 @@ use tally_config::{Experiment, Feature, Service, TargetKind};
 use tally_core::Capability;
 use tally_output::{Exit, Output};
 
-use self::allowed::{Allowed, STORAGE};
+use self::allowed::{Allowed, FAIL, POWER_LOSS, STORAGE};
 use self::backoff::Backoff;
 use self::case::Case;
 use self::coverage::Coverage;
@@ -108,6 +108,9 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
     );
     let mut coverage = Coverage::of(&original);
     coverage.omitted = omitted(service, &experiment);
+    if coverage.omitted.contains(&POWER_LOSS) && !coverage.omitted.contains(&FAIL) {
+        output.note("add a `power-loss`: without one, what a `disk-fail` lost stays in the page cache, and cannot be checked");
+    }
 
     let mut allowed = Allowed::of(&original, &experiment);
     if !service.kind().capabilities.contains(&Capability::Disk) {

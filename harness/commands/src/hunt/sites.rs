@@ -19,7 +19,7 @@ pub(super) struct SiteCoverage {
     pub(super) strikes_possible: usize,
     pub(super) strikes_tried: usize,
     #[serde(rename = "truncated")]
-    pub(super) is_truncated: bool,
+    is_truncated: bool,
     /// Whether a file was renamed, removed or truncated under load.
     saw_compaction: bool,
     /// The files that were written, and never synced under that name.
@@ -50,6 +50,12 @@ impl SiteCoverage {
         });
         coverage.never_synced = written.difference(&synced).cloned().collect();
         coverage
+    }
+
+    /// The sites that were not recorded may include the sync of any file.
+    pub(super) fn mark_truncated(&mut self) {
+        self.is_truncated = true;
+        self.never_synced.clear();
     }
 }
 

@@ -342,7 +342,9 @@ impl Program {
     fn coverage(&self) -> SiteCoverage {
         let sites = self.sites.iter().map(|(site, progress)| (site, &progress.stats));
         let mut coverage = SiteCoverage::of(&self.allowed.program, &sites.collect::<Vec<_>>());
-        coverage.is_truncated = self.is_truncated;
+        if self.is_truncated {
+            coverage.mark_truncated();
+        }
 
         for (site, progress) in &self.sites {
             let possible = strikes::at(site, &progress.stats, &self.allowed).len();

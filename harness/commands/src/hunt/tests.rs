@@ -281,6 +281,10 @@ fn the_coverage_names_unstruck_sites_unsynced_files_and_a_missing_compaction() {
         assert!(text.contains(part), "{text}");
     }
     assert!(!SiteCoverage::of("db", &sites).to_string().contains("compaction"));
+
+    let mut partial = SiteCoverage::of("db", &sites);
+    partial.mark_truncated();
+    assert!(!partial.to_string().contains("never synced"));
 }
 
 #[test]
