@@ -79,9 +79,10 @@ fault = [{ name = "freeze", kind = "pause", at = "2s", for = "300ms" }]"#,
         "planned request(s) have no line",
     );
     let reported = sandbox.tally(&["report"]).expect(0);
-    for text in ["INCONCLUSIVE", "Tally was killed", "freeze"] {
+    for text in ["INCONCLUSIVE", "Tally was killed"] {
         says(&reported, text);
     }
-    assert!(sandbox.path("runs/latest/report.html").exists());
+    let page = std::fs::read_to_string(sandbox.path("runs/latest/report.html")).unwrap();
+    assert!(page.contains("freeze"));
     assert!(!reported.out.contains("edited"), "{}", reported.out);
 }
