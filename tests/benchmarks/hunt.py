@@ -81,7 +81,7 @@ def subjects():
             "symptom": "can't initialize storage",
         },
         "zodb/pack": {},
-        "zodb/blob": {},
+        "zodb/blob": {"symptom": r"(?s)\Awrong.*\.blob"},  # they come back empty
     }
     for name, options in findings.items():
         yield Subject(f"real/{name}", f"examples/findings/{name}.toml", **{"symptom": LOST} | options)
