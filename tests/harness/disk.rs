@@ -135,3 +135,47 @@ fault = [{ name = "full", kind = "disk-full", at = "200ms", for = "400ms" }, RES
     store("ok", KILL).expect(4);
     store("fail", KILL).expect_of_run(0);
 }
+
+/// PostgreSQL can take five seconds to give up after a disk error.
+#[test]
+fn a_slow_exit_after_a_disk_error_is_no_crash() {
+    const SERVER: &str = r#"
+import http.server, os, pathlib, sys, time
+port, folder, defect = sys.argv[1:]
+assert defect == "none" or not os.listdir(folder)
+pathlib.Path(folder, "data").touch()
+class Handler(http.server.SimpleHTTPRequestHandler):
+    def do_PUT(self):
+        try:
+            pathlib.Path(folder, "data").write_text("x")
+        except OSError:
+            self.server.server_close()
+            time.sleep(4)
+            os._exit(1)
+        self.do_HEAD()
+http.server.HTTPServer.request_queue_size = 256
+http.server.HTTPServer(("127.0.0.1", int(port)), Handler).serve_forever()
+"#;
+    const EXPERIMENT: &str = r#"version = 1
+name = "x"
+phases.measure = "12s"
+target.command = ["python3", "server.py", "{{ port }}", "{{ folder }}", "DEFECT"]
+load = [{ name = "a", rate = "20/s", request = "PUT /" }]
+fault = [{ name = "full", kind = "disk-full", at = "1s", for = "2s" }]"#;
+
+    if !can_run(&["python3"]) {
+        return;
+    }
+    let _turn = service_turn();
+    let server = |defect| {
+        let sandbox = Sandbox::new();
+        sandbox.write("server.py", SERVER);
+        sandbox.tally(&[
+            "run",
+            &sandbox.write("x.toml", &EXPERIMENT.replace("DEFECT", defect)),
+        ])
+    };
+
+    server("none").expect_of_run(0);
+    super::flow::says(&server("never-restarts").expect(1), "did not come back");
+}

@@ -32,6 +32,8 @@ pub(super) struct ProgramDisk {
     fault_ends: Option<Instant>,
     /// Until when an exit of the program is attributed to a disk fault that has ended.
     blamed_until: Option<Instant>,
+    /// The process has met a disk fault, and has not been ready since. It may still be shutting down.
+    is_impaired: bool,
     /// The disk loses power as soon as the program is gone.
     loses_power: Option<Outage>,
     /// A power loss that waits for its call, and until when.
@@ -78,6 +80,7 @@ impl ProgramDisk {
 
     /// Ends the start with this number.
     pub(super) fn program_is_ready(&mut self, start: u32) {
+        self.is_impaired = false;
         if start == self.starts && matches!(self.moment, Some(Moment::Startup | Moment::Recovery)) {
             self.enter(self.has_load.then_some(Moment::Load));
         }
@@ -132,6 +135,7 @@ impl ProgramDisk {
         if let (Some(disk), Some(_)) = (&self.disk, self.fault_ends.take()) {
             let hits = disk.heal();
             self.blamed_until = (hits > 0).then(|| now + BLAME_WINDOW);
+            self.is_impaired |= hits > 0;
             report(&Event::DiskHealed(hits));
         }
     }
@@ -143,7 +147,7 @@ impl ProgramDisk {
 
     /// When to start a program again that has just ended; none if its disk gave it no reason to end.
     pub(super) fn restart_at(&mut self, now: Instant) -> Option<Instant> {
-        let is_blamed = self.blamed_until.take().is_some_and(|until| now < until);
+        let is_blamed = self.blamed_until.take().is_some_and(|until| now < until) || self.is_impaired;
         self.fault_ends.or(is_blamed.then_some(now))
     }
 
@@ -165,6 +169,7 @@ impl ProgramDisk {
     /// To be called before each start of the program.
     pub(super) fn program_starts(&mut self) {
         self.starts += 1;
+        self.is_impaired = false;
         self.enter(match self.starts {
             1 => Some(Moment::Startup),
             _ => self.has_load.then_some(Moment::Recovery),
