@@ -161,7 +161,11 @@ impl<'a> LocalService<'a> {
 /// The fault to name if the service is down at the end. `is_single` says that it has one node.
 fn culprit(faults: &[FaultRecord], is_single: bool) -> Option<&FaultRecord> {
     let effective = || faults.iter().filter(|fault| fault.effective.is_some());
-    let unhealed = effective().find(|fault| fault.healed.is_none());
+
+    // A single node that was ready after a later fault did come back.
+    let last_healed = effective().rfind(|fault| is_single && fault.healed.is_some());
+    let since = last_healed.map_or(0, |fault| fault.planned);
+    let unhealed = effective().find(|fault| fault.healed.is_none() && fault.planned >= since);
     let fault = unhealed.or_else(|| effective().next_back())?;
     // A single node that has failed ever since an earlier fault was broken by that one.
     let is_cause = |earlier: &&FaultRecord| {
@@ -200,5 +204,9 @@ mod tests {
         });
         assert_eq!(culprit(&faults, true).unwrap().name, "disk-fail");
         assert_eq!(culprit(&faults, false).unwrap().name, "pause");
+
+        let mut interrupted = faults;
+        interrupted[0].healed = None;
+        assert_eq!(culprit(&interrupted, true).unwrap().name, "disk-fail");
     }
 }
