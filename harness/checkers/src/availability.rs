@@ -46,6 +46,7 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
         timeline: Timeline::new(contract.clone(), promises),
         faults,
         last: Last::default(),
+        has_late_error: false,
     }))
 }
 
@@ -57,6 +58,8 @@ struct Availability {
     timeline: Timeline,
     faults: Vec<tally_history::FaultRecord>,
     last: Last,
+    /// Whether a request failed otherwise than by a timeout, at a time that no fault excuses.
+    has_late_error: bool,
 }
 
 /// The latest times at which things happened, in nanoseconds.
@@ -100,6 +103,8 @@ struct Found {
     lapse: Lapse,
     text: String,
     has_ended: bool,
+    /// Nanoseconds since the end of its fault.
+    lasted: u64,
     /// The id of a request that shows it.
     request: Option<u64>,
 }
@@ -109,6 +114,13 @@ fn seconds(nanos: u64) -> String {
 }
 
 impl Availability {
+    fn is_excused(&self, at: u64) -> bool {
+        self.faults.iter().any(|fault| {
+            let until = fault.end().zip(self.deadline);
+            fault.planned <= at && until.is_none_or(|(end, deadline)| at <= end.saturating_add(deadline))
+        })
+    }
+
     /// The outage if nothing at all was served any more, not even a read after the load.
     fn silence(&self) -> Option<Found> {
         let healed = self
@@ -134,6 +146,7 @@ impl Availability {
                 seconds(tried)
             ),
             has_ended: false,
+            lasted: tried,
             request: self.last.failure.values().max().map(|(_, id)| *id),
         })
     }
@@ -171,6 +184,7 @@ impl Availability {
             lapse,
             text,
             has_ended,
+            lasted,
             request,
         })
     }
@@ -186,7 +200,12 @@ impl Checker for Availability {
         match line {
             Line::Request(record @ RequestRecord { op, done }) => {
                 self.last.note_request(record);
-                if done.outage().is_some() {
+                if let Some(cause) = done.outage() {
+                    let ended = done.timing.done.or(done.timing.gave_up).unwrap_or(op.intended);
+                    if cause != Cause::Timeout && !self.has_late_error {
+                        self.has_late_error = !self.is_excused(ended);
+                    }
+
                     let last = self.last.failure.entry(op.load).or_default();
                     *last = (op.intended, op.id).max(*last);
                 }
@@ -233,6 +252,11 @@ impl Checker for Availability {
         let is_direct = trial.contract.outage_limit.is_some() || !trial.contract.has_coverage;
         let remedy = match found.lapse {
             Lapse::Proven if is_direct => {
+                if found.has_ended && !self.has_late_error {
+                    report.stall_overrun = self
+                        .deadline
+                        .map(|deadline| found.lasted.saturating_sub(deadline));
+                }
                 report.anomalies.push(anomaly(found, trial)?);
                 return Ok(Some(CheckResult::new(NAME, &[], report.requests, true, None)));
             }

@@ -142,6 +142,9 @@ pub struct CheckReport {
     /// How many of these failed only because of their duration.
     #[serde(default, skip_serializing_if = "is_default")]
     pub too_slow: u64,
+    /// By how many nanoseconds an outage missed its deadline, if it consisted of timeouts and ended by itself.
+    #[serde(skip)]
+    pub stall_overrun: Option<u64>,
     /// A response that Tally could not decode or evaluate.
     #[serde(default, skip_serializing_if = "is_default")]
     pub undecided: Finding,

@@ -342,7 +342,7 @@ fn weigh(claims: &[Claim], is_failing: bool) -> Shown {
     };
     let doubt = claim.text.clone();
     match claim.reason() {
-        Some(Reason::RecordIncomplete | Reason::Unchecked) => Shown::Unchecked(doubt),
+        Some(Reason::RecordIncomplete | Reason::Unchecked | Reason::BusyMachine) => Shown::Unchecked(doubt),
         Some(Reason::Untested) if is_failing => {
             Shown::Unchecked(format!("requests failed until the end, and {doubt}"))
         }

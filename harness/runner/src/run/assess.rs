@@ -4,7 +4,7 @@ use std::path::Path;
 
 use tally_checkers::{CheckReport, Registry};
 use tally_config::{Experiment, Plan};
-use tally_history::{Analysis, Draw, InvalidReason, Result, TrialReader, TrialValidity};
+use tally_history::{Analysis, Draw, InvalidReason, Result, TrialReader, TrialValidity, Validity};
 use tally_output::Exit;
 use tally_reports::ClaimState::{Unknown, Violated};
 use tally_reports::{Attachment, Claim, ClaimSubject, ExpectationLine, Reason, TrialReport, Warning};
@@ -202,11 +202,7 @@ impl Measured<'_> {
     fn claims(&self, expectations: &[ExpectationLine]) -> Vec<Claim> {
         let mut claims: Vec<Claim> = self.result.crashes.iter().map(claims::of_crash).collect();
         claims.extend(self.result.lost.iter().map(|agent| claims::of_lost_agent(agent)));
-        claims.extend(claims::of_checkers(
-            self.check,
-            self.extent(),
-            self.evaluator.slow_excuse(),
-        ));
+        claims.extend(self.checker_claims());
 
         // A system that was unhealthy before the first fault was not tested.
         if !self.stop.as_ref().is_some_and(Stop::is_before_faults) {
@@ -245,6 +241,34 @@ impl Measured<'_> {
             claims.push(claims::nothing_measured(measured.counts.offered));
         }
         claims
+    }
+
+    fn checker_claims(&self) -> Vec<Claim> {
+        let mut claims = claims::of_checkers(self.check, self.extent(), self.evaluator.slow_excuse());
+        if self.was_only_starved() {
+            for claim in claims
+                .iter_mut()
+                .filter(|claim| claim.state == Violated(Reason::Broken))
+            {
+                claim.state = Unknown(Reason::BusyMachine);
+                claim.text += ", but the machine was busy";
+            }
+        }
+        claims
+    }
+
+    /// Whether the only violation is a stall that a shortage of CPU can explain.
+    fn was_only_starved(&self) -> bool {
+        let Some(overrun) = self.check.stall_overrun else {
+            return false;
+        };
+        let violated = self
+            .check
+            .checkers
+            .iter()
+            .filter(|result| result.validity == Validity::Violated);
+        let explains = |one: &Disturbance| matches!(one, Disturbance::Busy { nanos, may_time_out: true } if *nanos >= overrun);
+        violated.count() == 1 && self.evaluator.disturbances.iter().any(explains)
     }
 
     fn extent(&self) -> Extent {

@@ -297,6 +297,29 @@ fn a_burst_of_errors_fails_only_beyond_the_stated_budget() {
 }
 
 #[test]
+fn a_busy_machine_explains_only_timeouts_that_end() {
+    for seed in 0..8 {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let from = random.random_range(6_000..20_000);
+        let until = random.random_range(26_000..30_000);
+
+        for (symptom, until, busy, exit) in [
+            (Symptom::Hang, until, 40_000, Exit::Inconclusive),
+            (Symptom::Hang, until, 2_000, Exit::Fail),
+            (Symptom::Hang, 40_000, 40_000, Exit::Fail),
+            (Symptom::Status(503), until, 40_000, Exit::Fail),
+        ] {
+            let outage = Trouble::total(from..until, symptom);
+            let case = Case {
+                busy,
+                ..plain(Expects::Nothing, Arrivals::Constant, vec![outage])
+            };
+            assert_eq!(case.judge().exit(), exit, "{case:?}");
+        }
+    }
+}
+
+#[test]
 fn busy_nodes_do_not_hide_that_the_users_of_another_hang() {
     let hang = Trouble {
         node: Some(0),
