@@ -329,6 +329,11 @@ fn planted_arrows_are_found() {
             "[dependencies]\ntally-host.workspace = true\ntally-programs.workspace = true",
         ),
         ("harness/programs", "tally-programs", ""),
+        (
+            "harness/runner",
+            "tally-runner",
+            "[dependencies]\ntally-host.workspace = true\ntally-load.workspace = true",
+        ),
         ("harness/targets/host", "tally-host", ""),
         ("stranger", "tally-stranger", ""),
     ]
@@ -344,6 +349,7 @@ fn planted_arrows_are_found() {
         [
             "harness/cli: tally-sqs must be optional, behind the feature `platform`",
             "harness/load: the layer `load` may not use tally-host",
+            "harness/runner: the layer `runner` may not use tally-host",
             "platform/io/sqs: an adapter may not use the adapter tally-etcd",
             "platform/logic/model: the layer `platform logic` may not use tally-sqs",
             "platform/logic/model: it does no IO, so it may not use tokio",

@@ -9,6 +9,7 @@ use tally_config::Meaning;
 use tally_runner::run::Settings;
 use tally_workloads::{CATALOG, catalog_entry};
 
+use crate::launcher::Services;
 use crate::source;
 use crate::validate::load;
 use tally_output::{Exit, Output};
@@ -76,7 +77,11 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
             let text = tally_config::explain(&experiment, &tally_runner::registry().format);
             output.line(&text);
             if experiment.service().is_some() {
-                output.line(&Settings::new(Path::new("")).footprint(&experiment).to_string());
+                output.line(
+                    &Settings::new(Path::new(""), &Services)
+                        .footprint(&experiment)
+                        .to_string(),
+                );
             }
             output.document(
                 &json!({ "what": what, "help": help, "meanings": entries, "name": experiment.name, "timeline": text }),

@@ -17,6 +17,7 @@ mod hunt;
 mod import;
 mod init;
 mod latest;
+mod launcher;
 mod load;
 mod manual;
 mod metrics;
@@ -34,6 +35,7 @@ mod workload;
 
 pub use cli::{CommandPlugin, definition, main, parse};
 pub use global::Global;
+pub use launcher::Services;
 pub use summary::Entry;
 pub use validate::load;
 pub use workload::restore;

@@ -9,6 +9,7 @@ use toml::{Table, Value};
 
 use crate::experiment_file::{USUAL, Wrong, connect_to, file as written, save, table, text};
 use crate::global::Global;
+use crate::launcher::Services;
 use crate::overwrite::{self, Kind};
 use crate::run::run_all;
 use crate::validate::with_contents;
@@ -184,7 +185,7 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
     let settings = Settings {
         keep_data: args.keep_data,
         metrics,
-        ..Settings::new(&global.runs_dir)
+        ..Settings::new(&global.runs_dir, &Services)
     };
     if args.find_rate {
         return crate::find_rate::run(&text, &experiment, &[], &settings, output);

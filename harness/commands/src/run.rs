@@ -11,6 +11,7 @@ use serde_json::json;
 use tally_config::Experiment;
 
 use crate::global::Global;
+use crate::launcher::Services;
 use crate::overwrite::{self, Kind};
 use crate::summary::{Entry, table, write_junit};
 use crate::validate::{load, with_files};
@@ -161,7 +162,7 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
         metrics,
         agents,
         changes: sets(&overrides),
-        ..Settings::new(&global.runs_dir)
+        ..Settings::new(&global.runs_dir, &Services)
     };
     if args.dry_run {
         settings.plugin = plugin.map(RunPlugin::preview);

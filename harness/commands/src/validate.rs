@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde_json::json;
 use tally_config::{Experiment, Plan, Service};
-use tally_runner::run::check_inputs;
+use tally_runner::run::Launcher as _;
 
+use crate::launcher::Services;
 use crate::source::{self, Source};
 use tally_output::{Exit, Output};
 
@@ -66,7 +67,7 @@ pub(crate) fn with_files(file: &Path, loaded: (String, Experiment), output: &Out
         return Ok(loaded);
     }
 
-    let checked = check_inputs(
+    let checked = Services.check_inputs(
         experiment,
         &Plan::expand(experiment, &tally_runner::registry().format),
     );

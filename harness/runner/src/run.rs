@@ -33,7 +33,7 @@ pub use conclusion::Finished;
 pub use experiment::execute;
 pub use interrupt::Interrupt;
 pub use killed::report_killed;
-pub use launcher::{Launch, Launcher, Services, check_inputs};
+pub use launcher::{Launch, Launcher};
 pub use repeat::{seed, with_seed};
 pub use report_data::{check_line, violations};
 pub use repro::sets;

@@ -16,8 +16,9 @@ const LAYERS: &[Layer] = &[
         &["plug-in"],
     ),
     Layer("plug-in", &["platform/plugin"], &["commands", "platform worlds"]),
-    Layer("commands", &["harness/commands"], &["runner"]),
-    Layer("runner", &["harness/runner"], &["targets", "reports", "checkers"]),
+    Layer("commands", &["harness/commands"], &["runner", "targets"]),
+    // The runner reaches targets only through its `Launcher`.
+    Layer("runner", &["harness/runner"], &["load", "reports", "checkers"]),
     Layer("targets", &["harness/targets"], &["cluster"]),
     Layer("cluster", &["harness/cluster"], &["load"]),
     // A driver is supervised like any program.

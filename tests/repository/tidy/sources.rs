@@ -239,7 +239,7 @@ fn names_a_target(file: &File) -> Vec<String> {
     let allowed = [
         "harness/targets/",
         "harness/config/",
-        "harness/runner/src/run/launcher.rs",
+        "harness/commands/src/launcher.rs",
         "tests/",
     ];
     if !file.is_rust()

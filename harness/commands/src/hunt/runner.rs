@@ -14,6 +14,7 @@ use tally_runner::run::{Interrupt, Settings, execute, worst};
 use super::backoff::Backoff;
 use super::case::Case;
 use super::explain::explain;
+use crate::launcher::Services;
 use crate::validate::{format_in, with_contents};
 
 /// How many runs that could not be checked are kept. Each has its data.
@@ -102,7 +103,7 @@ impl<'a> Runner<'a> {
             backoff,
             started: Instant::now(),
             folder,
-            settings: Settings::new(&runs_dir.join(tally_history::HUNTS)),
+            settings: Settings::new(&runs_dir.join(tally_history::HUNTS), &Services),
             interrupt: Interrupt::listen(),
             output: output.without_progress(),
             progress: output.progress(),

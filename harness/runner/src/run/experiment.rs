@@ -8,7 +8,6 @@ use tally_history::{Document, Environment, RunStart, RunWriter, keep_data};
 use super::conclusion::{Finished, Trials, conclude};
 use super::failure::exit_of;
 use super::interrupt::Interrupt;
-use super::launcher::{check_inputs, copied_files};
 use super::repeat::of_trial;
 use super::repro;
 use super::settings::Settings;
@@ -23,8 +22,9 @@ pub fn execute(
     interrupt: Interrupt,
     output: &Output,
 ) -> Finished {
+    let launcher = settings.launcher(experiment);
     // Checked before the run folder is created, or a refused run would become the latest one.
-    if let Err(problem) = settings.launcher(experiment).check(experiment) {
+    if let Err(problem) = launcher.check(experiment) {
         output.error(&problem, None);
         return Finished::nothing(Exit::BadInput);
     }
@@ -39,7 +39,7 @@ pub fn execute(
 
     let plan = Arc::new(Plan::expand(experiment, &crate::registry().format));
     // If the machine lacks something, the trial finds out and records it.
-    if let Err(problem) = check_inputs(experiment, &plan)
+    if let Err(problem) = launcher.check_inputs(experiment, &plan)
         && exit_of(&problem) == Exit::BadInput
     {
         output.error(&problem.to_string(), None);
@@ -120,10 +120,11 @@ fn create(
     plan: &Plan,
     settings: &Settings,
 ) -> Result<RunWriter, String> {
+    let launcher = settings.launcher(experiment);
     let start = RunStart {
         seed: experiment.seed,
         plan: &plan.fingerprint,
-        target: settings.launcher(experiment).location(experiment),
+        target: launcher.location(experiment),
         command: &settings.command,
         experiment: source.as_bytes(),
     };
@@ -148,7 +149,10 @@ fn create(
         run.write_text(Document::Repro, &script)?;
         run.write_json(Document::Footprint, &settings.footprint(experiment))?;
         if let Some(service) = experiment.service() {
-            run.keep(COPIES, copied_files(service).map(|file| service.file(file)))?;
+            let copied = service
+                .files()
+                .filter(|file| !launcher.may_hold_secrets(service, file));
+            run.keep(COPIES, copied.map(|file| service.file(file)))?;
         }
         Ok(run)
     });

@@ -1,19 +1,17 @@
-//! Chooses the target that runs an experiment.
+//! What the runner needs from targets, none of which it knows.
 
 use std::fmt::Debug;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
-use tally_config::{Environment, Experiment, Plan, Service, TargetKind, Touch};
-use tally_container_target::{DockerTarget, compose_footprint};
-use tally_host::{ProgramsTarget, UrlTarget};
-use tally_kubernetes_target::KubernetesTarget;
-use tally_trial::{System, TrialError};
+use tally_config::{Experiment, Plan, Service, Touch};
+use tally_trial::{AgentHosts, System, Trial, TrialError};
 
 use super::interrupt::Interrupt;
 use super::watch::Watch;
 
-/// Provides the targets of one kind of experiment. The harness has [`Services`]; a plug-in brings its own.
+/// Provides the targets of one kind of experiment. The commands bring the one for services, and a plug-in its own.
 pub trait Launcher: Debug + Send + Sync {
     /// Where the experiment runs, as its record says: `local`, `kube`.
     fn location(&self, experiment: &Experiment) -> &'static str;
@@ -26,6 +24,19 @@ pub trait Launcher: Debug + Send + Sync {
         Ok(())
     }
 
+    /// Checks an experiment against the files that it names, without starting anything.
+    ///
+    /// # Errors
+    /// What is wrong with the input, or what this machine lacks.
+    fn check_inputs(&self, _experiment: &Experiment, _plan: &Plan) -> Result<(), TrialError> {
+        Ok(())
+    }
+
+    /// Whether this file of a service may hold secrets, so that a run must keep no copy of it.
+    fn may_hold_secrets(&self, _service: &Service, _file: &Path) -> bool {
+        false
+    }
+
     /// What a run touches beyond what its experiment shows.
     fn touches(&self, _experiment: &Experiment) -> Vec<Touch> {
         Vec::new()
@@ -33,6 +44,14 @@ pub trait Launcher: Debug + Send + Sync {
 
     /// The target of one trial.
     fn target<'a>(&'a self, launch: Launch<'a>) -> Box<dyn System + 'a>;
+
+    /// Starts pods for `count` load agents, for a target that is not on a cluster itself.
+    ///
+    /// # Errors
+    /// Why they did not start.
+    fn agent_hosts(&self, _trial: &Trial<'_>, _count: u32, _limit: Duration) -> Result<AgentHosts, String> {
+        Err("no service is tested".to_owned())
+    }
 
     /// The flags of `tally run` that select this launcher again.
     fn flags(&self, _experiment: &Experiment) -> Vec<String> {
@@ -54,59 +73,4 @@ pub struct Launch<'a> {
     pub interrupt: Interrupt,
     /// Evaluates `abort` and `before` expectations, for a target that keeps its own time.
     pub watch: &'a Watch<'a>,
-}
-
-/// Checks an experiment against the files that it names, without starting anything. Validation and every run begin with this.
-///
-/// # Errors
-/// What is wrong with the input, or what this machine lacks.
-pub fn check_inputs(experiment: &Experiment, plan: &Plan) -> Result<(), TrialError> {
-    let Some(service) = experiment.service() else {
-        return Ok(());
-    };
-    tally_host::check_files(experiment, service, plan)?;
-    compose_footprint(service)?;
-    tally_kubernetes_target::check_files(service)
-}
-
-/// The files that a run keeps copies of.
-pub(super) fn copied_files(service: &Service) -> impl Iterator<Item = &Path> {
-    // The triggers of a ScaledObject may hold passwords.
-    let secret = service
-        .manifest()
-        .filter(|file| tally_kubernetes_target::has_scaled_object(&service.file(file)));
-    service.files().filter(move |file| Some(*file) != secret)
-}
-
-/// Launches the targets that `[target]` describes.
-#[derive(Clone, Copy, Debug)]
-pub struct Services;
-
-impl Launcher for Services {
-    fn touches(&self, experiment: &Experiment) -> Vec<Touch> {
-        // `check_inputs` refuses a file that has no footprint.
-        experiment
-            .service()
-            .and_then(|service| compose_footprint(service).ok())
-            .unwrap_or_default()
-    }
-
-    fn location(&self, experiment: &Experiment) -> &'static str {
-        match experiment.service() {
-            Some(service) if service.kind().environment == Environment::Kubernetes => "kube",
-            _ => "local",
-        }
-    }
-
-    fn target<'a>(&'a self, launch: Launch<'a>) -> Box<dyn System + 'a> {
-        let Some(service) = launch.experiment.service() else {
-            unreachable!("only a plug-in reads a file without [target], and it has a launcher")
-        };
-        match service.kind() {
-            kind if kind.environment == Environment::Docker => Box::new(DockerTarget(service)),
-            kind if kind.environment == Environment::Kubernetes => Box::new(KubernetesTarget(service)),
-            kind if *kind == TargetKind::URL => Box::new(UrlTarget(service)),
-            _ => Box::new(ProgramsTarget(service)),
-        }
-    }
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use tally_agents::Agents;
 use tally_config::{Experiment, Footprint};
 
-use super::launcher::{Launcher, Services};
+use super::launcher::Launcher;
 
 /// The options of a run that are not in the experiment file.
 #[derive(Clone, Debug)]
@@ -23,13 +23,15 @@ pub struct Settings {
     pub metrics: Option<crate::metrics::Exporter>,
     /// The load agents; none if this process sends.
     pub agents: Option<Agents>,
+    /// Launches the experiments that have a `[target]`.
+    pub services: &'static dyn Launcher,
     /// Launches the experiments of a plug-in.
     pub plugin: Option<Arc<dyn Launcher>>,
 }
 
 impl Settings {
     /// Default settings, with runs recorded under `runs_dir` and the command line of this process.
-    pub fn new(runs_dir: &Path) -> Self {
+    pub fn new(runs_dir: &Path, services: &'static dyn Launcher) -> Self {
         Self {
             runs_dir: runs_dir.to_owned(),
             command: std::env::args_os()
@@ -39,6 +41,7 @@ impl Settings {
             keep_data: false,
             metrics: None,
             agents: None,
+            services,
             plugin: None,
         }
     }
@@ -53,7 +56,7 @@ impl Settings {
     pub(crate) fn launcher(&self, experiment: &Experiment) -> &dyn Launcher {
         match &self.plugin {
             Some(plugin) if experiment.service().is_none() => plugin.as_ref(),
-            _ => &Services,
+            _ => self.services,
         }
     }
 }

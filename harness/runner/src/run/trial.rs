@@ -15,7 +15,7 @@ use tally_trial::{AgentHosts, Ended, Runner, Trial, TrialError, TrialResult};
 use super::assess::{Judgement, assess};
 use super::failure::{Failure, exit_of, with_cleanup, with_record};
 use super::interrupt::Interrupt;
-use super::launcher::Launch;
+use super::launcher::{Launch, Launcher};
 use super::settings::Settings;
 use super::warnings::warning;
 use super::watch::Watch;
@@ -35,7 +35,9 @@ impl TrialRun<'_> {
     pub(super) fn trial(&self, progress: &mut Progress) -> Result<Judgement, Failure> {
         let directory = self.run.trial_directory(self.number);
         let watch = Watch::new(self.experiment, self.plan, &directory);
+        let launcher = self.settings.launcher(self.experiment);
         let hooks = Hooks {
+            launcher,
             interrupt: self.interrupt,
             watch: &watch,
             progress: Mutex::new(progress),
@@ -46,7 +48,7 @@ impl TrialRun<'_> {
             interrupt: self.interrupt,
             watch: &watch,
         };
-        let target = self.settings.launcher(self.experiment).target(launch);
+        let target = launcher.target(launch);
         let agents = self.settings.agents;
         let trial = Trial::new(self.number, self.experiment, self.plan, self.run, agents, &hooks);
 
@@ -126,8 +128,9 @@ impl TrialRun<'_> {
     }
 }
 
-/// Connects a trial with progress, `abort` and interrupts.
+/// Connects a trial with its launcher, progress, `abort` and interrupts.
 struct Hooks<'a> {
+    launcher: &'a dyn Launcher,
     interrupt: Interrupt,
     watch: &'a Watch<'a>,
     progress: Mutex<&'a mut Progress>,
@@ -163,8 +166,7 @@ impl Runner for Hooks<'_> {
     }
 
     fn agent_hosts(&self, trial: &Trial<'_>, count: u32, limit: Duration) -> Result<AgentHosts, String> {
-        let service = trial.experiment.service().ok_or("no service is tested")?;
-        tally_kubernetes_target::start_agents(service, count, limit, trial)
+        self.launcher.agent_hosts(trial, count, limit)
     }
 
     fn on_figures(&self, figures: tally_trial::Figures) {

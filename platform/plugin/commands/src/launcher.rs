@@ -45,7 +45,7 @@ impl Platform {
                 runs_dir: Some(runs_dir.to_owned()),
                 ..self
             })),
-            ..Settings::new(runs_dir)
+            ..Settings::new(runs_dir, &tally_commands::Services)
         }
     }
 }

@@ -1,0 +1,63 @@
+//! Chooses the target that runs a service.
+
+use std::path::Path;
+use std::time::Duration;
+
+use tally_config::{Environment, Experiment, Plan, Service, TargetKind, Touch};
+use tally_container_target::{DockerTarget, compose_footprint};
+use tally_host::{ProgramsTarget, UrlTarget};
+use tally_kubernetes_target::KubernetesTarget;
+use tally_runner::run::{Launch, Launcher};
+use tally_trial::{AgentHosts, System, Trial, TrialError};
+
+/// Launches the targets that `[target]` describes.
+#[derive(Clone, Copy, Debug)]
+pub struct Services;
+
+impl Launcher for Services {
+    fn check_inputs(&self, experiment: &Experiment, plan: &Plan) -> Result<(), TrialError> {
+        let Some(service) = experiment.service() else {
+            return Ok(());
+        };
+        tally_host::check_files(experiment, service, plan)?;
+        compose_footprint(service)?;
+        tally_kubernetes_target::check_files(service)
+    }
+
+    fn may_hold_secrets(&self, service: &Service, file: &Path) -> bool {
+        // The triggers of a ScaledObject may hold passwords.
+        service.manifest() == Some(file) && tally_kubernetes_target::has_scaled_object(&service.file(file))
+    }
+
+    fn touches(&self, experiment: &Experiment) -> Vec<Touch> {
+        // `check_inputs` refuses a file that has no footprint.
+        experiment
+            .service()
+            .and_then(|service| compose_footprint(service).ok())
+            .unwrap_or_default()
+    }
+
+    fn location(&self, experiment: &Experiment) -> &'static str {
+        match experiment.service() {
+            Some(service) if service.kind().environment == Environment::Kubernetes => "kube",
+            _ => "local",
+        }
+    }
+
+    fn target<'a>(&'a self, launch: Launch<'a>) -> Box<dyn System + 'a> {
+        let Some(service) = launch.experiment.service() else {
+            unreachable!("only a plug-in reads a file without [target], and it has a launcher")
+        };
+        match service.kind() {
+            kind if kind.environment == Environment::Docker => Box::new(DockerTarget(service)),
+            kind if kind.environment == Environment::Kubernetes => Box::new(KubernetesTarget(service)),
+            kind if *kind == TargetKind::URL => Box::new(UrlTarget(service)),
+            _ => Box::new(ProgramsTarget(service)),
+        }
+    }
+
+    fn agent_hosts(&self, trial: &Trial<'_>, count: u32, limit: Duration) -> Result<AgentHosts, String> {
+        let service = trial.experiment.service().ok_or("no service is tested")?;
+        tally_kubernetes_target::start_agents(service, count, limit, trial)
+    }
+}
