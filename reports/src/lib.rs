@@ -24,6 +24,7 @@ mod statistics;
 mod table;
 pub mod unit;
 mod verdict;
+mod warning;
 
 pub use arm::{Arm, ArmTrials, ComparedRun, ComparedTrial};
 pub use capacity::{Capacity, RateRun};
@@ -45,9 +46,10 @@ pub use plugin::{Plugins, Sections, Slot, Subject};
 pub use recovery::{FaultRecovery, RecoveryComparison, SystemResult};
 pub use run_report::{
     AgentFacts, Attachment, Correctness, ExpectationLine, ExpectedLatency, GeneratorFacts, Memory, RunReport,
-    TrialReport, Violation, Warning,
+    TrialReport, Violation,
 };
 pub use sections::overview_chart;
 pub use service::violation_row;
 pub use statistics::{Interval, median, median_interval};
 pub use table::{Layout, Table, Text, Tone, named_row, sanitize};
+pub use warning::{Warning, WarningCode};

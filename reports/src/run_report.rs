@@ -13,6 +13,7 @@ use tally_history::{
 use crate::claim::{Claim, ClaimState, Reason};
 use crate::table::{Text, Tone};
 use crate::unit;
+use crate::warning::Warning;
 
 /// The results of a run. Durations are in nanoseconds; times are nanoseconds since the start of the trial.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -347,25 +348,6 @@ pub struct Memory {
     pub label: String,
     /// Peak resident bytes.
     pub bytes: u64,
-}
-
-/// Something to know before trusting the numbers.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Warning {
-    /// Where it comes from: `trial`, `not-played`.
-    pub code: String,
-    /// What it is about.
-    #[serde(default)]
-    pub kind: Reason,
-    /// What was observed and what the limit is.
-    pub text: String,
-    /// What to do about it.
-    pub remedy: String,
-}
-
-impl Warning {
-    /// The `code` of a warning that says why a trial has no result.
-    pub const NOT_PLAYED: &str = "not-played";
 }
 
 /// The target name of a run in virtual time, which is fully determined by its seed and plan.

@@ -38,7 +38,7 @@ fn poisoned(nasty: &str) -> RunReport {
         line.shown = nasty.to_owned();
     }
     for warning in &mut report.warnings {
-        warning.code = nasty.to_owned();
+        warning.code = tally_reports::WarningCode::Other(nasty.to_owned());
         warning.text = nasty.to_owned();
         warning.remedy = nasty.to_owned();
     }

@@ -6,7 +6,7 @@ use clap::Args;
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use serde_json::json;
 use tally_history::{Analysis, Document, RunReader, RunStatus};
-use tally_reports::{FORMATS, Format, MeasuredRun, RunReport, Warning};
+use tally_reports::{FORMATS, Format, MeasuredRun, RunReport, Warning, WarningCode};
 use tally_runner::registry;
 
 use crate::global::Global;
@@ -133,7 +133,7 @@ fn stored(wanted: &str, global: &Global, output: &Output) -> Result<(RunReader, 
     let changed = run.changed().map_err(|error| error.to_string())?;
     if let Some(text) = tally_history::describe_changes(&changed) {
         let warning = Warning {
-            code: "changed".into(),
+            code: WarningCode::Changed,
             kind: tally_reports::Reason::Note,
             text: format!("{text}; what is shown here may not be what was measured."),
             remedy: "Run it again, or restore the files from a copy.".into(),

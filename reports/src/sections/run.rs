@@ -8,10 +8,11 @@ use crate::document::Detail::{Brief, Full, Summary};
 use crate::document::Document;
 use crate::metric::FAULT_METRICS;
 use crate::plugin::{Plugins, Sections, Subject};
-use crate::run_report::{Correctness, ExpectationLine, RunReport, TrialReport, Warning};
+use crate::run_report::{Correctness, ExpectationLine, RunReport, TrialReport};
 use crate::service::sections_of;
 use crate::statistics::median;
 use crate::table::{Layout, Table, Text};
+use crate::warning::{Warning, WarningCode};
 use crate::{chart, phrase, row, unit};
 
 const METHOD: [(&str, &str); 8] = [
@@ -267,7 +268,7 @@ pub(super) fn expectations(doc: &mut Document, lines: &[&ExpectationLine]) {
 pub(super) fn warnings(doc: &mut Document, report: &RunReport, most: usize) {
     // If nothing ran, the sentence at the top already says why.
     if report.trials.is_empty()
-        && matches!(&report.warnings[..], [only] if only.code == Warning::NOT_PLAYED)
+        && matches!(&report.warnings[..], [only] if only.code == WarningCode::NotPlayed)
         && !doc.shows(Full)
     {
         return;
@@ -279,7 +280,7 @@ pub(super) fn warnings(doc: &mut Document, report: &RunReport, most: usize) {
         let item = Text::from(text)
             .then(if is_closed { " " } else { "; " })
             .then(remedy);
-        item.note(if code == "trial" { "" } else { code })
+        item.note(code.label())
     };
     let heading = format!("warnings ({})", report.warnings.len());
     doc.section(Brief, heading, |doc| {

@@ -328,8 +328,8 @@ pub(crate) fn run(seconds: u64) -> RunReport {
         trials: vec![trial(1, seconds)],
 claims: Vec::new(),
         warnings: vec![Warning {
-            code: "few-trials".into(),
-kind: tally_reports::Reason::Note,
+            code: tally_reports::WarningCode::Other("few-trials".into()),
+            kind: tally_reports::Reason::Note,
             text: "1 trial: no interval can be given.".into(),
             remedy: "Use --trials 6.".into(),
         }],

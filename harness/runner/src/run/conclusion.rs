@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use tally_checkers::CheckReport;
 use tally_config::{Experiment, Plan};
 use tally_history::{Document, RunReader, RunStatus, RunWriter, SCHEMA_VERSION};
-use tally_reports::{Claim, Reason, RunReport, TrialReport, Warning};
+use tally_reports::{Claim, Reason, RunReport, TrialReport, Warning, WarningCode};
 
 use super::assess::Judgement;
 use super::nagle::held_back;
@@ -111,7 +111,7 @@ pub(super) fn assemble(
     let exit = results.exit;
 
     let problem = |(number, problem): &(u32, String)| Warning {
-        code: Warning::NOT_PLAYED.into(),
+        code: WarningCode::NotPlayed,
         kind: Reason::Stopped,
         text: format!("trial {number} has no result: {problem}"),
         remedy: String::new(),

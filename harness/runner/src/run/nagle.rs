@@ -2,7 +2,7 @@
 //! part until the first is acknowledged.
 
 use tally_history::WindowSummary;
-use tally_reports::Warning;
+use tally_reports::{Reason, Warning, WarningCode};
 
 /// Linux's minimum delay of an ACK (`TCP_DELACK_MIN` in `include/net/tcp.h`), with a margin for the rest of the round trip.
 const DELAY: std::ops::Range<u64> = 38_000_000..50_000_000;
@@ -16,8 +16,8 @@ pub(super) fn held_back(window: &WindowSummary) -> Option<Warning> {
     let rest = ended.saturating_sub(begun);
     let is_held = window.service.count >= ENOUGH && begun < DELAY.start && DELAY.contains(&rest);
     is_held.then(|| Warning {
-        code: "held-back".to_owned(),
-kind: tally_reports::Reason::Note,
+        code: WarningCode::HeldBack,
+        kind: Reason::Note,
         text: format!(
             "responses began after {:.1} ms and ended {:.0} ms later, which suggests Nagle's algorithm waiting for a delayed ACK",
             begun as f64 / 1e6,

@@ -2,14 +2,14 @@
 
 use tally_checkers::CheckReport;
 use tally_history::{FaultRecord, HostLoad, InvalidReason};
-use tally_reports::{Claim, ClaimState, Reason, Warning};
+use tally_reports::{Claim, ClaimState, Reason, Warning, WarningCode};
 use tally_trial::{Crash, LaneReport, TrialResult};
 
 use super::generator::Generator;
 
 pub(super) fn warning(kind: Reason, text: impl Into<String>, remedy: impl Into<String>) -> Warning {
     Warning {
-        code: "trial".into(),
+        code: WarningCode::Trial,
         kind,
         text: text.into(),
         remedy: remedy.into(),
