@@ -1,6 +1,6 @@
 //! Phrases that several sections and charts share.
 
-use tally_history::{FaultRecord, is_decided};
+use tally_history::{FaultRecord, RecordedKind, is_decided};
 
 use crate::table::Tone;
 use crate::unit;
@@ -48,7 +48,10 @@ pub(crate) fn fault(fault: &FaultRecord) -> String {
         kind, role, target, ..
     } = fault;
     // Records keep the name that this kind was released with.
-    let kind = if kind == "silence" { "blackhole" } else { kind };
+    let kind = match fault.recorded_kind() {
+        RecordedKind::Blackhole => "blackhole",
+        _ => kind.as_str(),
+    };
     if let Some(links) = target
         .split(", ")
         .map(|part| link(role, part))

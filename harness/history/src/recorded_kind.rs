@@ -13,12 +13,24 @@ pub enum RecordedKind {
     PowerLoss,
     /// Memory was limited.
     Memory,
-    /// A pod was deleted, evicted or replaced, or its node was killed.
+    /// A pod was deleted or evicted.
+    PodRemoval,
+    /// A pod was replaced by a rollout, or its node was killed.
     PodLoss,
     /// Syncs failed.
     DiskFail,
-    /// Another disk fault, such as a full or slow disk.
+    /// A disk was slowed down.
+    DiskSlow,
+    /// Another disk fault, such as a full disk.
     DiskDegraded,
+    /// A link was slow or lossy.
+    Slow,
+    /// Other work competed for the CPUs.
+    CpuStress,
+    /// Traffic was dropped silently.
+    Blackhole,
+    /// Nodes were cut off from each other.
+    Partition,
     /// Any other kind.
     Other,
 }
@@ -31,8 +43,15 @@ impl RecordedKind {
             "stop" => Self::Stop,
             "power-loss" => Self::PowerLoss,
             "memory" => Self::Memory,
-            "pod-delete" | "evict" | "rollout" | "node-kill" => Self::PodLoss,
+            "pod-delete" | "evict" => Self::PodRemoval,
+            "rollout" | "node-kill" => Self::PodLoss,
             "disk-fail" => Self::DiskFail,
+            "disk-slow" => Self::DiskSlow,
+            "slow" => Self::Slow,
+            "partition" => Self::Partition,
+            // The log keeps the names that these two were released with.
+            "busy" => Self::CpuStress,
+            "silence" => Self::Blackhole,
             _ if name.starts_with("disk-") => Self::DiskDegraded,
             _ => Self::Other,
         }
@@ -42,12 +61,17 @@ impl RecordedKind {
     pub const fn ends_process(self) -> bool {
         matches!(
             self,
-            Self::Kill | Self::Stop | Self::PowerLoss | Self::Memory | Self::PodLoss
+            Self::Kill | Self::Stop | Self::PowerLoss | Self::Memory | Self::PodRemoval | Self::PodLoss
         )
+    }
+
+    /// Whether a disk failed or was degraded.
+    pub const fn is_disk_fault(self) -> bool {
+        matches!(self, Self::DiskFail | Self::DiskSlow | Self::DiskDegraded)
     }
 
     /// Whether the fault ends after its duration even if it had no effect.
     pub(crate) const fn is_timed(self) -> bool {
-        matches!(self, Self::DiskFail | Self::DiskDegraded | Self::Memory)
+        self.is_disk_fault() || matches!(self, Self::Memory)
     }
 }

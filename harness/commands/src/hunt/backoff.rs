@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use tally_config::{Environment, Experiment};
-use tally_history::FaultRecord;
+use tally_history::{FaultRecord, RecordedKind};
 
 use super::allowed::{KILL, STOP};
 use super::case::{Case, Occurrence, moved};
@@ -65,9 +65,9 @@ impl Backoff {
     pub(super) fn observe(&mut self, log: &[FaultRecord], now: u64) {
         for fault in log.iter().filter(|fault| fault.effective.is_some()) {
             for victim in &fault.scope.victims {
-                match fault.kind.as_str() {
-                    KILL | STOP => _ = self.restart(&victim.node, now),
-                    "pod-delete" | "evict" => _ = self.waits.remove(&victim.node),
+                match fault.recorded_kind() {
+                    RecordedKind::Kill | RecordedKind::Stop => _ = self.restart(&victim.node, now),
+                    RecordedKind::PodRemoval => _ = self.waits.remove(&victim.node),
                     _ => {}
                 }
             }

@@ -1,6 +1,6 @@
 //! Tells what the crashes of a finding did to the disk.
 
-use tally_history::{FaultRecord, RecordedKind};
+use tally_history::FaultRecord;
 
 /// How many crashes and disk errors are explained, and how many damaged files of each.
 const MAX_CRASHES: usize = 2;
@@ -50,10 +50,8 @@ pub(super) fn explain(faults: &[FaultRecord], suspects: &[String]) -> Vec<String
 fn disk_errors(faults: &[FaultRecord], until: u64) -> Vec<String> {
     let mut lines = Vec::new();
     for fault in faults.iter().filter(|fault| fault.planned <= until) {
-        if matches!(
-            fault.recorded_kind(),
-            RecordedKind::DiskFail | RecordedKind::DiskDegraded
-        ) && let Some(effect) = &fault.effective
+        if fault.recorded_kind().is_disk_fault()
+            && let Some(effect) = &fault.effective
         {
             lines.push(format!("during `{}`, {}", fault.name, effect.evidence));
         }

@@ -14,6 +14,7 @@
 mod checker;
 pub mod elasticity;
 mod events;
+mod fault;
 mod files;
 mod hpa;
 mod measurements;
@@ -26,6 +27,7 @@ mod scaling;
 mod tasks;
 
 pub use checker::Audit;
+pub use fault::PlatformFault;
 pub use files::{PlatformReader, PlatformWriter};
 pub use hpa::{HPA_SETTLES, HpaFact, HpaLine};
 pub use measurements::{PlatformHistory, layers, view_changes};

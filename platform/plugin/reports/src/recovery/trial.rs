@@ -3,7 +3,7 @@
 use tally_history::{FaultRecord, RunReader, Window};
 use tally_model::{NodeId, Observation, Outcome, Protocol, Step};
 use tally_platform_history::reference::evaluate;
-use tally_platform_history::{HistoryLine, Operation, PlatformHistory, PlatformReader as _};
+use tally_platform_history::{HistoryLine, Operation, PlatformFault, PlatformHistory, PlatformReader as _};
 use tally_reports::{ComparedRun, TrialReport};
 
 use crate::figures::pod_seconds;
@@ -113,7 +113,7 @@ impl Trial {
 
 impl WindowResult {
     pub(super) fn has_liar(&self) -> bool {
-        self.fault.as_ref().is_some_and(|fault| fault.kind == "corrupt")
+        self.fault.as_ref().is_some_and(PlatformFault::is_corruption)
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
-use tally_history::{Contract, Effect, FaultRecord, Promises, Timeline};
+use tally_history::{Contract, Effect, FaultRecord, Promises, RecordedKind, Timeline};
 use tally_model::{NodeId, Observation, SetId, Step};
-use tally_platform_history::Operation;
+use tally_platform_history::{Operation, PlatformFault as _};
 
 /// What the clients saw, as far as the fault log needs it.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ fn explain(records: &mut [FaultRecord], observations: &[Observation], answered: 
             continue;
         };
         record.symptom = symptom(effective, record, answered, median);
-        if record.role == "control-plane" || record.kind == "busy" {
+        if record.hits_control_plane() || record.recorded_kind() == RecordedKind::CpuStress {
             explain_control_plane(record, effective, observations, answered);
         } else {
             let nodes = targets(record);
@@ -209,7 +209,7 @@ fn explain_member(
         (None, None) => (restored_at, "the set is ready again; no task came its way"),
     };
 
-    let evidence = if record.kind == "corrupt" && record.detected.is_none() {
+    let evidence = if record.is_corruption() && record.detected.is_none() {
         "the lies ended without being detected, and nothing was replaced"
     } else {
         evidence
@@ -231,7 +231,7 @@ fn is_idle_liar(record: &FaultRecord, effective: u64, answered: &[Answered]) -> 
             && request.intended >= effective
             && request.done.is_some_and(|done| done <= end)
     };
-    record.kind == "corrupt" && record.detected.is_none() && !answered.iter().any(was_computed_meanwhile)
+    record.is_corruption() && record.detected.is_none() && !answered.iter().any(was_computed_meanwhile)
 }
 
 /// Whether a fault that only delays its victims was over before the platform noticed it or a request needed their operation.
@@ -247,8 +247,10 @@ fn is_idle_stall(record: &FaultRecord, effective: u64, answered: &[Answered]) ->
                 .done
                 .is_none_or(|done| done >= effective && request.sets.iter().any(is_in_layer))
     };
-    matches!(record.kind.as_str(), "pause" | "slow" | "blackhole" | "partition")
-        && !sets.is_empty()
+    matches!(
+        record.recorded_kind(),
+        RecordedKind::Pause | RecordedKind::Slow | RecordedKind::Partition
+    ) && !sets.is_empty()
         && !answered.iter().any(may_have_waited)
 }
 
@@ -316,7 +318,10 @@ fn explain_control_plane(
         .find(|observation| observation.node == Some(NodeId::Control))
         .map(at);
     // These kinds of fault do not end a process.
-    let process_survives = matches!(record.kind.as_str(), "pause" | "disk-slow" | "busy");
+    let process_survives = matches!(
+        record.recorded_kind(),
+        RecordedKind::Pause | RecordedKind::DiskSlow | RecordedKind::CpuStress
+    );
     let restored_at = if process_survives {
         record.healed.as_ref().map(|effect| effect.at)
     } else {
