@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use tally_config::{Experiment, MAX_OPEN_SERVICE, Metric, MetricRef, Scenario, Service, amount_keys};
+use tally_config::{
+    Experiment, MAX_OPEN_SERVICE, Metric, MetricRef, Scenario, Service, TOO_FEW_REQUESTS, amount_keys,
+};
 use tally_output::{Exit, Output};
 use tally_runner::capacity::RateSearch;
 use tally_runner::comparison::publish;
@@ -199,7 +201,7 @@ pub(crate) fn run(
     // At a lower rate, a run has too few requests for the percentiles that are expected.
     let is_too_low = |rate: &u64| {
         parse(&file.source(*rate, false, 0))
-            .is_err_and(|problems| problems.iter().any(|problem| problem.code == "F0802"))
+            .is_err_and(|problems| problems.iter().any(|problem| problem.code == TOO_FEW_REQUESTS))
     };
     let lowest = (1..highest).collect::<Vec<_>>().partition_point(is_too_low) as u64 + 1;
 

@@ -1,5 +1,8 @@
 //! The error codes of experiment files, with their explanations. A plug-in adds its own.
 
+/// The code of an expected percentile for which a run has too few requests.
+pub const TOO_FEW_REQUESTS: &str = "F0802";
+
 #[rustfmt::skip]
 pub(crate) const CODES: &[(&str, &str)] = &[
     ("F0101", "The file is not valid TOML. The message says what was expected at the place shown. Common causes: a string without quotes, a duplicate key, an unclosed bracket."),
@@ -35,6 +38,6 @@ pub(crate) const CODES: &[(&str, &str)] = &[
     ("F0605", "A trial has more than 500,000,000 requests (5,000,000 on the platform), or a fault is repeated more than 100 times."),
     ("F0701", "The target has nothing that this fault could affect, such as a leader with `protocol = \"none\"`."),
     ("F0801", "There are too few trials for a confidence interval. With n trials, an order-statistic interval of the median covers 1 - 2/2^n, which reaches 95 % at n = 6."),
-    ("F0802", "There are too few requests for this percentile: the p99 of 50 requests is only their maximum."),
+    (TOO_FEW_REQUESTS, "There are too few requests for this percentile: the p99 of 50 requests is only their maximum."),
     ("F0901", "A fault lasts longer than `max_fault`, or the load exceeds `max_rate`. Both limits are set in [safety]."),
 ];

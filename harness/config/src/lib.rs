@@ -39,6 +39,7 @@ mod validate;
 mod vocabulary;
 mod window;
 
+pub use code::TOO_FEW_REQUESTS;
 pub use compare::{Compare, CompareOrder};
 pub use compose::{ComposeReader, ComposeService};
 pub use diagnose::{Diagnostics, Draft, Place, did_you_mean, one_of, quoted};

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use tally_workloads::Pattern;
 
+use crate::code::TOO_FEW_REQUESTS;
 use crate::diagnose::{Diagnostics, Place};
 use crate::keys::Reader;
 use crate::plan::{MAX_OPEN_SERVICE, MAX_REQUESTS};
@@ -206,7 +207,7 @@ fn statistics(experiment: &Experiment, places: &Places, diagnostics: &mut Diagno
             let needed = 10_000_u64.div_ceil(10_000 - u64::from(hundredths).min(9_999));
             if metric.is_per_request() && requests < needed {
                 diagnostics
-                    .at(place, "F0802", format!("{metric} of {requests} requests is only their maximum"))
+                    .at(place, TOO_FEW_REQUESTS, format!("{metric} of {requests} requests is only their maximum"))
                     .label("too few requests")
                     .help(format!("it needs {needed} requests in the measure phase; measure longer, raise the rate or use a lower percentile"));
             }

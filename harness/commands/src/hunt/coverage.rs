@@ -6,6 +6,7 @@ use std::fmt;
 use serde::Serialize;
 use tally_history::FaultRecord;
 
+use super::allowed::POWER_LOSS;
 use super::case::Case;
 use super::runner::Run;
 use super::sites::SiteCoverage;
@@ -128,7 +129,7 @@ impl Coverage {
             {
                 add(&mut self.victims, victim, 1);
             }
-            if kind == "power-loss" {
+            if kind == POWER_LOSS {
                 add(&mut self.crash_states, fault.get("state").unwrap_or("synced"), 1);
                 for key in ["names", "on", "during"] {
                     if let Some(value) = fault.get(key).filter(|value| !["kept", "load"].contains(value)) {

@@ -2,6 +2,7 @@
 
 use toml::Value;
 
+use super::allowed::POWER_LOSS;
 use super::case::{Case, end, moved};
 
 /// Pauses between faults are not shortened below this many milliseconds.
@@ -135,7 +136,7 @@ fn fewer_faults(case: &Case) -> Vec<Case> {
 fn simpler_faults(case: &Case) -> Vec<Case> {
     let mut all = Vec::new();
     for (index, fault) in case.faults.iter().enumerate() {
-        if fault.get("kind") == Some("power-loss") {
+        if fault.kind() == POWER_LOSS {
             for keys in [
                 &["on", "nth", "file", "during", "within", "tear"][..],
                 &["names", "lost_names"],

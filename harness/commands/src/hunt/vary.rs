@@ -47,7 +47,7 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
 
     for (index, fault) in faults.iter_mut().enumerate() {
         fault.number(index + 1);
-        if fault.get("kind") == Some("power-loss") {
+        if fault.kind() == POWER_LOSS {
             vary_power_loss(fault, &mut random);
         }
     }
