@@ -191,15 +191,19 @@ fn name(run: &ComparedRun) -> String {
     label.unwrap_or_else(|| run.report.name.clone())
 }
 
-/// The settings that make two runs trials of one arm: those of the platform without the seed, or of the service.
+/// The settings that make two runs trials of one arm: those of a plug-in's system without the seed, or of the service.
 fn kind(run: &ComparedRun) -> String {
     let service = &run.settings["service"];
     if !service.is_null() {
         return format!("{} {service}", run.target);
     }
-    let mut platform = run.settings["platform"].clone();
-    if let Value::Object(fields) = &mut platform {
+
+    let mut plugins = crate::registry().reports.iter();
+    let system = plugins.find_map(|plugin| run.settings.get(plugin.subject().name));
+    // In a build without that plug-in, any setting may matter.
+    let mut settings = system.unwrap_or(&run.settings).clone();
+    if let Value::Object(fields) = &mut settings {
         fields.remove("seed");
     }
-    format!("{} {platform}", run.target)
+    format!("{} {settings}", run.target)
 }
