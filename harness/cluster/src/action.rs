@@ -82,12 +82,14 @@ impl Action {
                 address::endpoint(service, &url, address, scope)?,
             ))))
         };
+
         let call = match &spec.call {
             NodeCall::Request(own) => request(own, service)?,
             NodeCall::Http(own) => request(own, &plain_http(service))?,
             NodeCall::Label(label) => Call::Label(label.clone()),
             NodeCall::Command(words) => Call::Command(scope::words(words, scope, place)?),
         };
+
         let that = spec
             .that
             .as_ref()

@@ -48,11 +48,13 @@ impl Member {
                 &place,
             )
         };
+
         let setup = spec.setup.iter().map(|step| bind(step, "setup"));
         let roles = spec
             .roles
             .iter()
             .map(|(role, probe)| Ok((role.clone(), bind(probe, "roles")?)));
+
         let mut steps = Vec::new();
         for fault in &experiment.faults {
             let step = fault.kind.downcast::<tally_faults::Step>();
@@ -65,6 +67,7 @@ impl Member {
                 });
             }
         }
+
         Ok(Self {
             steps,
             name: spec.name.clone(),

@@ -135,14 +135,12 @@ impl Roles {
                 state.latest.insert(index, reading);
             }
         }
+
         let mut seen: BTreeMap<(String, String), (RoleObservation, Vec<(Instant, &str)>)> = BTreeMap::new();
-        for (
-            index,
-            Member {
+        for (index, member) in self.members.iter().enumerate() {
+            let Member {
                 name, group, roles, ..
-            },
-        ) in self.members.iter().enumerate()
-        {
+            } = member;
             let reading = state.latest.get(&index).filter(|_| self.nodes.is_running(index));
             let group = state.shards.get(&index).unwrap_or(group);
             for (role, _) in roles {
@@ -171,14 +169,17 @@ impl Roles {
                 }
             }
         }
+
         for (key, (observation, mut claims)) in seen {
             claims.sort_unstable();
             self.clients
                 .set_claimants(&key.1, claims.iter().rev().map(|(_, node)| *node));
+
             if let Some((writer, start)) = &state.writer
                 && state.published.get(&key) != Some(&observation)
             {
-                let (at, (program, role)) = (tally_base::nanos(start.elapsed()), key.clone());
+                let at = tally_base::nanos(start.elapsed());
+                let (program, role) = key.clone();
                 writer.write(|writer| {
                     writer.roles(&RoleObservation {
                         at,

@@ -66,6 +66,7 @@ impl ReadBackCheck {
         let Some(after) = &check.after else {
             return Ok(None);
         };
+
         let item = after.request.body.iter().chain([&after.request.path]);
         let mut unquoted = check.that.text().split(['\'', '"']).step_by(2);
         if after.request.line().starts_with("HEAD ")
@@ -78,6 +79,7 @@ impl ReadBackCheck {
                 help: "read back with GET".to_owned(),
             });
         }
+
         let is_fixed = |name: &Name| matches!(name, Name::Environment(_) | Name::Port(_) | Name::Folder);
         let names: Vec<Name> = after
             .request
@@ -87,6 +89,7 @@ impl ReadBackCheck {
             .chain(check.that.names())
             .chain(after.count.iter().flat_map(|count| count.names()))
             .collect();
+
         let that = check.that.bind(scope)?;
         let count = after.count.as_ref().map(|count| count.bind(scope)).transpose()?;
         let fields: Vec<_> = [&that]
@@ -94,6 +97,7 @@ impl ReadBackCheck {
             .chain(&count)
             .flat_map(BoundCheck::fields)
             .collect();
+
         Ok(Some(Self {
             unseen_headers: that.headers().into(),
             unseen_fields: fields.into(),
@@ -169,6 +173,7 @@ impl BoundLoad {
         if let Some(scenario) = &spec.scenario {
             return steps::bind(&load.name, scenario, input, service, plan, scope, authority);
         }
+
         let (templates, rows) = (input.requests, input.rows);
         let place = |what: &str| format!("{what} of the load `{}`", load.name);
         let requests = templates.iter().map(|request| {
@@ -180,12 +185,14 @@ impl BoundLoad {
             let bound = bound.map_err(|error| flawed(&place(&format!("the check `{}`", check.name)), error));
             Ok((check.name.clone(), bound?))
         });
+
         let capture = spec
             .capture
             .as_ref()
             .map(|capture| capture.bind(&scope))
             .transpose();
         let capture = capture.map_err(|error| flawed(&place("`capture`"), error))?;
+
         let later = Scope {
             captures: capture.is_some(),
             ..scope.clone()
@@ -194,6 +201,7 @@ impl BoundLoad {
             let bound = ReadBackCheck::bind(check, service, plan, &later, authority).transpose()?;
             Some(bound.map_err(|error| flawed(&place(&format!("the check `{}`", check.name)), error)))
         });
+
         let requests: Vec<PreparedRequest> = requests.collect::<Result<_, _>>()?;
         let mut read_backs: Vec<ReadBackCheck> = read_backs.collect::<Result<_, TrialError>>()?;
         for check in &mut read_backs {
@@ -202,6 +210,7 @@ impl BoundLoad {
                 .bound
                 .reads_back(requests.iter().map(|request| &request.bound), capture.as_ref());
         }
+
         for request in requests
             .iter()
             .chain(read_backs.iter().map(|check| &check.request))
@@ -209,6 +218,7 @@ impl BoundLoad {
             let fits = messages(&request.bound, &rows, planned.requests);
             fits.map_err(|error| flawed(&place("a request"), error))?;
         }
+
         for check in &read_backs {
             holds(&check.name, &check.that, check.request.bound.call().into_iter())?;
         }
@@ -220,6 +230,7 @@ impl BoundLoad {
                 requests.iter().filter_map(|request| request.bound.call()),
             )?;
         }
+
         Ok(Self {
             has_users: spec.think.is_some()
                 || spec.model.is_some()
@@ -393,53 +404,60 @@ pub(crate) fn model_scope(spec: &RequestSpec, scope: &Scope) -> Scope {
 /// What the checkers have to examine of each load.
 pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadContract> {
     let loads = experiment.loads.iter().zip(&service.loads);
-    let contracts = loads.map(|(load, spec)| LoadContract {
-        name: load.name.clone(),
-        steps: spec.step_names(),
-        users: load.pattern.users(),
-        iterations: spec.iterations.count(&load.pattern),
-        optional_steps: (0..)
-            .zip(spec.scenario.iter().flat_map(Scenario::measured))
-            .filter_map(|(number, step)| step.is_optional.then_some(number))
-            .collect(),
-        checks: checks::of(&load.name, spec, service),
-        tolerances: tolerances::of(&load.name, spec, service),
-        metrics: spec
-            .samples()
-            .map(|sample| (sample.name.clone(), sample.from.is_duration()))
-            .collect::<std::collections::BTreeSet<_>>()
-            .into_iter()
-            .collect(),
-        has_checks: service.checks_of(&load.name, false).next().is_some()
+    let contracts = loads.map(|(load, spec)| {
+        let has_checks = service.checks_of(&load.name, false).next().is_some()
             || spec.scenario.iter().flat_map(Scenario::measured).any(|step| {
                 step.check.is_some()
                     || service
                         .checks_of(&format!("{}.{}", load.name, step.name), false)
                         .next()
                         .is_some()
+            });
+
+        LoadContract {
+            name: load.name.clone(),
+            steps: spec.step_names(),
+            users: load.pattern.users(),
+            iterations: spec.iterations.count(&load.pattern),
+            optional_steps: (0..)
+                .zip(spec.scenario.iter().flat_map(Scenario::measured))
+                .filter_map(|(number, step)| step.is_optional.then_some(number))
+                .collect(),
+            checks: checks::of(&load.name, spec, service),
+            tolerances: tolerances::of(&load.name, spec, service),
+            metrics: spec
+                .samples()
+                .map(|sample| (sample.name.clone(), sample.from.is_duration()))
+                .collect::<std::collections::BTreeSet<_>>()
+                .into_iter()
+                .collect(),
+            has_checks,
+            model: spec.model.as_ref().map(|spec| ModelContract {
+                model: spec.model,
+                deadline: tally_base::nanos(
+                    service.connection.deadline() + service.late_grace(spec, experiment.phases.drain),
+                ),
             }),
-        model: spec.model.as_ref().map(|spec| ModelContract {
-            model: spec.model,
-            deadline: tally_base::nanos(
-                service.connection.deadline() + service.late_grace(spec, experiment.phases.drain),
-            ),
-        }),
-        reads_keys: matches!(spec.register, Some(Register::Reads { .. })),
-        read_backs: service
-            .checks_of(&load.name, true)
-            .map(|check| ReadBackContract {
-                name: check.name.clone(),
-                read_your_writes: check.after.as_ref().is_some_and(|after| after.read_your_writes),
-                atomic: check.after.as_ref().is_some_and(|after| after.atomic),
-                nodes: check
-                    .after
-                    .as_ref()
-                    .filter(|after| after.on_all_nodes)
-                    .map(|_| service.routed_nodes().len() as u16),
-            })
-            .collect(),
+            reads_keys: matches!(spec.register, Some(Register::Reads { .. })),
+            read_backs: service
+                .checks_of(&load.name, true)
+                .map(|check| read_back_contract(check, service))
+                .collect(),
+        }
     });
     contracts.collect()
+}
+
+fn read_back_contract(check: &tally_config::ServiceCheck, service: &Service) -> ReadBackContract {
+    let after = check.after.as_ref();
+    ReadBackContract {
+        name: check.name.clone(),
+        read_your_writes: after.is_some_and(|after| after.read_your_writes),
+        atomic: after.is_some_and(|after| after.atomic),
+        nodes: after
+            .filter(|after| after.on_all_nodes)
+            .map(|_| service.routed_nodes().len() as u16),
+    }
 }
 
 impl BoundLoads {

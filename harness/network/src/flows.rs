@@ -102,13 +102,15 @@ impl Flows {
         packet: &Packet,
         receives: impl Fn(usize) -> bool,
     ) -> Option<End> {
-        let (flow, opens) = (packet.flow, packet.segment.is_some_and(Segment::opens));
+        let flow = packet.flow;
+        let opens = packet.segment.is_some_and(Segment::opens);
         if opens || !self.ends.contains_key(&(from, flow)) {
             let to = if flow.destination.ip().is_loopback() {
                 self.on_loopback(from, &flow, receives)
             } else {
                 Some(self.layout.node_at(flow.destination.ip())?)
             };
+
             let rank = |port| (self.layout.is_declared(port), port < FIRST_EPHEMERAL);
             let is_upstream = opens || rank(flow.destination.port()) >= rank(flow.source.port());
             let path = Path {
@@ -126,6 +128,7 @@ impl Flows {
                 // The sender's own stack refuses it. That is not remembered, because a node may open the port later.
                 return Some(end(path));
             }
+
             self.make_room();
             let mut back = path.reversed();
             // Peers that send datagrams from the port on which they listen are both servers.
@@ -135,11 +138,13 @@ impl Flows {
             self.ends
                 .extend([back, path].map(|path| ((path.from, path.flow), end(path))));
         }
+
         let end = self.ends.get_mut(&(from, flow))?;
         if let Some(segment) = packet.segment.filter(|segment| segment.has(ACK)) {
             end.expects = Some(segment.acknowledged);
         }
         let end = *end;
+
         if packet.is_icmp_error {
             // The port is closed, and another node may open it next.
             self.ends.remove(&(from, flow));

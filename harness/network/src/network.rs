@@ -104,6 +104,7 @@ impl Network {
             })
         });
         let ports: Arc<[Port]> = ports.collect::<io::Result<_>>()?;
+
         let shared = Arc::new(Shared {
             switch: Mutex::new(Switch::new(layout.clone(), Arc::clone(&ports))),
             ports,
@@ -111,6 +112,7 @@ impl Network {
             timer: timerfd_create(TimerfdClockId::Monotonic, TimerfdFlags::CLOEXEC)?,
             stop: eventfd(0, EventfdFlags::CLOEXEC)?,
         });
+
         let wires = (0..)
             .zip(shared.ports.iter())
             .flat_map(|(node, port)| (node * 2..).zip(&port.wires));
@@ -122,6 +124,7 @@ impl Network {
                 epoll::EventFlags::IN,
             )?;
         }
+
         let served = Arc::clone(&shared);
         let thread = std::thread::Builder::new()
             .name("switch".into())

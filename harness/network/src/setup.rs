@@ -95,6 +95,7 @@ fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()>
         end: (*ports.end()).min(u16::MAX - 1),
     };
     let outgoing = || Iifname(LOOPBACK.to_owned());
+
     netlink.add_address(host.address.into(), 24, NEAR)?;
     netlink.add_route(
         Ipv4Addr::new(127, 0, 0, 0).into(),
@@ -103,6 +104,7 @@ fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()>
         SWITCHED,
         Some(Ipv4Addr::LOCALHOST.into()),
     )?;
+
     for &port in host
         .ports
         .iter()
@@ -116,6 +118,7 @@ fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()>
         ];
         netlink.add_rule(Inet, 30, &replies, LOCAL)?;
     }
+
     // A packet to another node's declared port is no reply, even if that port is in this node's range.
     for &port in layout
         .hosts
@@ -130,6 +133,7 @@ fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()>
             SWITCHED,
         )?;
     }
+
     netlink.add_rule(Inet, 40, &[outgoing()], SWITCHED)?;
     netlink.add_rule(Inet, 100, &[], LOCAL)?;
     netlink.delete_rule(Inet, 0, LOCAL)

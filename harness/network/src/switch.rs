@@ -69,6 +69,7 @@ impl<W: Wires> Switch<W> {
         else {
             return;
         };
+
         let (path, segment) = (end.path, packet.segment);
         if segment.is_some_and(|segment| self.rejects(end, segment)) || self.cuts(path, segment, frame) {
             return;
@@ -77,6 +78,7 @@ impl<W: Wires> Switch<W> {
         if self.delayed.has_original(path, segment, frame) {
             return;
         }
+
         let bytes = frame.len() - IP;
         let due = self
             .faults

@@ -35,6 +35,7 @@ pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
     let mut state = link.state();
     let earlier = state.borrow_and_update().clone();
     let mut program = None;
+
     let pass = async {
         let (from_program, to_program) = program.insert(reach(link, number).await?).split();
         link.status.note(|status| status.reached += 1);
@@ -53,6 +54,7 @@ pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
         end = broken(&mut state, &earlier) => end,
         passed = pass => if passed.is_ok() { End::Closed } else { End::Failed },
     };
+
     match end {
         End::Closed => return,
         End::Failed => {
@@ -67,6 +69,7 @@ pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
             let _healed = state.wait_for(|now| !faults.without(now).0.is_empty()).await;
         }
     }
+
     for stream in program.iter().chain([&client]) {
         // If the reset cannot be set up, the socket is closed normally, which ends the connection too.
         let _closes = stream.set_zero_linger();

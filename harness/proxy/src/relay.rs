@@ -116,6 +116,7 @@ pub(crate) async fn relay(
     };
     let (mut last, mut ended) = (0, false);
     let mut buffer = vec![0; CHUNK];
+
     loop {
         let due = held.front().map_or(u64::MAX, |chunk| chunk.due);
         let max = match &link_state {
@@ -132,6 +133,7 @@ pub(crate) async fn relay(
                 if before.0.len() == faults.0.len() && before.without(&faults).0.is_empty() {
                     continue;
                 }
+
                 link_state = LinkState::of(&faults, lane);
                 last = 0;
                 // Buffered bytes are delivered now, or held until the blackhole is over.
@@ -152,6 +154,7 @@ pub(crate) async fn relay(
             read = from.read(&mut buffer[..max]), if !ended && buffered.has_room(&link_state) => {
                 let length = read?;
                 ended = length == 0;
+
                 let now = link.now();
                 let due = match &mut link_state {
                     LinkState::Open if held.is_empty() => {
@@ -165,6 +168,7 @@ pub(crate) async fn relay(
                     LinkState::Slow(slowdown, rng) => link.arrival(slowdown, lane.upstream, (now, length), &mut last, &mut **rng),
                     LinkState::Blocked => u64::MAX,
                 };
+
                 if due > now {
                     faults.count(lane.connection, length);
                 }

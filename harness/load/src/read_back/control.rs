@@ -35,7 +35,8 @@ pub(super) enum EmptyReply {
 impl Reader<'_> {
     /// Runs the control with values like those of `write`, and records it.
     pub(super) fn control(&self, pass: &Pass<'_>, write: u32) -> Result<EmptyReply, TrialError> {
-        let ((write, captured), check) = (self.recorder.acked(write), pass.check);
+        let (write, captured) = self.recorder.acked(write);
+        let check = pass.check;
         let line = ReadBack {
             n: u64::from(write.which.n),
             check: pass.index,
@@ -43,6 +44,7 @@ impl Reader<'_> {
             found: Found::Gone,
             ..ReadBack::default()
         };
+
         let (line, meaning) = scenario::masked(self.loads, write.which, || {
             self.with_unwritten(check, write.which, &captured, UNWRITTEN, |values, is_formed| {
                 if check.is_constant {
@@ -63,6 +65,7 @@ impl Reader<'_> {
                     let detail = format!("`{}` demands that the item is absent", check.name);
                     return Ok((ReadBack { detail, ..line }, EmptyReply::Kept));
                 }
+
                 let exchange = if is_formed { self.ask(check, values)? } else { None };
                 Ok::<_, TrialError>(match exchange {
                     Some(exchange) => self.judge_control(check, values, &exchange, line),
@@ -70,6 +73,7 @@ impl Reader<'_> {
                 })
             })
         })?;
+
         let line = ReadBack {
             at: self.transport.now(),
             ..line

@@ -53,11 +53,9 @@ impl Reader<'_> {
         exchange: &Exchange,
         found: Found,
     ) -> bool {
-        let (check, key, unproven) = (
-            pass.check,
-            (write, pass.pace.node),
-            &mut *pass.unproven.borrow_mut(),
-        );
+        let check = pass.check;
+        let key = (write, pass.pace.node);
+        let unproven = &mut *pass.unproven.borrow_mut();
         unproven.shapes.remove(&key);
         if found == Found::Unknown
             || unseen(check).is_empty()
@@ -65,12 +63,14 @@ impl Reader<'_> {
         {
             return false;
         }
+
         let holds =
             |values: &Values<'_>| outcome::found(self.loads, check, exchange, values, None).0 == Found::Kept;
         if self.any_version(write, &holds) {
             unseen(check).clear();
             return false;
         }
+
         let lacking = decoded(check, exchange, |view| {
             let mut paths = Vec::new();
             let mut pointer = None;
@@ -84,6 +84,7 @@ impl Reader<'_> {
                 }
                 presence != Presence::Present
             });
+
             let might_hold = |values: &Values<'_>| {
                 !check
                     .count
@@ -99,6 +100,7 @@ impl Reader<'_> {
         let Some((pointer, shape)) = lacking else {
             return false;
         };
+
         unproven.pointer = tally_secrets::mask(&pointer).into_owned();
         unproven.shapes.insert(key, shape);
         true

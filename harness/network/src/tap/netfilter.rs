@@ -46,11 +46,10 @@ impl Queue {
         };
         sockopt::set_socket_recv_buffer_size_force(&queue.packets, BUFFER)
             .or_else(|_| sockopt::set_socket_recv_buffer_size(&queue.packets, BUFFER))?;
-        let (bind, copy_whole_packets, max_length) = (
-            attribute(1, &[1, 0, 0, 0]),
-            attribute(2, &[0, 0, 0xff, 0xff, 2]),
-            number(3, 1 << 20),
-        );
+
+        let bind = attribute(1, &[1, 0, 0, 0]);
+        let copy_whole_packets = attribute(2, &[0, 0, 0xff, 0xff, 2]);
+        let max_length = number(3, 1 << 20);
         let settings = [bind, copy_whole_packets, max_length];
         while let Err(error) = request(
             &queue.packets,
@@ -63,6 +62,7 @@ impl Queue {
                 )));
             }
         }
+
         // Kernels have nftables' own statement, that of iptables, or both.
         let native = expression(
             "queue",
@@ -77,6 +77,7 @@ impl Queue {
                 attribute(3, &one_queue_with_bypass),
             ],
         );
+
         queue
             .add_rules(peers, &native)
             .or_else(|_| queue.add_rules(peers, &legacy))
@@ -108,6 +109,7 @@ impl Queue {
         const EQUAL: u32 = 0;
         const NOT_EQUAL: u32 = 1;
         const LESS: u32 = 2;
+
         let meta = |key| expression("meta", &[number(1, 1), number(2, key)]);
         let header = |offset, length| {
             expression(
@@ -121,6 +123,7 @@ impl Queue {
                 &[number(1, 1), number(2, how), nested(3, &[attribute(1, value)])],
             )
         };
+
         let mut changes = vec![(NEW_TABLE, vec![self.table(), number(2, OWNED_BY_SOCKET)])];
         // Next to the wire: before connection tracking and a sidecar's redirection on the way in, after them on the way out.
         for (chain, hook, priority, address_index) in [("prerouting", 0, -390, 0), ("postrouting", 4, 400, 1)]
@@ -131,6 +134,7 @@ impl Queue {
                 NEW_CHAIN,
                 vec![self.table(), text(3, chain), hook, text(7, "filter")],
             ));
+
             for peer in peers {
                 let (family, source, length, address) = match peer {
                     IpAddr::V4(address) => (2, 12, 4, address.octets().to_vec()),
@@ -148,6 +152,7 @@ impl Queue {
                 changes.push((NEW_RULE, vec![self.table(), text(2, chain), nested(4, &rule)]));
             }
         }
+
         self.commit(&changes, NLM_F_CREATE)
     }
 

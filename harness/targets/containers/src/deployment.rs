@@ -59,6 +59,7 @@ pub fn deploy<'a>(
 ) -> Result<Box<dyn Deployment + 'a>, TrialError> {
     let failed =
         |error: std::io::Error| TrialError::Environment(format!("cannot relay to the containers: {error}"));
+
     // It outlives the runtime: an engine blocks when it is dropped, which it must not do in a task.
     let (fleet, scope);
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -66,16 +67,19 @@ pub fn deploy<'a>(
         .enable_all()
         .build()
         .map_err(failed)?;
+
     let names = service.nodes().map(|node| node.name.clone()).collect();
     (fleet, scope) = (
         Arc::new(Fleet::new(engine, names, runtime.handle().clone())),
         scope::of_trial(service)?,
     );
+
     // A connection has a socket in the client, two in the proxy and two in the relay.
     tally_clients::reserve_files(scope.ports.len() + 5 * service.connection.max_connections as usize);
     if service.client.driver.is_some() {
         trial.event("Tally cannot check the addresses that a driver learns from the nodes: turn off its discovery of peers");
     }
+
     let mut ports = Vec::new();
     for (index, node) in service.nodes().enumerate() {
         for (outside, inside) in node
@@ -87,6 +91,7 @@ pub fn deploy<'a>(
             ports.push(inside);
         }
     }
+
     let mut url = service
         .url
         .clone()
@@ -95,6 +100,7 @@ pub fn deploy<'a>(
         url.port = tally_programs::reserve_port().map_err(failed)?;
         relay::open(&fleet, url.port, Destination::Balancer(balancer)).map_err(failed)?;
     }
+
     let addresses = address::addresses(service, &url)?;
     let bind = |node: &Program| {
         Member::bind(node, trial.experiment, service, &scope, &|port| {
@@ -105,6 +111,7 @@ pub fn deploy<'a>(
         })
     };
     let members = service.nodes().map(bind).collect::<Result<_, _>>()?;
+
     let mut relayed = LocalService::new(trial, service, url, addresses, scope)?;
     relayed.client.is_url_internal = service.url.is_none();
     Ok(Box::new(Containers {

@@ -23,12 +23,14 @@ pub(crate) fn of_nodes(fleet: &Fleet, is_on_kubernetes: bool) -> Vec<(String, St
                 format!("it crashed or failed a liveness probe: read logs/{name}.log"),
             ));
         }
+
         if instance.state == State::Exited(0) && notes.incarnation.is_some() && !notes.awaits_start {
             warnings.push((
                 format!("`{name}` was running when the load began, then exited with code 0 and stayed down"),
                 format!("unless its work was done, read logs/{name}.log"),
             ));
         }
+
         if notes.start_delay > LATE_START && is_on_kubernetes {
             warnings.push((
                 format!(
@@ -38,12 +40,14 @@ pub(crate) fn of_nodes(fleet: &Fleet, is_on_kubernetes: bool) -> Vec<(String, St
                 "the kubelet backs off after each exit; a new pod starts afresh".to_owned(),
             ));
         }
+
         if let Some(how) = &notes.forced_stop {
             warnings.push((
                 format!("`{name}` {how}"),
                 "if it shuts down on another signal or needs longer, set `signal` or `grace`".to_owned(),
             ));
         }
+
         if instance.is_unhealthy && instance.is_running() {
             warnings.push((
                 format!("at the end, `{name}` was {}", instance.status),

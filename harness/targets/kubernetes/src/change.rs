@@ -43,6 +43,7 @@ impl Change {
             let what = format!("{} has no autoscaler, and `{key}` needs one", workload.object);
             found.ok_or_else(|| TrialError::input(what, "create one: kubectl autoscale"))
         };
+
         let wanted = if let Some(file) = &workload.manifest {
             let read = manifest::read(&manifest::text(&service.file(file))?, workload, found)?;
             match found {
@@ -58,6 +59,7 @@ impl Change {
         } else {
             return Ok(None);
         };
+
         if let Some(found) = found
             && let Some((who, help)) = manifest::owner(found)
         {
@@ -67,6 +69,7 @@ impl Change {
             );
             return Err(TrialError::Input { what, help });
         }
+
         let note = dry_run(server, workload, found, &wanted).map_err(|error| {
             match (error.code(), Kind::of(&wanted)) {
                 (Some(404), Kind::ScaledObject) => TrialError::input(
@@ -85,6 +88,7 @@ impl Change {
                 "check its spelling, and whether this version has it: kubectl explain",
             ));
         }
+
         Ok(Some(Self {
             namespace: namespace.clone(),
             found: found.cloned(),
@@ -156,6 +160,7 @@ fn dry_run(
         }),
         ..RestoreRecord::default()
     };
+
     let Some(found) = found else {
         return Ok(note(
             wanted,
@@ -163,6 +168,7 @@ fn dry_run(
             api(wanted).create(wanted)?.data["spec"].take(),
         ));
     };
+
     api(found).update(&found.name_any(), |_| ())?;
     if workload.recreate_autoscaler || Kind::of(found) != Kind::of(wanted) {
         api(found).delete(found)?;
@@ -172,11 +178,13 @@ fn dry_run(
             Err(error) => return Err(error),
         }
     }
+
     if Kind::of(found) == Kind::of(wanted) {
         let mut tried =
             api(wanted).update(&wanted.name_any(), |live| carry(live, &found.metadata, wanted))?;
         return Ok(note(wanted, Some(found), tried.data["spec"].take()));
     }
+
     // KEDA's webhook refuses a workload that still has an autoscaler, also in a dry run, but does not look for the workload then
     // (kedacore/keda, apis/keda/v1alpha1/scaledobject_webhook.go).
     let mut ours = api(wanted).create(&scaler::parked(wanted))?.data["spec"].take();

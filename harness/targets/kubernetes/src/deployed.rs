@@ -145,14 +145,17 @@ impl Deployed {
             self.await_keda(change, cx)?;
             self.cluster.view.with(|now| now.since = Some(Instant::now()));
         }
+
         let began = Instant::now();
-        let (mut shown, mut next_check) = (String::new(), KEDA_INTERVAL);
+        let mut shown = String::new();
+        let mut next_check = KEDA_INTERVAL;
         loop {
             // Right after the change, KEDA's conditions may still have been those of the old ScaledObject.
             if let Some(change) = self.change.as_ref().filter(|_| began.elapsed() > next_check) {
                 self.await_keda(change, cx)?;
                 next_check = began.elapsed() + KEDA_INTERVAL;
             }
+
             // No event marks the passing of time, so the condition is also polled once a second.
             let instability = |now: &WorkloadState| now.instability(Instant::now(), SETTLE_TIME);
             let is_stable = self
@@ -165,6 +168,7 @@ impl Deployed {
             if is_stable.is_some() {
                 return self.must_be_in_place(cx);
             }
+
             let why = self.cluster.view.with(|now| instability(now)).unwrap_or_default();
             if began.elapsed() > MADE && self.cluster.view.with(|now| now.lacks_autoscaler()) {
                 return Err(TrialError::Setup(format!(
@@ -178,6 +182,7 @@ impl Deployed {
                     self.cluster.workload.object
                 )));
             }
+
             if why != shown {
                 cx.step(&format!(
                     "waiting until {} is stable: {why}",

@@ -42,10 +42,12 @@ impl Discovered {
         for fault in faults {
             selects_pods(server, workload, object, fault)?;
         }
+
         let faults = kinds(faults);
         let pods_change = !faults.is_empty() || autoscaler.is_some() || workload.changes_autoscaler();
         let mut route = route::find(server, service, workload, object, in_cluster, pods_change)?;
         check_endpoints(server, workload, object, &mut route)?;
+
         let pod = &object.data["spec"]["template"]["spec"];
         let nodes = if faults.contains(&Primitive::Pod(PodFault::NodeKill)) {
             nodes::find(server, workload, pod, &route.url.host)?
@@ -64,6 +66,7 @@ impl Discovered {
                 _ => {}
             }
         }
+
         let maker = match &autoscaler {
             // A scaling program cannot replace KEDA; that case is rejected like any other owner.
             Some(made) if workload.changes_autoscaler() && workload.scaler.is_none() => {
@@ -72,6 +75,7 @@ impl Discovered {
             _ => None,
         };
         let mut change = Change::plan(server, service, workload, maker.as_ref().or(autoscaler.as_ref()))?;
+
         // Without an autoscaler nothing else puts the size back. Nor does an HPA, if KEDA scaled to zero in its place.
         if let Some(change) = &mut change
             && (autoscaler.is_none() || change.note.displaced.is_some())
@@ -86,10 +90,12 @@ impl Discovered {
                 spec: hpa.data["spec"].clone(),
             });
         }
+
         if faults.iter().any(takes_pod_out) {
             let in_trial = change.as_ref().map(|change| &change.wanted);
             has_pod_to_spare(workload, object, in_trial.or(autoscaler.as_ref()))?;
         }
+
         Ok(Self {
             object: object.clone(),
             route,

@@ -197,7 +197,8 @@ fn server_container(pod: &Pod, port: u16) -> Option<&Container> {
 }
 
 fn instance(pod: &Pod, port: u16) -> Instance {
-    let (summary, status) = (pods::state(pod), pod.status.clone().unwrap_or_default());
+    let summary = pods::state(pod);
+    let status = pod.status.clone().unwrap_or_default();
     let main = status
         .container_statuses
         .into_iter()
@@ -209,6 +210,7 @@ fn instance(pod: &Pod, port: u16) -> Instance {
         .as_deref()
         .and_then(|id| id.rsplit('/').next())
         .unwrap_or_default();
+
     let now = main.state.unwrap_or_default();
     let (state, words) = match (now.running.is_some(), summary.ready) {
         _ if summary.leaving => (State::Waiting, "being deleted"),
@@ -221,6 +223,7 @@ fn instance(pod: &Pod, port: u16) -> Instance {
         .terminated
         .or(main.last_state.and_then(|last| last.terminated))
         .filter(|_| !summary.leaving);
+
     Instance {
         status: exit.map_or_else(
             || words.to_owned(),

@@ -199,6 +199,7 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
         lease.map_err(|error| TrialError::Setup(error.to_string()))
     };
     let Some(lease) = read()? else { return Ok(None) };
+
     let holder = lease
         .spec
         .as_ref()
@@ -214,6 +215,7 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
             "{workload} is locked by another run ({holder}): wait until it has ended"
         )));
     }
+
     // Of two runs that find the same dead holder, only one may restore: the version lets only the first write through.
     let claim = Patch::Merge(json!({
         "metadata": { "resourceVersion": lease.metadata.resource_version },
@@ -225,6 +227,7 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
             api.patch(&name, &PatchParams::default(), &claim),
         )
         .map_err(|error| TrialError::Setup(format!("{workload} cannot be locked: {error}")))?;
+
     let mut messages = Vec::new();
     for undo in read_note::<Vec<Undo>>(&lease, UNDO)?.unwrap_or_default() {
         messages.push(undo.run().map_err(TrialError::Setup)?);
@@ -232,6 +235,7 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
     if let Some(note) = read_note::<RestoreRecord>(&lease, NOTE)? {
         messages.push(restore(server, workload, &note).map_err(TrialError::Setup)?.text);
     }
+
     delete(server, namespace, &name, lease.metadata.uid).map_err(TrialError::Setup)?;
     Ok((!messages.is_empty()).then(|| messages.join("; ")))
 }

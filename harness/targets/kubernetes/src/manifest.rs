@@ -95,6 +95,7 @@ pub(crate) fn read(
             help,
         })
     };
+
     let document = match document(text) {
         Ok(document) => document,
         Err((what, help)) => return wrong(what, help),
@@ -102,6 +103,7 @@ pub(crate) fn read(
     let Ok(mut wanted) = serde_json::from_value::<DynamicObject>(document) else {
         return wrong("its `metadata` cannot be read".to_owned(), SHAPE.to_owned());
     };
+
     let object = &workload.object;
     if !scales(&wanted, object.kind.name(), &object.name) {
         return wrong(
@@ -113,6 +115,7 @@ pub(crate) fn read(
             ),
         );
     }
+
     let elsewhere = wanted
         .namespace()
         .filter(|namespace| *namespace != object.namespace);
@@ -122,6 +125,7 @@ pub(crate) fn read(
             format!("write `namespace: {}`, or leave it out", object.namespace),
         );
     }
+
     let there = found
         .filter(|found| Kind::of(found) == Kind::of(&wanted))
         .map(ResourceExt::name_any);
@@ -134,6 +138,7 @@ pub(crate) fn read(
             format!("the existing one is called `{there}`: use that name"),
         );
     }
+
     wanted.metadata.namespace = Some(object.namespace.clone());
     Ok(wanted)
 }
@@ -146,6 +151,7 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
         Kind::ScaledObject => "scaledobject",
     };
     let note = |key: &str| found.annotations().get(key).or_else(|| found.labels().get(key));
+
     let maker = found
         .owner_references()
         .iter()
@@ -159,6 +165,7 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
             "test it unchanged, or test a copy of the workload that has an autoscaler of its own".to_owned(),
         ));
     }
+
     if note("argocd.argoproj.io/tracking-id")
         .or_else(|| note("argocd.argoproj.io/instance"))
         .is_some()
@@ -169,6 +176,7 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
                 .to_owned(),
         ));
     }
+
     let is_paused = note("kustomize.toolkit.fluxcd.io/reconcile").is_some_and(|value| value == "disabled");
     let is_of_flux = note("kustomize.toolkit.fluxcd.io/name").or_else(|| note("helm.toolkit.fluxcd.io/name"));
     (is_of_flux.is_some() && !is_paused).then(|| {

@@ -294,6 +294,7 @@ pub fn permissions_in_namespace(
             "name one with --context; `kubectl config get-contexts` lists them",
         ));
     };
+
     let namespace = namespace
         .or_else(|| context.context.as_ref()?.namespace.as_deref())
         .unwrap_or("default");
@@ -304,6 +305,7 @@ pub fn permissions_in_namespace(
             "`kubectl get namespaces` lists them",
         )
     })?;
+
     let mut workload = Workload {
         contexts: vec![context.name.clone()],
         ..Workload::new(object)
@@ -317,6 +319,7 @@ pub fn permissions_in_namespace(
             ..Uses::default()
         },
     );
+
     workload.patch = Some(String::new());
     let faults = fault_kinds();
     let with = |keda| Uses {
@@ -336,6 +339,7 @@ pub fn permissions_in_namespace(
             permissions.push(optional);
         }
     }
+
     Ok((
         context.name.clone(),
         review(&Server::connect(&workload)?, permissions)?,

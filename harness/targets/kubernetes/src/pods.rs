@@ -63,6 +63,7 @@ pub(crate) fn state(pod: &Pod) -> PodState {
             .flatten()
     };
     let is_ready = conditions().any(|one| one.type_ == "Ready" && one.status == "True");
+
     let waits = containers.iter().find_map(|one| {
         let waiting = one.state.as_ref()?.waiting.as_ref()?;
         let reason = waiting
@@ -82,6 +83,7 @@ pub(crate) fn state(pod: &Pod) -> PodState {
     let failed = status
         .filter(|status| status.phase.as_deref() == Some("Failed"))
         .and_then(|status| Some((status.reason.clone()?, status.message.clone().unwrap_or_default())));
+
     let leaving = meta.deletion_timestamp.is_some();
     PodState {
         name: meta.name.clone().unwrap_or_default(),

@@ -113,15 +113,14 @@ fn one(
     workload: &WorkloadName,
     note: &RestoreRecord,
 ) -> Result<Restored, tally_kubernetes::Error> {
-    let (api, name) = (
-        Autoscalers::new(server, &workload.namespace, note.kind),
-        &note.name,
-    );
+    let api = Autoscalers::new(server, &workload.namespace, note.kind);
+    let name = &note.name;
     let mut live = api.get(name)?;
     // A run may have been killed while it waited for the deletion.
     if let Some(leaving) = live.take_if(|live| live.metadata.deletion_timestamp.is_some()) {
         api.delete(&leaving)?;
     }
+
     match (
         action(note, live.as_ref().map(|live| &live.data["spec"])),
         &note.found,
@@ -145,6 +144,7 @@ fn one(
         }
         _ => {}
     }
+
     if let Some(pods) = note.replicas {
         server.scale(workload, pods)?;
     }

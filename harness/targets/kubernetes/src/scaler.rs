@@ -118,10 +118,12 @@ impl Scaler {
             let Ok(query) = serde_json::to_string(&query) else {
                 return;
             };
+
             // The program may take its time; watches of the workload must not wait for it.
             let requested = tokio::task::spawn_blocking(move || (program.ask(&query), program)).await;
             let Ok((answer, same)) = requested else { return };
             program = same;
+
             let pods = match answer.map(|answer| answer.map(|answer| number(&answer))) {
                 Ok(None) => continue,
                 Ok(Some(Ok(pods))) => pods.clamp(min, max),
@@ -133,6 +135,7 @@ impl Scaler {
                     continue;
                 }
             };
+
             if pods != wanted
                 && let Err(error) = self.set(pods).await
             {

@@ -60,6 +60,7 @@ pub(crate) async fn autoscalers(
         name: object.metadata.name.clone().unwrap_or_default(),
         spec,
     };
+
     let mut autoscalers = watch_objects(api, "");
     while let Some(changes) = autoscalers.next().await {
         let received = Instant::now();
@@ -74,6 +75,7 @@ pub(crate) async fn autoscalers(
                     } else {
                         None
                     };
+
                     let synced = WorkloadFact::Status {
                         desired: status["desiredReplicas"].as_u64().unwrap_or(0) as u32,
                         pressure,

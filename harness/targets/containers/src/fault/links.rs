@@ -45,6 +45,7 @@ impl PeerNetwork for Links {
             .collect();
         ports.sort_unstable();
         ports.dedup();
+
         let mut taps = Taps {
             fleet: Arc::clone(&self.fleet),
             whole: TapSpec {
@@ -67,6 +68,7 @@ impl PeerNetwork for Links {
             open: BTreeMap::new(),
             closed: Vec::new(),
         };
+
         if let Some(node) = taps
             .update()?
             .into_iter()
@@ -77,20 +79,23 @@ impl PeerNetwork for Links {
                 self.fleet.names[node]
             )));
         }
-        let (taps, (end, ended)) = (Arc::new(Mutex::new(taps)), sync_channel(0));
+
+        let taps = Arc::new(Mutex::new(taps));
+        let (stop_tx, stop_rx) = sync_channel(0);
         let followed = Arc::clone(&taps);
         let follower = std::thread::spawn(move || {
             // Only the connections at its beginning become half open.
             while action != Action::HalfOpen
-                && ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout)
+                && stop_rx.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout)
             {
                 lock(&followed).update()?;
             }
             Ok(())
         });
+
         Ok(Box::new(Tapped {
             taps,
-            follower: Some((end, follower)),
+            follower: Some((stop_tx, follower)),
         }))
     }
 

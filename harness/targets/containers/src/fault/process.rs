@@ -191,6 +191,7 @@ impl<'a> ContainerFault<'a> {
                 Ok(now.status)
             }
         };
+
         let how = match self.blow {
             Blow::Pause => return Ok(None),
             Blow::Kill => "was killed".to_owned(),
@@ -220,6 +221,7 @@ impl<'a> ContainerFault<'a> {
             }
             Blow::Stop(stop) => format!("exited after {}", hit.stop_signal(stop)),
         };
+
         Ok(Some(format!("{how} ({})", self.until(EXIT_TIMEOUT, gone)?)))
     }
 
