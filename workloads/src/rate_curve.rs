@@ -50,6 +50,7 @@ pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<
     );
     let even = |start, end, rate| Piece::Even { start, end, rate };
     let random = |start, end, rate| Piece::Random { start, end, rate };
+
     match *pattern {
         Pattern::Constant { rate } => vec![even(0, end, rate)],
         Pattern::Poisson { rate } => vec![random(0, end, rate)],

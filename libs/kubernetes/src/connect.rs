@@ -65,6 +65,7 @@ fn from_context(file: &Kubeconfig, name: &str) -> Result<Config, Error> {
             "the kubeconfig has no context `{name}` (it has: {known})"
         )));
     };
+
     let incomplete = || access_error(format!("the kubeconfig has no server for context `{name}`"));
     let cluster = file.clusters.iter().find(|known| known.name == context.cluster);
     let cluster = cluster
@@ -73,6 +74,7 @@ fn from_context(file: &Kubeconfig, name: &str) -> Result<Config, Error> {
     let server = cluster.server.as_ref().ok_or_else(incomplete)?.parse();
     let mut config =
         Config::new(server.map_err(|error| access_error(format!("the server of `{name}`: {error}")))?);
+
     let proxy = ProxyVariables::from_env().choose(&config.cluster_url, cluster.proxy_url.as_deref());
     config.proxy_url = proxy.map_err(access_error)?;
     config.accept_invalid_certs = cluster.insecure_skip_tls_verify.unwrap_or(false);
@@ -81,6 +83,7 @@ fn from_context(file: &Kubeconfig, name: &str) -> Result<Config, Error> {
     if let Some(namespace) = &context.namespace {
         config.default_namespace.clone_from(namespace);
     }
+
     // This conversion loads the certificate authority, whether it is inline or a file.
     let loaded = ExecAuthCluster::try_from(cluster).map_err(access_error)?;
     if let Some(bundle) = &loaded.certificate_authority_data {
@@ -89,6 +92,7 @@ fn from_context(file: &Kubeconfig, name: &str) -> Result<Config, Error> {
         let certificates = blocks.into_iter().filter(|block| block.tag() == "CERTIFICATE");
         config.root_cert = Some(certificates.map(pem::Pem::into_contents).collect());
     }
+
     // Like kubectl, a context without a user connects anonymously.
     let mut users = file.auth_infos.iter();
     let user = users.find(|known| Some(&known.name) == context.user.as_ref());

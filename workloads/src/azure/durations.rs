@@ -33,6 +33,7 @@ impl Known {
             with_app,
         };
         let Some(mut table) = table else { return Ok(known) };
+
         let function = table.column("HashFunction")?;
         let average = table.column("Average")?;
         let app = table.optional("HashApp")?;
@@ -41,6 +42,7 @@ impl Known {
             table.optional("percentile_Average_25")?,
             table.optional("percentile_Average_75")?,
         );
+
         let mut rows = 0;
         while let Some(record) = table.advance()? {
             rows += 1;
@@ -48,6 +50,7 @@ impl Known {
             if name.is_empty() || record.text(average)?.is_empty() {
                 continue;
             }
+
             match record.number(average) {
                 Ok(average) if average >= 0.0 => {
                     let variation = variation(record, quartiles);
@@ -62,6 +65,7 @@ impl Known {
                 break;
             }
         }
+
         if rows == 0 {
             let message = "the file has a header but no execution times";
             return Err(TableError::new(message, "is this the whole file?").of(table.file()));

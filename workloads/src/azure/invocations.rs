@@ -15,8 +15,12 @@ pub(super) fn read(
         let message = "the trace already has the duration of each invocation";
         return Err(TableError::new(message, "leave out the file of execution times").of(durations.file()));
     }
-    let [app, function] = [table.column("app")?, table.column("func")?];
-    let [end, duration] = [table.column("end_timestamp")?, table.column("duration")?];
+
+    let app = table.column("app")?;
+    let function = table.column("func")?;
+    let end = table.column("end_timestamp")?;
+    let duration = table.column("duration")?;
+
     let mut choice = Choice::new(part.function);
     let mut recorded = Recorded::default();
     let mut times = Times::default();
@@ -32,12 +36,14 @@ pub(super) fn read(
                 continue;
             }
         };
+
         // What began before the trace did is counted in its first minute.
         let minute = ((end - duration.max(0.0)).max(0.0) / 60.0) as usize;
         last = last.max(minute);
         if !choice.takes(&record.text(app)?, &record.text(function)?) {
             continue;
         }
+
         let (from, to) = recorded.busy.unwrap_or((minute, minute));
         recorded.busy = Some((from.min(minute), to.max(minute)));
         if let Some(index) = minute
@@ -53,6 +59,7 @@ pub(super) fn read(
             }
         }
     }
+
     if problems.is_empty() {
         choice.check().map_err(|problem| problem.of(table.file()))?;
     }
@@ -74,6 +81,7 @@ pub(super) fn read(
         )
         .of(table.file()));
     }
+
     if !recorded.counts.is_empty() {
         let length = (last + 1).saturating_sub(part.from).min(part.minutes);
         recorded.counts.resize(length, 0);

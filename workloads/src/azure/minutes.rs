@@ -24,6 +24,7 @@ pub(super) fn read(
     }
     let strays = strays(&minutes, &names, table.headers().len());
     let known = Known::read(durations, app.is_some(), problems)?;
+
     let mut choice = Choice::new(part.function);
     let end = part.from.saturating_add(part.minutes).min(minutes.len());
     let mut recorded = Recorded {
@@ -34,11 +35,13 @@ pub(super) fn read(
     let mut variations = Vec::new();
     let mut all = vec![0_u64; minutes.len()];
     let mut counts = Vec::with_capacity(minutes.len());
+
     // A totals row lacks names that all functions have, and either equals their sum or is labelled as a total.
     while let Some(record) = table.advance()? {
         if problems.len() >= MAX_DIAGNOSTICS {
             break;
         }
+
         let name = record.text(function)?;
         counts.clear();
         match minutes
@@ -53,6 +56,7 @@ pub(super) fn read(
                 continue;
             }
         }
+
         let has = |column: &usize| !record.text(*column).is_ok_and(|text| text.is_empty());
         let is_named = names.iter().all(has);
         if !is_named && (counts == all || says_total(record, &names)) {
@@ -63,6 +67,7 @@ pub(super) fn read(
             problems.push(record.problem(function, "this row has counts and no function", help));
             continue;
         }
+
         let total: u64 = counts.iter().fold(0, |sum, count| sum.saturating_add(*count));
         let is_stray = |column: &&usize| record.count(**column).is_ok_and(|count| count != total);
         if let Some(column) = strays.iter().find(is_stray) {
@@ -73,10 +78,12 @@ pub(super) fn read(
                 help,
             ));
         }
+
         names.retain(has);
         for (sum, count) in all.iter_mut().zip(&counts) {
             *sum = sum.saturating_add(*count);
         }
+
         let app = app.map(|app| record.text(app)).transpose()?.unwrap_or_default();
         if !choice.takes(&app, &name) {
             continue;
@@ -90,6 +97,7 @@ pub(super) fn read(
             let (from, to) = recorded.busy.unwrap_or((first, last));
             recorded.busy = Some((from.min(first), to.max(last)));
         }
+
         let durations = known.of(&app, &name);
         if let Some(durations) = durations {
             let invocations: f64 = counts.iter().map(|count| *count as f64).sum();
@@ -100,6 +108,7 @@ pub(super) fn read(
             variations.push(durations.and_then(|durations| durations.variation));
         }
     }
+
     if problems.is_empty() {
         choice.check().map_err(|problem| problem.of(table.file()))?;
     }

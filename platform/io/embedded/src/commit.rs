@@ -186,6 +186,7 @@ impl Transaction<'_> {
                 Reply::Delete(done, holds(when, version))
             }
         };
+
         self.outcome.replies.push(reply);
         Ok(())
     }

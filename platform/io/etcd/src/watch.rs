@@ -168,6 +168,7 @@ impl EtcdWatch {
         let State::Open(from, _) = &mut self.state else {
             return Ok(None);
         };
+
         let revision = message.header.map_or(0, |header| header.revision);
         let rolled_back = message.created && revision + 1 < *from;
         if message.compact_revision > 0 || rolled_back {
@@ -183,6 +184,7 @@ impl EtcdWatch {
         if message.canceled {
             return Err(stream_ended());
         }
+
         let mut newest = BTreeMap::new();
         for event in &message.events {
             let Some(kv) = &event.kv else { continue };
@@ -200,12 +202,14 @@ impl EtcdWatch {
             // A progress report: all changes up to this revision were delivered.
             *from = (*from).max(revision + 1);
         }
+
         for (key, value) in &newest {
             match value {
                 Some(value) => drop(self.reported.insert(key.clone(), value.version)),
                 None => drop(self.reported.remove(key)),
             }
         }
+
         let changes: Vec<Change> = newest
             .into_iter()
             .map(|(key, value)| Change { key, value })

@@ -91,6 +91,7 @@ where
     let kill = CancellationToken::new();
     let tasks = TaskTracker::new();
     let mut shutdown = pin!(shutdown);
+
     loop {
         let socket = tokio::select! {
             biased;
@@ -105,6 +106,7 @@ where
                 }
             },
         };
+
         let Ok(slot) = Arc::clone(&slots).try_acquire_owned() else {
             listen.connections.refused.fetch_add(1, Ordering::Relaxed);
             if let Ok(permit) = Arc::clone(&refusals).try_acquire_owned() {
@@ -116,6 +118,7 @@ where
             }
             continue;
         };
+
         let (listen, kill) = (listen.clone(), kill.clone());
         tasks.spawn(async move {
             let connections = Arc::clone(&listen.connections);
@@ -130,6 +133,7 @@ where
             drop(slot);
         });
     }
+
     drop(listener);
     listen.stop.cancel();
     tasks.close();

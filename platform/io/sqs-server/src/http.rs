@@ -97,6 +97,7 @@ impl App {
             Ok(length) => length,
             Err(refusal) => return *refusal,
         };
+
         // The semaphore is never closed, and has room for the largest request.
         let units = (length / UNIT + 1) as u32;
         let Ok(_permit) = self.budget.acquire_many(units).await else {
@@ -105,6 +106,7 @@ impl App {
                 "the server is closing",
             )));
         };
+
         let read = Limited::new(body, length).collect();
         let read = tokio::time::timeout(self.service.config.limits.body_timeout, read).await;
         let Ok(Ok(body)) = read else {
@@ -114,6 +116,7 @@ impl App {
                 "the body did not arrive\n",
             ));
         };
+
         let host = head.headers.get(header::HOST).and_then(|host| host.to_str().ok());
         let call = Call {
             service: &self.service,

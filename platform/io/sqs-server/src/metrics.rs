@@ -63,6 +63,7 @@ fn messages(text: &mut String, service: &Service) -> Result {
             "# HELP {name} {help}\n# TYPE {name} counter\n{name}_total {count}"
         )?;
     }
+
     let open = metrics.connections.open.load(Ordering::Relaxed) as u64;
     let polls = metrics.polls.load(Ordering::Relaxed);
     for (name, help, value) in [

@@ -95,6 +95,7 @@ impl SqsConfig {
         if self.region.is_empty() {
             errors.push("region is empty: name one, such as us-east-1".to_owned());
         }
+
         let is_valid_byte = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
         if !self.prefix.bytes().all(is_valid_byte) {
             errors.push(format!(
@@ -111,6 +112,7 @@ impl SqsConfig {
                 self.prefix
             ));
         }
+
         if self.visibility < Duration::from_secs(1)
             || self.visibility > MAX_LEASE
             || self.visibility.subsec_nanos() != 0
@@ -127,6 +129,7 @@ impl SqsConfig {
             errors
                 .push("message_bytes must be at least 1, and batch_bytes at least message_bytes".to_owned());
         }
+
         if errors.is_empty() {
             Ok(())
         } else {

@@ -21,13 +21,16 @@ const TASK_TIMEOUT: Duration = Duration::from_secs(10);
 /// `timing` for pods: values that an experiment left at their defaults get the defaults for clusters, and no pod is given
 /// up within a minute of its start. Also returns what was changed, as keys of an experiment.
 pub fn timing_for_pods(timing: Timing) -> (Timing, Vec<(&'static str, Duration)>) {
-    let (defaults, mut adjusted, mut changed) = (Timing::default(), timing, Vec::new());
+    let defaults = Timing::default();
+    let mut adjusted = timing;
+    let mut changed = Vec::new();
     let mut set = |name, value: &mut Duration, default, wanted| {
         if *value == default && *value != wanted {
             *value = wanted;
             changed.push((name, wanted));
         }
     };
+
     set(
         "probe_interval",
         &mut adjusted.probe_interval,
@@ -52,6 +55,7 @@ pub fn timing_for_pods(timing: Timing) -> (Timing, Vec<(&'static str, Duration)>
         defaults.task_timeout,
         TASK_TIMEOUT,
     );
+
     let start = adjusted.start_timeout;
     set(
         "start_timeout",

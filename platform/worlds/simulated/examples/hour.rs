@@ -96,10 +96,12 @@ fn main() {
     let suite = arguments
         .next()
         .map_or(Suite::Simulation, |suite| Suite::from_name(&suite).unwrap());
+
     let arrivals = arrivals(seconds);
     let count = arrivals.len();
     let mut world = world(protocol, suite, forecast(&arrivals, seconds));
     let (began, used) = (world.now(), cpu_time());
+
     let schedule = (0_u64..).zip(arrivals).map(|(n, due)| TimelineRequest {
         n,
         due,
@@ -114,6 +116,7 @@ fn main() {
         tag: "hour".to_owned(),
         timeout: Duration::from_secs(30),
     });
+
     let (mut correct, mut decisions) = (0, 0);
     while world.has_more_requests() || world.open_requests() > 0 {
         world.advance(Duration::from_secs(1));
@@ -124,6 +127,7 @@ fn main() {
             .filter(|(n, outcome)| is_correct(*n, outcome))
             .count();
     }
+
     let simulated = world.now().since(began).as_secs_f64();
     let used = (cpu_time() - used) / 1e9;
     let work = world.work();

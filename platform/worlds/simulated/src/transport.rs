@@ -353,6 +353,7 @@ impl World {
             self.pods[index.0 as usize].held.push(WorldEvent::PodRuns(index));
             return;
         }
+
         let seed = self.key_seed();
         let keys = match self.config.suite {
             Suite::Simulation => Ok(Keys::simulated(seed)),
@@ -364,6 +365,7 @@ impl World {
                 .map(|machine| (machine, public_key, keys))
                 .map_err(|error| error.to_string())
         });
+
         match created {
             Ok((machine, public_key, keys)) => {
                 let state = &mut self.pods[index.0 as usize];
@@ -371,11 +373,13 @@ impl World {
                 state.machine = Some(machine);
                 state.keys = Some(keys);
                 state.public_key = public_key;
+
                 self.cluster.run(index);
                 self.release_start_slot(index);
                 if self.now + self.wall < self.control.last_wall_time() {
                     self.hit(Sometimes::SetBack);
                 }
+
                 self.observe(Observation::new(self.now, Step::RoleStarted).with_node(node));
                 self.pods_changed();
                 self.arm_pod(index);

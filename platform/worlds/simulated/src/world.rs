@@ -140,16 +140,19 @@ impl World {
             lines,
             oracle,
         } = options;
+
         let options_config = config.clone();
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let keys = ChaCha8Rng::seed_from_u64(rng.next_u64());
         let mut cluster_id = [0; 16];
         rng.fill_bytes(&mut cluster_id);
+
         let settings = Settings {
             visibility: config.timing.visibility,
             receives: config.limits.receives,
         };
         crate::pods::supported(&config)?;
+
         let mut world = Self {
             now: Instant::ZERO,
             event_queue: EventQueue::new(),
@@ -192,6 +195,7 @@ impl World {
             host: costs.host.map(SharedHost::new),
             spares: Vec::new(),
         };
+
         world.start_spares();
         world.start_control();
         Ok(world)
@@ -244,6 +248,7 @@ impl World {
             self.on_wake(station);
             return;
         }
+
         self.trace.event(self.now, &event);
         self.work.events += 1;
         match event {

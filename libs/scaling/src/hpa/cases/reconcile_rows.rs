@@ -18,6 +18,7 @@ pub(super) fn reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
     if let Some(window) = fields.optional_seconds("down_window", longest) {
         spec.downscale_stabilization = window;
     }
+
     spec.behavior = fields.optional_object("behavior").map(|inner| {
         let behavior = behavior(&inner, spec.downscale_stabilization);
         inner.finish();
@@ -26,6 +27,7 @@ pub(super) fn reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
     for problem in spec.behavior.iter().flat_map(|behavior| behavior.problems()) {
         fields.problem("behavior", problem);
     }
+
     let mut state = State {
         history: history(fields, recommendations(fields)),
         ..State::default()
@@ -35,6 +37,7 @@ pub(super) fn reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
             .conditions
             .set(ConditionType::ScaledToZero, true, Reason::ScaledToZero);
     }
+
     let mut scale = scale(fields, fields.replicas("cur"));
     let metrics = metrics(fields, &mut scale);
     Box::new(move || {

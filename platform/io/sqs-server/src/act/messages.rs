@@ -181,6 +181,7 @@ pub(crate) async fn receive(call: Call<'_>, input: Receive) -> Result<Received, 
         .visibility_timeout
         .map(|int| check_range("VisibilityTimeout", int.0, 0..=43_200));
     let lease = lease.transpose()?.map(Duration::from_secs);
+
     let mut requested = input
         .attribute_names
         .iter()
@@ -188,6 +189,7 @@ pub(crate) async fn receive(call: Call<'_>, input: Receive) -> Result<Received, 
     if let Some(name) = requested.find(|name| !SYSTEM_ATTRIBUTES.contains(&name.as_str())) {
         return Err(unknown(name));
     }
+
     let (store, wait) = (&call.service.store, Duration::from_secs(wait));
     let _poll = call.service.metrics.poll();
     let limit = call.service.config.in_flight;
@@ -202,6 +204,7 @@ pub(crate) async fn receive(call: Call<'_>, input: Receive) -> Result<Received, 
         let _ended = pause.await;
         return Ok(Received { messages: Vec::new() });
     }
+
     let end = Instant::now() + wait;
     loop {
         let left = end.saturating_duration_since(Instant::now());
@@ -210,6 +213,7 @@ pub(crate) async fn receive(call: Call<'_>, input: Receive) -> Result<Received, 
             deliveries = store.receive_from(entry.id(), max_messages, left, lease) => deliveries?,
             () = call.service.stop.cancelled() => Vec::new(),
         };
+
         let ended = deliveries.is_empty();
         let messages = drop_expired(call, &entry, deliveries, &input)?;
         // If all received messages had expired and were deleted, a long poll goes on waiting.
@@ -272,6 +276,7 @@ fn message(
         ("SenderId", Some(ACCOUNT.to_owned())),
         ("SentTimestamp", Some(envelope.sent.to_string())),
     ];
+
     let requested = |name: &str| {
         let mut names = input
             .attribute_names
@@ -281,6 +286,7 @@ fn message(
     };
     let system = known.into_iter().filter(|(name, _)| requested(name));
     let system = system.filter_map(|(name, value)| Some((name.to_owned(), value?)));
+
     let wanted = |name: &str| {
         input
             .message_attribute_names
@@ -289,6 +295,7 @@ fn message(
     };
     let mut attributes = envelope.attributes;
     attributes.retain(|name, _| wanted(name));
+
     Message {
         id: envelope.id,
         receipt: delivery.receipt.0.clone(),

@@ -54,6 +54,7 @@ impl Draft {
                 return Err(SqsError::new(ErrorKind::Unsupported, message));
             }
         }
+
         let body = required("MessageBody", self.message_body)?;
         if body.is_empty() {
             return Err(SqsError::new(
@@ -68,6 +69,7 @@ impl Draft {
             );
             return Err(SqsError::new(ErrorKind::Contents, message));
         }
+
         let attributes = self.message_attributes.unwrap_or_default();
         check_attributes(&attributes)?;
         let attribute_bytes = |(name, attribute): (&String, &Attribute)| name.len() + attribute.bytes();
@@ -78,6 +80,7 @@ impl Draft {
             );
             return Err(SqsError::new(ErrorKind::Parameter, message));
         }
+
         let delay = self
             .delay_seconds
             .map(|int| check_range("DelaySeconds", int.0, 0..=900));
@@ -108,6 +111,7 @@ fn check_attributes(attributes: &BTreeMap<String, Attribute>) -> Result<(), SqsE
             attributes.len()
         ));
     }
+
     for (name, attribute) in attributes {
         let is_valid_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
         let dotted = name.starts_with('.') || name.ends_with('.') || name.contains("..");
@@ -116,6 +120,7 @@ fn check_attributes(attributes: &BTreeMap<String, Attribute>) -> Result<(), SqsE
         if !(1..=256).contains(&name.len()) || !name.bytes().all(is_valid_byte) || dotted || reserved {
             return invalid(format!("Message attribute name '{name}' is invalid."));
         }
+
         let kind = attribute.data_type.split('.').next().unwrap_or_default();
         let text = attribute
             .string_value
@@ -132,6 +137,7 @@ fn check_attributes(attributes: &BTreeMap<String, Attribute>) -> Result<(), SqsE
                 ));
             }
         };
+
         if !valid {
             return invalid(format!(
                 "The message attribute '{name}' must contain a non-empty value of its type."

@@ -180,6 +180,7 @@ impl Config {
             env,
             problems: Vec::new(),
         };
+
         let any = |port| SocketAddr::from(([0, 0, 0, 0], port));
         let file = reader.text("TALLY_CONFIG", PLATFORM_FILE);
         // In this order, an update of the mount between the two reads cannot hide an old configuration.
@@ -190,12 +191,12 @@ impl Config {
         } else {
             None
         };
-        let (grpc, http, health) = (
-            reader.address("TALLY_GRPC", any(7000)),
-            reader.address("TALLY_HTTP", any(8080)),
-            reader.address("TALLY_HEALTH", any(9090)),
-        );
+
+        let grpc = reader.address("TALLY_GRPC", any(7000));
+        let http = reader.address("TALLY_HTTP", any(8080));
+        let health = reader.address("TALLY_HEALTH", any(9090));
         let metrics = reader.address("TALLY_METRICS", any(6443));
+
         let stores = StoreConfig {
             queue: reader.optional("TALLY_QUEUE_URL"),
             queue_prefix: reader.text("TALLY_QUEUE_PREFIX", "tally-"),
@@ -207,6 +208,7 @@ impl Config {
             let problem = "TALLY_ETCD_URL is not set: expected etcd's address, http://etcd:2379";
             reader.problems.push(problem.to_owned());
         }
+
         let fleet = FleetConfig {
             namespace: reader.text("TALLY_WORKER_NAMESPACE", "tally-workers"),
             template: reader.text("TALLY_POD_TEMPLATE", "/etc/tally-pod/pod.json"),
@@ -214,6 +216,7 @@ impl Config {
             adopt: reader.adopt(),
         };
         let fleet_address = reader.text("TALLY_FLEET", "fleet.tally-system.svc:7000");
+
         match (platform, cluster) {
             (Some(platform), Some(cluster)) if reader.problems.is_empty() => Ok(Self {
                 platform,

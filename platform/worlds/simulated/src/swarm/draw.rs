@@ -61,6 +61,7 @@ impl SwarmCase {
         if chance(rng, 15) {
             self.fault(rng, 1, |_| FaultKind::PauseControl);
         }
+
         if chance(rng, 30) {
             let count = rng.random_range(1..5);
             self.fault(rng, count, |rng| {
@@ -75,6 +76,7 @@ impl SwarmCase {
             let count = rng.random_range(1..3);
             self.fault(rng, count, |rng| FaultKind::Ports(ports(rng)));
         }
+
         if chance(rng, 20) {
             let count = rng.random_range(1..4);
             self.fault(rng, count, |rng| {
@@ -85,11 +87,13 @@ impl SwarmCase {
             let count = rng.random_range(1..5);
             self.fault(rng, count, |rng| FaultKind::Lie(rng.random(), lie(rng)));
         }
+
         scenario::add(self, rng);
         self.add_extra_faults(
             &mut ChaCha8Rng::seed_from_u64(self.seed ^ EXTRA_FAULTS_SALT),
             lies,
         );
+
         let wrong = |fault: &Fault| matches!(fault.kind, FaultKind::Lie(_, Lie::Wrong));
         self.config.corruptible = self.faults.iter().any(wrong);
     }
@@ -129,6 +133,7 @@ fn config(seed: u64, protocol: Protocol, rng: &mut ChaCha8Rng) -> PlatformConfig
         processor: 0,
     });
     let max = rng.random_range(1..3);
+
     PlatformConfig {
         seed,
         protocol,

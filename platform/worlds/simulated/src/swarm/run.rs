@@ -66,6 +66,7 @@ pub fn run(draw: &SwarmCase, oracle: Oracle, lines: bool) -> Report {
     if let Err(error) = world.settle(SETTLE_TIMEOUT) {
         return setup_failure(draw, error.to_string());
     }
+
     let start = world.now();
     world.submit_timeline(timeline(draw));
     run_safety_phase(&mut world, draw, start);
@@ -73,6 +74,7 @@ pub fn run(draw: &SwarmCase, oracle: Oracle, lines: bool) -> Report {
     if world.violation().is_none() {
         world.check_final_state();
     }
+
     // Requests whose acceptance was unknown were repeated until it was known.
     let stray = world.take_strays().into_iter().next();
     let violation = world
@@ -84,6 +86,7 @@ pub fn run(draw: &SwarmCase, oracle: Oracle, lines: bool) -> Report {
                 .internal_error()
                 .map(|detail| internal_violation(world.now(), detail))
         });
+
     Report {
         seed: draw.seed,
         violation,
