@@ -39,10 +39,7 @@ impl Transport for Network {
     }
 
     fn sleep(&self, duration: Duration, stop: &dyn Fn() -> bool) {
-        let until = Instant::now() + duration;
-        while let Some(left) = until.checked_duration_since(Instant::now()).filter(|_| !stop()) {
-            std::thread::sleep(left.min(POLL_INTERVAL));
-        }
+        tally_core::sleep_until(Instant::now() + duration, stop);
     }
 
     fn send(
