@@ -6,7 +6,9 @@ use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tally_supervisor::Poller;
 
 use super::message::{Frame, Instruction, Status};
 use super::outbox::ReceivedFrames;
@@ -125,15 +127,14 @@ impl Drop for AgentProcess {
                 .take(),
         );
         let mut child = self.child.lock().unwrap_or_else(PoisonError::into_inner);
-        let until = Instant::now() + EXIT_TIMEOUT;
+        let poller = Poller::new(EXIT_TIMEOUT, POLL_INTERVAL);
         while matches!(child.try_wait(), Ok(None)) {
-            if Instant::now() >= until {
+            if !poller.again() {
                 // It may have exited by itself.
                 let _ = child.kill();
                 let _ = child.wait();
                 return;
             }
-            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }

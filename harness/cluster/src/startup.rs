@@ -1,11 +1,12 @@
 //! Takes running nodes to a cluster that can be loaded: readiness, `setup`, and holders for the roles.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tally_config::SetupNodes;
 use tally_core::Context as _;
 use tally_load::ServiceClient;
 use tally_programs::last_lines;
+use tally_supervisor::Poller;
 use tally_trial::TrialError;
 
 use crate::action::{Action, Failure};
@@ -68,10 +69,10 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
             client.service.ready_timeout,
         );
         client.trial.status(&place);
-        let until = Instant::now() + timeout;
+        let poller = Poller::new(timeout, POLL_INTERVAL);
         while let Err(why) = self.run(step, node, timeout) {
             let waits = step.spec.wait || matches!(why, Failure::Starting(_));
-            if !(waits && self.pause(until)?) {
+            if !(waits && self.pause(&poller)?) {
                 let how_long = if waits {
                     format!(" for {timeout:?}")
                 } else {
@@ -119,13 +120,13 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
         self.client
             .trial
             .status(&format!("waiting for a `{role}` of `{group}`"));
-        let until = Instant::now() + timeout;
+        let poller = Poller::new(timeout, POLL_INTERVAL);
         loop {
             let why = match self.roles.holders(group, role) {
                 Ok(holders) => return Ok(holders),
                 Err(why) => why,
             };
-            if !self.pause(until)? {
+            if !self.pause(&poller)? {
                 let message = format!(
                     "no node of `{group}` has the role `{role}` after {timeout:?}; `roles.{role}` on `{name}`: {why}"
                 );
@@ -135,12 +136,12 @@ impl<F: Fn() -> Result<(), TrialError>> Startup<'_, F> {
     }
 
     /// Waits for the next try; false if there is no time for one.
-    fn pause(&self, until: Instant) -> Result<bool, TrialError> {
-        if Instant::now() >= until || self.client.trial.is_cancelled() {
+    fn pause(&self, poller: &Poller) -> Result<bool, TrialError> {
+        if poller.is_expired() || self.client.trial.is_cancelled() {
             return Ok(false);
         }
         (self.must_be_alive)()?;
-        std::thread::sleep(POLL_INTERVAL);
+        poller.pause();
         Ok(true)
     }
 

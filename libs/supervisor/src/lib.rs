@@ -4,7 +4,7 @@
 //! - [`child`] starts this executable in another role and exchanges lines of JSON with it.
 //! - [`ProcessTree`] makes this process the supervisor of commands that may fork and daemonise.
 //! - [`Coprocess`] exchanges lines with a script of the user.
-//! - [`poll_until`] waits for a change that no event announces, such as a process becoming ready.
+//! - [`Poller`] and [`poll_until`] wait for a change that no event announces, such as a process becoming ready.
 //!
 //! When to restart, and what the messages mean, is up to the caller.
 
@@ -15,7 +15,7 @@ mod process;
 mod tree;
 
 pub use coprocess::{Coprocess, Script};
-pub use poll::poll_until;
+pub use poll::{Poller, poll_until};
 pub use process::{Process, describe_exit, has_name, own_resident_bytes, signal};
 pub use rustix::process::Signal;
 pub use tree::{CommandLine, ProcessTree, is_supervisor, kill_leftovers, leftovers};

@@ -9,11 +9,11 @@ use std::time::Duration;
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::{ioctl_fionread, retry_on_intr};
 use tally_supervisor::child::report;
-use tally_supervisor::{CommandLine, ProcessTree, Signal, describe_exit};
+use tally_supervisor::{CommandLine, Poller, ProcessTree, Signal, describe_exit};
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc::Receiver;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::log::Log;
 use crate::message::{Begin, FaultNotice, Job};
@@ -114,12 +114,11 @@ impl Supervisor<'_> {
 
     /// Runs `proof` until its result is `wanted`; false on timeout, none if there is no proof.
     async fn until_holds(&self, wanted: bool) -> Option<bool> {
-        let limit = Instant::now() + PROOF_TIMEOUT;
+        let poller = Poller::new(PROOF_TIMEOUT, POLL_INTERVAL);
         while self.holds().await? != wanted {
-            if Instant::now() >= limit {
+            if !poller.again_async().await {
                 return Some(false);
             }
-            sleep(POLL_INTERVAL).await;
         }
         Some(true)
     }
@@ -174,13 +173,13 @@ impl Supervisor<'_> {
 
     /// Ends what `do` left running, runs `undo`, and verifies that the fault is over.
     async fn end(&self) -> FaultNotice {
-        let limit = Instant::now() + GRACE;
+        let poller = Poller::new(GRACE + PROOF_TIMEOUT, POLL_INTERVAL);
         self.tree.signal(Signal::TERM);
-        while !self.tree.processes().is_empty() && Instant::now() < limit + PROOF_TIMEOUT {
-            if Instant::now() >= limit {
+        while !self.tree.processes().is_empty() && !poller.is_expired() {
+            if poller.elapsed() >= GRACE {
                 self.tree.signal(Signal::KILL);
             }
-            sleep(POLL_INTERVAL).await;
+            poller.pause_async().await;
         }
         // Reaps orphans: they stay as zombies until then, and `proof` may look for them.
         self.tree.reap(|_, _| {});

@@ -6,7 +6,7 @@ use std::sync::mpsc::{RecvTimeoutError, sync_channel};
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
-use tally_supervisor::{CommandLine, ProcessTree, Signal, child, describe_exit};
+use tally_supervisor::{CommandLine, Poller, ProcessTree, Signal, child, describe_exit};
 
 use crate::message::Assignment;
 use crate::program::Program;
@@ -84,13 +84,13 @@ fn run(line: &CommandLine, tree: ProcessTree, stderr: PipeReader) -> io::Result<
     });
     let status = ended.recv().map_err(io::Error::other)?;
 
-    let deadline = Instant::now() + super::GRACE;
+    let poller = Poller::new(super::GRACE, POLL_INTERVAL);
     while !tree.reap(|_, _| {}) {
-        if Instant::now() >= deadline {
+        if poller.is_expired() {
             return Err(io::Error::other("it left processes that cannot be killed"));
         }
         tree.signal(Signal::KILL);
-        std::thread::sleep(POLL_INTERVAL);
+        poller.pause();
     }
     drop(tree);
 

@@ -14,6 +14,7 @@ use tally_core::{
 use tally_history::FaultRecord;
 use tally_host::LocalService;
 use tally_load::{address, scope};
+use tally_supervisor::Poller;
 use tally_trial::{AgentHosts, Crash, Deployment, Load, Trial, TrialError, TunnelDelay};
 
 use crate::agent::{Call, RoundTrips};
@@ -216,7 +217,10 @@ impl Containers<'_> {
 
     /// Waits for every node that is meant to run. The error has one that does not serve, and why.
     fn until_all_serve(&self) -> Result<(), (usize, String)> {
-        let (client, fleet, begun) = (&self.service.client, self.fleet(), Instant::now());
+        let client = &self.service.client;
+        let fleet = self.fleet();
+        let poller = Poller::new(client.service.ready_timeout, POLL_INTERVAL);
+
         for node in (0..fleet.names.len()).filter(|node| !fleet.notes()[*node].is_retired) {
             client
                 .trial
@@ -225,14 +229,13 @@ impl Containers<'_> {
                 if let Some((node, instance)) = self.exited().pop() {
                     return Err((node, format!("it has {}", instance.status)));
                 }
-                if begun.elapsed() > client.service.ready_timeout
-                    || client.trial.is_cancelled()
+                if client.trial.is_cancelled()
                     || client.probe.is_futile()
                     || fleet.broken.get().is_some()
+                    || !poller.again()
                 {
                     return Err((node, why));
                 }
-                std::thread::sleep(POLL_INTERVAL);
             }
         }
         Ok(())
@@ -240,7 +243,9 @@ impl Containers<'_> {
 
     /// A victim of `faults` that keeps restarting, although they are over.
     fn crash_loop(&self, faults: &[FaultRecord]) -> Option<(usize, String)> {
-        let (client, fleet, begun) = (&self.service.client, self.fleet(), Instant::now());
+        let client = &self.service.client;
+        let fleet = self.fleet();
+        let poller = Poller::new(client.service.ready_timeout, POLL_INTERVAL);
         let before = fleet.notes().clone();
         loop {
             fleet.note_restarts();
@@ -251,14 +256,14 @@ impl Containers<'_> {
             let (node, restarts) = victims
                 .map(|node| (node, fleet.notes()[node].restarts))
                 .find(|(_, restarts)| restarts.may_go_on(Instant::now()))?;
-            if begun.elapsed() > client.service.ready_timeout || client.trial.is_cancelled() {
+            if poller.is_expired() || client.trial.is_cancelled() {
                 return (restarts.count > before[node].restarts.count + 1)
                     .then(|| (node, format!("it keeps crashing: {} restarts", restarts.count)));
             }
             client
                 .trial
                 .status(&format!("waiting for `{}` to stop restarting", fleet.names[node]));
-            std::thread::sleep(POLL_INTERVAL);
+            poller.pause();
         }
     }
 

@@ -4,7 +4,7 @@
 //! a trigger, it sets `Ready=False` and leaves the old HPA in place. Before 2.18.2 it also ignores fields that were only removed,
 //! so a `behavior` stays in the HPA.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kube::ResourceExt as _;
 use kube::api::ListParams;
@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tally_core::Context;
 use tally_kubernetes::Error;
+use tally_supervisor::Poller;
 
 use crate::autoscaler::{Autoscalers, Kind, least, most};
 use crate::server::Server;
@@ -53,7 +54,7 @@ pub(crate) fn await_hpa(
 ) -> Result<Option<String>, Error> {
     let scaled_objects = Autoscalers::new(server, namespace, Kind::ScaledObject);
     let hpas = Autoscalers::new(server, namespace, Kind::HorizontalPodAutoscaler);
-    let began = Instant::now();
+    let poller = Poller::new(DEADLINE, POLL_INTERVAL);
     while !cx.is_cancelled() {
         let Some(scaled) = scaled_objects.get(name)? else {
             return Ok(Some(format!("ScaledObject `{name}` was deleted")));
@@ -67,14 +68,14 @@ pub(crate) fn await_hpa(
         let Some(mismatch) = mismatch(&scaled, hpa.map(|hpa| &hpa.data["spec"])) else {
             break;
         };
-        let waited = began.elapsed();
-        if waited > DEADLINE || (waited > GRACE && matches!(mismatch, Mismatch::Rejected(_))) {
+        let waited = poller.elapsed();
+        if poller.is_expired() || (waited > GRACE && matches!(mismatch, Mismatch::Rejected(_))) {
             return Ok(Some(describe(&mismatch, namespace, name)));
         }
         if let Some(hpa) = hpa.filter(|_| waited > GRACE && mismatch == Mismatch::Behavior) {
             set_behavior(&hpas, &hpa.name_any(), behavior(&scaled))?;
         }
-        std::thread::sleep(POLL_INTERVAL);
+        poller.pause();
     }
     Ok(None)
 }
@@ -87,18 +88,18 @@ pub(crate) fn restore_hpa(
 ) -> Result<Option<String>, Error> {
     let OriginalHpa { name, spec } = original;
     let hpas = Autoscalers::new(server, namespace, Kind::HorizontalPodAutoscaler);
-    let began = Instant::now();
+    let poller = Poller::new(DEADLINE, POLL_INTERVAL);
     // An HPA that is gone will be created from the ScaledObject alone.
     while let Some(live) = hpas.get(name)?.filter(|live| live.data["spec"] != *spec) {
-        if began.elapsed() > DEADLINE {
+        if poller.is_expired() {
             return Ok(Some(format!(
                 "KEDA did not restore its HPA `{name}` within {DEADLINE:?}; its original spec was {spec}"
             )));
         }
-        if began.elapsed() > GRACE && live.data["spec"]["behavior"] != spec["behavior"] {
+        if poller.elapsed() > GRACE && live.data["spec"]["behavior"] != spec["behavior"] {
             set_behavior(&hpas, name, &spec["behavior"])?;
         }
-        std::thread::sleep(POLL_INTERVAL);
+        poller.pause();
     }
     Ok(None)
 }

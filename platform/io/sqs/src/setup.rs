@@ -7,6 +7,7 @@ use aws_sdk_sqs::Client;
 use aws_sdk_sqs::types::QueueAttributeName;
 use futures::future::try_join_all;
 use tally_model::QueueName;
+use tally_supervisor::Poller;
 
 use crate::error::strip_namespace;
 use crate::{Error, SqsConfig};
@@ -40,12 +41,10 @@ pub(crate) async fn urls(client: &Client, config: &SqsConfig) -> Result<Vec<Stri
 
 /// Retries for up to a minute while a new queue is reported as missing.
 async fn retry_while_missing<T>(mut fetch: impl AsyncFnMut() -> Result<T, Error>) -> Result<T, Error> {
-    let end = tokio::time::Instant::now() + PROPAGATION_TIME;
+    let poller = Poller::new(PROPAGATION_TIME, RETRY_DELAY);
     loop {
         match fetch().await {
-            Err(error) if error.is_missing_queue() && tokio::time::Instant::now() < end => {
-                tokio::time::sleep(RETRY_DELAY).await;
-            }
+            Err(error) if error.is_missing_queue() && !poller.is_expired() => poller.pause_async().await,
             other => return other,
         }
     }

@@ -10,6 +10,7 @@ use tally_clients::{Control, Sent};
 use tally_config::{Plan, Share};
 use tally_core::Context;
 use tally_model::RequestId;
+use tally_supervisor::Poller;
 use tally_trial::{Lane, LaneReport, TrialError, TrialStart, run_lanes};
 
 use crate::gateway::{Answer, AnswerStream, StreamEvent};
@@ -99,20 +100,20 @@ impl LoadDriver {
     /// Subscribes to the answers for this process and chooses the start of the trial. On a cluster the first connection may
     /// fail although the gateway is ready, because proxy rules follow with a delay; so it retries.
     pub(crate) fn connect(&self) -> Result<(TrialStart, Subscription), String> {
-        let deadline = Instant::now() + CONNECT_TIMEOUT;
+        let poller = Poller::new(CONNECT_TIMEOUT, POLL_INTERVAL);
         loop {
             let trial_start = TrialStart::after(LEAD_TIME);
             match self.subscribe(trial_start, 0) {
                 // If the connection took longer than the lead time, the first requests would be late.
-                Ok(subscription) if Instant::now() < trial_start.start || Instant::now() >= deadline => {
+                Ok(subscription) if Instant::now() < trial_start.start || poller.is_expired() => {
                     return Ok((trial_start, subscription));
                 }
-                Err(error) if Instant::now() >= deadline => {
+                Err(error) if poller.is_expired() => {
                     return Err(format!(
                         "the answer stream cannot be opened for {CONNECT_TIMEOUT:?}: {error}"
                     ));
                 }
-                Ok(_) | Err(_) => std::thread::sleep(POLL_INTERVAL),
+                Ok(_) | Err(_) => poller.pause(),
             }
         }
     }

@@ -1,9 +1,10 @@
 //! Waits until a platform accepts requests and every layer has its initial sets.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 use tally_model::{Operation, PlatformConfig, Scaler};
+use tally_supervisor::Poller;
 
 use super::gateway::Client;
 use super::world::World;
@@ -26,7 +27,7 @@ pub fn wait_until_ready(
         Scaler::Fixed(sets) => u64::from(sets),
         _ => u64::from(platform.bounds.min),
     };
-    let started = Instant::now();
+    let poller = Poller::new(timeout, POLL_INTERVAL);
     let mut client = Client::new(world.http(), Duration::from_secs(2));
 
     loop {
@@ -51,11 +52,10 @@ pub fn wait_until_ready(
             return Ok(());
         }
 
-        let waited = started.elapsed();
-        if waited > timeout || cx.is_cancelled() {
+        if poller.is_expired() || cx.is_cancelled() {
             return Err(format!(
                 "not every layer has {wanted} ready set(s) after {:.0} s (ready: {ready:?}); logs are in {}",
-                waited.as_secs_f64(),
+                poller.elapsed().as_secs_f64(),
                 world.logs()
             ));
         }
@@ -64,6 +64,6 @@ pub fn wait_until_ready(
         cx.status(&format!(
             "waiting for workers: {served} of 4 operations have theirs"
         ));
-        std::thread::sleep(POLL_INTERVAL);
+        poller.pause();
     }
 }

@@ -6,10 +6,10 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::Child;
 use std::sync::mpsc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tally_model::PlatformConfig;
-use tally_supervisor::{Signal, child, signal};
+use tally_supervisor::{Poller, Signal, child, signal};
 
 use crate::announce::Announcement;
 use crate::config::SupervisorConfig;
@@ -145,11 +145,11 @@ impl Platform {
             return Ok(());
         };
         signal(child.id(), Signal::TERM);
-        let until = Instant::now() + STOP_TIMEOUT;
-        while Instant::now() < until {
+        let poller = Poller::new(STOP_TIMEOUT, Duration::from_millis(5));
+        while !poller.is_expired() {
             match child.try_wait() {
                 Ok(Some(_)) => return Ok(()),
-                Ok(None) => std::thread::sleep(Duration::from_millis(5)),
+                Ok(None) => poller.pause(),
                 Err(error) => return Err(system("cannot wait for the supervisor")(error)),
             }
         }

@@ -12,6 +12,7 @@ use tally_config::{LOAD, Link};
 use tally_core::{Fault, FaultError, Injection, NetworkFailure, NetworkFault};
 use tally_history::{CLIENTS, Effect, FaultScope, Victim};
 use tally_proxy::{Direction, Injected, Proxy, Slow};
+use tally_supervisor::poll_until;
 
 use super::ServiceFaults;
 use super::packets::PacketFault;
@@ -370,6 +371,8 @@ impl Fault for LinkFault<'_> {
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         let deadline = Instant::now() + READY;
+        let give_up = || Instant::now() >= deadline || self.injection.cx.is_cancelled();
+
         // An unused port may have no listener, so the used ones are probed.
         let mut links: Vec<_> = self.used_links().collect();
         if links.is_empty() && self.packets.is_none() {
@@ -377,33 +380,20 @@ impl Fault for LinkFault<'_> {
         }
 
         let mut proof = "it was removed from its links, which another fault still affects";
-        while let Some(packets) = &self.packets {
-            match packets.passes(RETRY) {
-                Ok(Some(shown)) => {
-                    proof = shown;
-                    break;
-                }
-                Ok(None) => break,
-                Err(why) if Instant::now() >= deadline || self.injection.cx.is_cancelled() => {
-                    return Err(FaultError(why));
-                }
-                Err(_) => std::thread::sleep(POLL_INTERVAL),
-            }
+        if let Some(packets) = &self.packets {
+            let shown = poll_until(POLL_INTERVAL, give_up, || packets.passes(RETRY)).map_err(FaultError)?;
+            proof = shown.unwrap_or(proof);
         }
 
         for (index, link) in links {
-            while !self.is_obstructed(index, link) {
-                match self.passes(index, link) {
-                    Ok(()) => {
-                        proof = "a new connection gets through";
-                        break;
-                    }
-                    Err(why) if Instant::now() >= deadline || self.injection.cx.is_cancelled() => {
-                        return Err(FaultError(why));
-                    }
-                    Err(_) => std::thread::sleep(POLL_INTERVAL),
+            let probed = poll_until(POLL_INTERVAL, give_up, || {
+                if !self.is_obstructed(index, link) {
+                    self.passes(index, link)?;
+                    proof = "a new connection gets through";
                 }
-            }
+                Ok(())
+            });
+            probed.map_err(FaultError)?;
         }
 
         let at = self.injection.cx.now();

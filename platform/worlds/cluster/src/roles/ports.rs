@@ -9,6 +9,7 @@ use tally_model::PlatformConfig;
 use tally_ports::{Cluster, Failure};
 use tally_process::{Error, World};
 use tally_sqs::{Credentials, Sqs, SqsConfig};
+use tally_supervisor::Poller;
 
 use super::config::StoreConfig;
 use super::recording::Recording;
@@ -111,13 +112,13 @@ async fn with_retries<T, E: Failure>(
     what: &str,
     mut connect: impl AsyncFnMut() -> Result<T, E>,
 ) -> Result<T, Error> {
-    let until = tokio::time::Instant::now() + TIMEOUT;
+    let poller = Poller::new(TIMEOUT, RETRY_DELAY);
     loop {
         match connect().await {
             Ok(store) => return Ok(store),
-            Err(error) if error.is_transient() && tokio::time::Instant::now() < until => {
+            Err(error) if error.is_transient() && !poller.is_expired() => {
                 tracing::info!(what, %error, "waiting for a store");
-                tokio::time::sleep(RETRY_DELAY).await;
+                poller.pause_async().await;
             }
             Err(error) => return Err(Error::Start(format!("{what}: {error}"))),
         }

@@ -6,6 +6,7 @@ use tally_embedded::DiskFault;
 use tally_grpc::{pod_to_wire, send_faults};
 use tally_model::PodPhase;
 use tally_ports::Cluster;
+use tally_supervisor::Poller;
 use tally_wire::services::supervisor_server::Supervisor;
 use tally_wire::services::{
     Empty, HarmOrder, HarmReply, InjectReply, InjectRequest, ListRequest, SupervisorStatus,
@@ -56,14 +57,13 @@ impl SupervisorService {
 
     /// Waits until the process reports that it answers wrongly. There is no event for that; it takes as long as a signal.
     async fn until_corrupt(&self, process: u32) -> Result<(), Status> {
-        let until = Instant::now() + SIGNAL_TIMEOUT;
+        let poller = Poller::new(SIGNAL_TIMEOUT, POLL_INTERVAL);
         while !is_corrupt(process) {
-            if Instant::now() >= until {
+            if !poller.again_async().await {
                 return Err(Status::deadline_exceeded(format!(
                     "process {process} did not switch to wrong answers"
                 )));
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
     }
