@@ -146,10 +146,10 @@ fn assert_generated(page: &str, wanted: &str) {
     );
 }
 
-/// `docs/formats.md` lists every alias, except that one row covers all spellings with hyphens.
+/// The manual lists every alias, except that one row covers all spellings with hyphens.
 #[test]
 fn every_alias_is_listed() {
-    let page = read("docs/formats.md");
+    let page = read(spellings::PAGE);
     let section = page.split("\n## ").find(|section| section.starts_with("Aliases"));
     let rows = section.unwrap().lines().filter_map(|row| row.rsplit_once(" | "));
     let listed: Vec<&str> = rows.flat_map(|(_, cell)| cell.split('`')).collect();
@@ -159,7 +159,7 @@ fn every_alias_is_listed() {
             seen += 1;
             assert!(
                 alias == name.name || listed.iter().any(|known| known.replace('-', "_") == alias),
-                "docs/formats.md lacks `{alias}`, an alias of `{}`",
+                "keys/alternatives.md lacks `{alias}`, an alias of `{}`",
                 name.name
             );
         }

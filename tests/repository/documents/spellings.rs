@@ -1,8 +1,11 @@
-//! The manual, the examples and the templates say each thing in one way. `docs/formats.md` lists the other ways.
+//! The manual, the examples and the templates say each thing in one way.
 
 use toml::{Table, Value};
 
 use super::{blocks, files, has_extension, pages, read};
+
+/// Lists the other ways.
+pub(super) const PAGE: &str = "docs/reference/keys/alternatives.md";
 
 /// Keys that work, but for which the manual teaches something else.
 pub(super) const ALTERNATIVES: &str =
@@ -45,17 +48,14 @@ fn experiments_use_the_documented_spellings() {
         );
     }
     found.retain(|(keys, _)| !keys.is_empty());
-    assert!(
-        found.is_empty(),
-        "docs/formats.md says what to write instead: {found:?}"
-    );
+    assert!(found.is_empty(), "{PAGE} says what to write instead: {found:?}");
     let planted = "target.command = ['a']\nload = [{ pattern = 'ramp', capture = 'body' }]";
     assert_eq!(alternatives(planted), ["target.command", "load.capture", "ramp"]);
 }
 
 #[test]
 fn aliases_of_flags_are_listed_once() {
-    let (cli, pages, formats) = (tally::command_line(), pages(), read("docs/formats.md"));
+    let (cli, pages, aliases) = (tally::command_line(), pages(), read(PAGE));
     for command in cli.get_subcommands().filter(|command| !command.is_hide_set()) {
         for alias in command
             .get_arguments()
@@ -63,8 +63,8 @@ fn aliases_of_flags_are_listed_once() {
             .flatten()
         {
             assert!(
-                formats.contains(&format!("`--{alias}`")),
-                "docs/formats.md lacks `--{alias}`"
+                aliases.contains(&format!("`--{alias}`")),
+                "{PAGE} lacks `--{alias}`"
             );
             let used =
                 regex::Regex::new(&format!("tally {} [^`\n]*--{alias}[ =`]", command.get_name())).unwrap();
