@@ -152,7 +152,8 @@ class Handler(http.server.SimpleHTTPRequestHandler):
             self.server.server_close()
             time.sleep(4)
             os._exit(1)
-        self.do_HEAD()
+        self.send_response(204)
+        self.end_headers()
 http.server.HTTPServer.request_queue_size = 256
 http.server.HTTPServer(("127.0.0.1", int(port)), Handler).serve_forever()
 "#;

@@ -81,6 +81,12 @@ fn holds(line: &Value, trial: &Value) -> Option<bool> {
         .flatten()
         .any(|count| *count > 0.0);
     let lookup = |metric: &MetricRef| match metric.sample {
+        // Lateness does not explain that every request failed.
+        Sample::One(Metric::SuccessRate)
+            if !has_exempt && count("sent")? > 0.0 && count("answered")? == 0.0 =>
+        {
+            Some(0.0)
+        }
         Sample::One(Metric::SuccessRate) if undisturbed && !has_exempt && count("sent")? > 0.0 => {
             Some(count("answered")? / count("sent")?)
         }
