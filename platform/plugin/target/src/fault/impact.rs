@@ -249,7 +249,7 @@ fn is_idle_stall(record: &FaultRecord, effective: u64, answered: &[Answered]) ->
     };
     matches!(
         record.recorded_kind(),
-        RecordedKind::Pause | RecordedKind::Slow | RecordedKind::Partition
+        RecordedKind::Pause | RecordedKind::Slow | RecordedKind::Blackhole | RecordedKind::Partition
     ) && !sets.is_empty()
         && !answered.iter().any(may_have_waited)
 }

@@ -267,10 +267,13 @@ fn the_detection_of_a_later_fault_is_not_that_of_an_unnoticed_one() {
 }
 
 #[test]
-fn an_unnoticed_pause_in_a_layer_without_requests_proves_nothing() {
-    for (set, is_confirmed) in [("mul-0", false), ("add-0", true), ("add-1", true)] {
-        let mut records = [pause("add-0/worker")];
-        explain(&mut records, &[], &[answer(500, 510, set)]);
-        assert_eq!(records[0].problem.is_none(), is_confirmed, "{set}");
+fn an_unnoticed_stall_in_a_layer_without_requests_proves_nothing() {
+    for kind in ["pause", "slow", "silence", "partition"] {
+        for (set, is_confirmed) in [("mul-0", false), ("add-0", true), ("add-1", true)] {
+            let mut records = [pause("add-0/worker")];
+            records[0].kind = kind.into();
+            explain(&mut records, &[], &[answer(500, 510, set)]);
+            assert_eq!(records[0].problem.is_none(), is_confirmed, "{kind} {set}");
+        }
     }
 }
