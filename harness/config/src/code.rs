@@ -14,7 +14,7 @@ pub(crate) const CODES: &[(&str, &str)] = &[
     ("F0205", "A value is out of bounds. Every value has bounds, so that a typo cannot start a million processes."),
     ("F0206", "A value is not one of the allowed names. The help line shows the closest one, or all of them."),
     ("F0207", "Tally does not have this key or value, although other tools do. The help line says what to use instead."),
-    ("F0208", "A fault has no `for`. Every fault has a duration, so that it ends even if Tally is killed."),
+    ("F0208", "A fault has no `for`. A fault that Tally undoes needs a duration, so that it ends even if Tally is killed."),
     ("F0209", "One key is given twice in different spellings: `max_rate` and `max-rate`, or `ready_timeout` and its alias `patience`."),
     ("F0210", "A key has no effect together with the other keys, such as `rate` in a burst. This is an error because the experiment would not do what its author meant."),
     ("F0211", "An override, `--set key=value`, does not match anything. A key is the path in the file; a table of a list is selected by name or index: `load.spike.peak=200/s`."),

@@ -43,7 +43,7 @@ const TIMES: &[Word] = &[
     ("during", "While a fault lasts; `during:NAME` for one of them."),
     (
         "after",
-        "From the end of a fault to the next one; `after:NAME` for one of them.",
+        "From the end of the last fault; `after:NAME` from the end of that fault to the next one.",
     ),
     ("steady", "The measure phase, excluding the faults."),
     ("always", "The whole trial, warm-up and drain included."),

@@ -5,10 +5,9 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use tally_reports::unit;
 
-// The ratios under "Virtual time" in docs/benchmarks.md, as of the commit that they name.
-pub(crate) const LOCAL_ERROR: &str = "0.79 to 0.90 times the latencies of local runs (two cores, at 3864a1a)";
-pub(crate) const CLUSTER_ERROR: &str =
-    "0.07 to 0.92 times the latencies of a burst on kind (two cores, at 67f89eb)";
+// The ratios under "Virtual time" in docs/benchmarks.md.
+pub(crate) const LOCAL_ERROR: &str = "0.79 to 0.90 times the latencies of local runs on two cores";
+pub(crate) const CLUSTER_ERROR: &str = "0.07 to 0.92 times the latencies of a burst on kind on two cores";
 
 /// A latency that was both measured and simulated, on seeds that the costs were not fitted to.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
