@@ -1,23 +1,18 @@
 #!/usr/bin/env python3
-"""What Tally adds to a cluster: the latency of a link, and the time to start seven nodes.
+"""The latency that Tally adds to a link between two nodes.
 
-Usage: tests/cluster/bench.py TALLY. Needs redis-server, redis-benchmark and etcd. Prints two Markdown tables.
+Usage: tests/cluster/bench.py TALLY. Needs redis-server and redis-benchmark. Prints a Markdown table.
 """
 
-import contextlib
 import csv
-import http.client
 import json
-import socket
 import statistics
 import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
 
 ROUNDS = 3
-NODES = 7
 HEAD = """
 version = 1
 name = "bench"
@@ -58,69 +53,11 @@ def link(folder: Path) -> None:
         print(f"| {name} | {p50:.0f} µs | {p99:.0f} µs |")
 
 
-def etcd(name: str, data: str, client: str, peer: str, peers: str) -> list[str]:
-    client, peer = f"http://127.0.0.1:{client}", f"http://127.0.0.1:{peer}"
-    command = ["etcd", "--name", name, "--data-dir", data, "--initial-cluster", peers]
-    command += ["--listen-client-urls", client, "--advertise-client-urls", client]
-    return [*command, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer]
-
-
-def is_healthy(port: str) -> bool:
-    with contextlib.suppress(OSError), contextlib.closing(http.client.HTTPConnection("127.0.0.1", int(port), 10)) as node:
-        node.request("GET", "/health")
-        return node.getresponse().status == http.HTTPStatus.OK
-    return False
-
-
-def start_directly(folder: Path) -> float:
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(2 * NODES)]
-        ports = [str(held.getsockname()[1]) for held in sockets]
-    peers = ",".join(f"n{node}=http://127.0.0.1:{ports[NODES + node]}" for node in range(NODES))
-    with contextlib.ExitStack() as stack:
-        began = time.monotonic()
-        for node in range(NODES):
-            command = etcd(f"n{node}", str(folder / str(node)), ports[node], ports[NODES + node], peers)
-            process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
-            stack.callback(process.kill)
-        for port in ports[:NODES]:
-            while not is_healthy(port):
-                if time.monotonic() > began + 30:
-                    sys.exit("etcd did not start")
-                time.sleep(0.02)
-        return time.monotonic() - began
-
-
-def start_by_tally(folder: Path) -> float:
-    """From the start of Tally's process until all nodes are ready, which is when `setup` runs."""
-    experiment = """
-        load = [{ name = "health", rate = "10/s", request = "GET /health" }]
-        [[program]]
-        name = "etcd"
-        ports = ["client", "peer"]
-        vars.peers = { each = "{{ node }}=http://127.0.0.1:{{ port.peer }}" }
-        ready = "GET /health"
-        setup = [["touch", "ready"]]
-    """
-    command = etcd("{{ node }}", "{{ folder }}", "{{ port }}", "{{ port.peer }}", "{{ peers }}")
-    began = time.time()
-    tally(folder, f"{experiment}count = {NODES}\ncommand = {json.dumps(command)}")
-    return (folder / "ready").stat().st_mtime - began
-
-
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
     with tempfile.TemporaryDirectory() as folder:
         link(Path(folder))
-    starts = {"started directly": start_directly, "by Tally, each in a namespace": start_by_tally}
-    times: dict[str, list[float]] = {name: [] for name in starts}
-    for name in list(starts) * ROUNDS:
-        with tempfile.TemporaryDirectory() as folder:
-            times[name].append(starts[name](Path(folder)))
-    print(f"\n| until {NODES} etcd nodes are healthy | median of {ROUNDS} | range |\n|---|--:|--:|")
-    for name, taken in times.items():
-        print(f"| {name} | {statistics.median(taken):.2f} s | {min(taken):.2f} to {max(taken):.2f} s |")
 
 
 if __name__ == "__main__":
