@@ -13,6 +13,7 @@ use kube::{Api, Client, ResourceExt};
 use serde_json::json;
 use tally_kubernetes::{Error, Mapped, NodeInfo, in_time, watch_objects};
 
+use crate::Call;
 use crate::deployment::DeploymentSummary;
 use crate::fact::PodSummary;
 use crate::labels::{PART_OF, PLATFORM};
@@ -40,65 +41,71 @@ impl ApiClient {
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn configure(
-        &self,
-        namespace: &str,
-        name: &str,
-        data: &BTreeMap<&str, String>,
-    ) -> Result<(), Error> {
-        let api: Api<ConfigMap> = Api::namespaced(self.client.clone(), namespace);
-        let patch = Patch::Merge(json!({ "data": data }));
-        let parameters = PatchParams::default();
-        let request = api.patch(name, &parameters, &patch);
-        in_time(format!("configure {namespace}/{name}"), request)
-            .await
-            .map(|_| ())
+    pub fn configure<'a>(
+        &'a self,
+        namespace: &'a str,
+        name: &'a str,
+        data: &'a BTreeMap<&'a str, String>,
+    ) -> Call<'a, ()> {
+        Box::pin(async move {
+            let api: Api<ConfigMap> = Api::namespaced(self.client.clone(), namespace);
+            let patch = Patch::Merge(json!({ "data": data }));
+            let parameters = PatchParams::default();
+            let request = api.patch(name, &parameters, &patch);
+            in_time(format!("configure {namespace}/{name}"), request)
+                .await
+                .map(|_| ())
+        })
     }
 
     /// Creates or replaces a Secret with one key.
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn store_secret(
-        &self,
-        namespace: &str,
-        name: &str,
-        key: &str,
-        value: &str,
-    ) -> Result<(), Error> {
-        let api: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
-        let patch = Patch::Apply(json!({
-            "apiVersion": "v1",
-            "kind": "Secret",
-            "metadata": { "name": name, "labels": { PART_OF: PLATFORM } },
-            "stringData": { key: value },
-        }));
+    pub fn store_secret<'a>(
+        &'a self,
+        namespace: &'a str,
+        name: &'a str,
+        key: &'a str,
+        value: &'a str,
+    ) -> Call<'a, ()> {
+        Box::pin(async move {
+            let api: Api<Secret> = Api::namespaced(self.client.clone(), namespace);
+            let patch = Patch::Apply(json!({
+                "apiVersion": "v1",
+                "kind": "Secret",
+                "metadata": { "name": name, "labels": { PART_OF: PLATFORM } },
+                "stringData": { key: value },
+            }));
 
-        let parameters = PatchParams::apply(PLATFORM);
-        let request = api.patch(name, &parameters, &patch);
-        in_time(format!("store {namespace}/{name}"), request)
-            .await
-            .map(drop)
+            let parameters = PatchParams::apply(PLATFORM);
+            let request = api.patch(name, &parameters, &patch);
+            in_time(format!("store {namespace}/{name}"), request)
+                .await
+                .map(drop)
+        })
     }
 
     /// Sets the number of pods of every Deployment matching `labels`; returns their names.
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn scale(&self, namespace: &str, labels: &str, pods: u32) -> Result<Vec<String>, Error> {
-        let api: Api<Deployment> = Api::namespaced(self.client.clone(), namespace);
-        let selector = ListParams::default().labels(labels);
-        let list = in_time(format!("list deployments of {namespace}"), api.list(&selector)).await?;
-        let patch = Patch::Merge(json!({ "spec": { "replicas": pods } }));
-        let mut names = Vec::new();
-        for deployment in list.items {
-            let name = deployment.name_any();
-            let parameters = PatchParams::default();
-            let request = api.patch_scale(&name, &parameters, &patch);
-            in_time(format!("scale {namespace}/{name}"), request).await?;
-            names.push(name);
-        }
-        Ok(names)
+    pub fn scale<'a>(&'a self, namespace: &'a str, labels: &'a str, pods: u32) -> Call<'a, Vec<String>> {
+        Box::pin(async move {
+            let api: Api<Deployment> = Api::namespaced(self.client.clone(), namespace);
+            let selector = ListParams::default().labels(labels);
+            let list = in_time(format!("list deployments of {namespace}"), api.list(&selector)).await?;
+            let patch = Patch::Merge(json!({ "spec": { "replicas": pods } }));
+            let mut names = Vec::new();
+            for deployment in list.items {
+                let name = deployment.name_any();
+                let parameters = PatchParams::default();
+                let request = api.patch_scale(&name, &parameters, &patch);
+                in_time(format!("scale {namespace}/{name}"), request).await?;
+                names.push(name);
+            }
+            Ok(names)
+        })
     }
 
     /// Deletes a pod; succeeds if it does not exist. `grace` is the grace period in seconds: `None` uses the
@@ -106,50 +113,56 @@ impl ApiClient {
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn delete_pod(&self, namespace: &str, name: &str, grace: Option<u32>) -> Result<(), Error> {
-        let api: Api<KubePod> = Api::namespaced(self.client.clone(), namespace);
-        let parameters = DeleteParams {
-            grace_period_seconds: grace,
-            ..DeleteParams::default()
-        };
-        match in_time(
-            format!("delete pod {namespace}/{name}"),
-            api.delete(name, &parameters),
-        )
-        .await
-        {
-            Ok(_) => Ok(()),
-            Err(error) if error.code() == Some(404) => Ok(()),
-            Err(error) => Err(error),
-        }
+    pub fn delete_pod<'a>(&'a self, namespace: &'a str, name: &'a str, grace: Option<u32>) -> Call<'a, ()> {
+        Box::pin(async move {
+            let api: Api<KubePod> = Api::namespaced(self.client.clone(), namespace);
+            let parameters = DeleteParams {
+                grace_period_seconds: grace,
+                ..DeleteParams::default()
+            };
+            match in_time(
+                format!("delete pod {namespace}/{name}"),
+                api.delete(name, &parameters),
+            )
+            .await
+            {
+                Ok(_) => Ok(()),
+                Err(error) if error.code() == Some(404) => Ok(()),
+                Err(error) => Err(error),
+            }
+        })
     }
 
     /// Deletes every pod matching `labels`, at once.
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn delete_pods(&self, namespace: &str, labels: &str) -> Result<(), Error> {
-        let api: Api<KubePod> = Api::namespaced(self.client.clone(), namespace);
-        let parameters = DeleteParams::default().grace_period(0);
-        let selector = ListParams::default().labels(labels);
-        let request = api.delete_collection(&parameters, &selector);
-        in_time(format!("delete pods of {namespace}"), request)
-            .await
-            .map(|_| ())
+    pub fn delete_pods<'a>(&'a self, namespace: &'a str, labels: &'a str) -> Call<'a, ()> {
+        Box::pin(async move {
+            let api: Api<KubePod> = Api::namespaced(self.client.clone(), namespace);
+            let parameters = DeleteParams::default().grace_period(0);
+            let selector = ListParams::default().labels(labels);
+            let request = api.delete_collection(&parameters, &selector);
+            in_time(format!("delete pods of {namespace}"), request)
+                .await
+                .map(|_| ())
+        })
     }
 
     /// The pods matching `labels`, in all namespaces.
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn pods(&self, labels: &str) -> Result<Vec<PodSummary>, Error> {
-        let api: Api<KubePod> = Api::all(self.client.clone());
-        let list = in_time(
-            "list pods".into(),
-            api.list(&ListParams::default().labels(labels)),
-        )
-        .await?;
-        Ok(list.items.iter().map(PodSummary::read).collect())
+    pub fn pods<'a>(&'a self, labels: &'a str) -> Call<'a, Vec<PodSummary>> {
+        Box::pin(async move {
+            let api: Api<KubePod> = Api::all(self.client.clone());
+            let list = in_time(
+                "list pods".into(),
+                api.list(&ListParams::default().labels(labels)),
+            )
+            .await?;
+            Ok(list.items.iter().map(PodSummary::read).collect())
+        })
     }
 
     /// Watches the pods matching `labels`, in all namespaces.
@@ -171,16 +184,16 @@ impl ApiClient {
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn version(&self) -> Result<String, Error> {
-        tally_kubernetes::server_version(&self.client).await
+    pub fn version(&self) -> Call<'_, String> {
+        Box::pin(tally_kubernetes::server_version(&self.client))
     }
 
     /// The nodes of the cluster.
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn nodes(&self) -> Result<Vec<NodeInfo>, Error> {
-        tally_kubernetes::nodes(&self.client).await
+    pub fn nodes(&self) -> Call<'_, Vec<NodeInfo>> {
+        Box::pin(tally_kubernetes::nodes(&self.client))
     }
 
     /// Calls `line` for every line in the log of the pod's running container, from its beginning until it ends.
@@ -215,74 +228,84 @@ impl ApiClient {
     ///
     /// # Errors
     /// If the API call fails, or a Job of that name exists.
-    pub async fn run_job(
-        &self,
-        namespace: &str,
-        name: &str,
-        template: &Template,
+    pub fn run_job<'a>(
+        &'a self,
+        namespace: &'a str,
+        name: &'a str,
+        template: &'a Template,
         active_deadline: Duration,
-    ) -> Result<(), Error> {
-        let pod = template.pod();
-        let pod = serde_json::json!({ "metadata": { "name": name, "labels": pod.metadata.labels }, "spec": pod.spec });
-        let jobs = tally_kubernetes::jobs(self.client.clone(), namespace);
-        tally_kubernetes::run_job(&jobs, &pod, active_deadline)
-            .await
-            .map(drop)
+    ) -> Call<'a, ()> {
+        Box::pin(async move {
+            let pod = template.pod();
+            let pod = serde_json::json!({ "metadata": { "name": name, "labels": pod.metadata.labels }, "spec": pod.spec });
+            let jobs = tally_kubernetes::jobs(self.client.clone(), namespace);
+            tally_kubernetes::run_job(&jobs, &pod, active_deadline)
+                .await
+                .map(drop)
+        })
     }
 
     /// Deletes every Job matching `labels`; its pods are garbage-collected.
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn delete_jobs(&self, namespace: &str, labels: &str) -> Result<(), Error> {
-        let api = tally_kubernetes::jobs(self.client.clone(), namespace);
-        let (parameters, selector) = (DeleteParams::background(), ListParams::default().labels(labels));
-        let request = api.delete_collection(&parameters, &selector);
-        in_time(format!("delete jobs of {namespace}"), request)
-            .await
-            .map(|_| ())
+    pub fn delete_jobs<'a>(&'a self, namespace: &'a str, labels: &'a str) -> Call<'a, ()> {
+        Box::pin(async move {
+            let api = tally_kubernetes::jobs(self.client.clone(), namespace);
+            let (parameters, selector) = (DeleteParams::background(), ListParams::default().labels(labels));
+            let request = api.delete_collection(&parameters, &selector);
+            in_time(format!("delete jobs of {namespace}"), request)
+                .await
+                .map(|_| ())
+        })
     }
 
     /// A key of a config map; none if there is no such key.
     ///
     /// # Errors
     /// If the API call fails, or there is no such map.
-    pub async fn setting(&self, namespace: &str, map: &str, key: &str) -> Result<Option<String>, Error> {
-        let api: Api<ConfigMap> = Api::namespaced(self.client.clone(), namespace);
-        let found = in_time(format!("read config map {namespace}/{map}"), api.get(map)).await?;
-        Ok(found.data.and_then(|mut data| data.remove(key)))
+    pub fn setting<'a>(&'a self, namespace: &'a str, map: &'a str, key: &'a str) -> Call<'a, Option<String>> {
+        Box::pin(async move {
+            let api: Api<ConfigMap> = Api::namespaced(self.client.clone(), namespace);
+            let found = in_time(format!("read config map {namespace}/{map}"), api.get(map)).await?;
+            Ok(found.data.and_then(|mut data| data.remove(key)))
+        })
     }
 
     /// The image of a Deployment's first container.
     ///
     /// # Errors
     /// If the API call fails, or there is no such Deployment.
-    pub async fn image(&self, namespace: &str, deployment: &str) -> Result<Option<String>, Error> {
-        let api: Api<Deployment> = Api::namespaced(self.client.clone(), namespace);
-        let call = format!("read deployment {namespace}/{deployment}");
-        let found = in_time(call, api.get(deployment)).await?;
-        let spec = found.spec.and_then(|spec| spec.template.spec);
-        let first = spec.and_then(|spec| spec.containers.into_iter().next());
-        Ok(first.and_then(|container| container.image))
+    pub fn image<'a>(&'a self, namespace: &'a str, deployment: &'a str) -> Call<'a, Option<String>> {
+        Box::pin(async move {
+            let api: Api<Deployment> = Api::namespaced(self.client.clone(), namespace);
+            let call = format!("read deployment {namespace}/{deployment}");
+            let found = in_time(call, api.get(deployment)).await?;
+            let spec = found.spec.and_then(|spec| spec.template.spec);
+            let first = spec.and_then(|spec| spec.containers.into_iter().next());
+            Ok(first.and_then(|container| container.image))
+        })
     }
 
     /// The cluster IP and named port of a Service; `None` if it has no cluster IP or no such port.
     ///
     /// # Errors
     /// If the API call fails, or there is no such service.
-    pub async fn service(
-        &self,
-        namespace: &str,
-        service: &str,
-        port: &str,
-    ) -> Result<Option<SocketAddr>, Error> {
-        let api: Api<Service> = Api::namespaced(self.client.clone(), namespace);
-        let call = format!("read service {namespace}/{service}");
-        let spec = in_time(call, api.get(service)).await?.spec.unwrap_or_default();
-        let ip = spec.cluster_ip.and_then(|ip| ip.parse::<IpAddr>().ok());
-        let mut ports = spec.ports.into_iter().flatten();
-        let named = ports.find(|candidate| candidate.name.as_deref() == Some(port));
-        let number = named.and_then(|candidate| u16::try_from(candidate.port).ok());
-        Ok(ip.zip(number).map(|(ip, number)| SocketAddr::new(ip, number)))
+    pub fn service<'a>(
+        &'a self,
+        namespace: &'a str,
+        service: &'a str,
+        port: &'a str,
+    ) -> Call<'a, Option<SocketAddr>> {
+        Box::pin(async move {
+            let api: Api<Service> = Api::namespaced(self.client.clone(), namespace);
+            let call = format!("read service {namespace}/{service}");
+            let spec = in_time(call, api.get(service)).await?.spec.unwrap_or_default();
+            let ip = spec.cluster_ip.and_then(|ip| ip.parse::<IpAddr>().ok());
+            let mut ports = spec.ports.into_iter().flatten();
+            let named = ports.find(|candidate| candidate.name.as_deref() == Some(port));
+            let number = named.and_then(|candidate| u16::try_from(candidate.port).ok());
+            Ok(ip.zip(number).map(|(ip, number)| SocketAddr::new(ip, number)))
+        })
     }
 }

@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 use tally_kubernetes::{Error, Mapped, in_time, watch_objects};
 use tally_model::Operation;
 
+use crate::Call;
 use crate::labels::{COMPONENT, OPERATION, PART_OF, PLATFORM};
 
 /// The field manager for server-side apply.
@@ -240,16 +241,18 @@ impl Autoscalers {
     ///
     /// # Errors
     /// If discovery fails, or the server offers neither v2 nor v2beta2.
-    pub async fn discover(client: Client, namespace: &str) -> Result<Self, Error> {
-        let version = tally_kubernetes::autoscaling_version(&client).await?;
-        let kind = GroupVersionKind::gvk("autoscaling", version, "HorizontalPodAutoscaler");
-        let resource = ApiResource::from_gvk_with_plural(&kind, "horizontalpodautoscalers");
-        let kind = GroupVersionKind::gvk("metrics.k8s.io", "v1beta1", "PodMetrics");
-        let samples = ApiResource::from_gvk_with_plural(&kind, "pods");
-        Ok(Self {
-            samples: Api::namespaced_with(client.clone(), namespace, &samples),
-            api: Api::namespaced_with(client, namespace, &resource),
-            version,
+    pub fn discover(client: Client, namespace: &str) -> Call<'_, Self> {
+        Box::pin(async move {
+            let version = tally_kubernetes::autoscaling_version(&client).await?;
+            let kind = GroupVersionKind::gvk("autoscaling", version, "HorizontalPodAutoscaler");
+            let resource = ApiResource::from_gvk_with_plural(&kind, "horizontalpodautoscalers");
+            let kind = GroupVersionKind::gvk("metrics.k8s.io", "v1beta1", "PodMetrics");
+            let samples = ApiResource::from_gvk_with_plural(&kind, "pods");
+            Ok(Self {
+                samples: Api::namespaced_with(client.clone(), namespace, &samples),
+                api: Api::namespaced_with(client, namespace, &resource),
+                version,
+            })
         })
     }
 
@@ -262,25 +265,27 @@ impl Autoscalers {
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn apply(&self, autoscaler: &Autoscaler) -> Result<Live, Error> {
-        let name = &autoscaler.name;
-        let object = json!({
-            "apiVersion": format!("autoscaling/{}", self.version),
-            "kind": "HorizontalPodAutoscaler",
-            "metadata": { "name": name, "labels": { PART_OF: PLATFORM, COMPONENT: "hpa", OPERATION: autoscaler.operation.name() } },
-            "spec": autoscaler.spec(),
-        });
-        let (parameters, patch) = (PatchParams::apply(FIELD_MANAGER).force(), Patch::Apply(&object));
-        let request = self.api.patch(name, &parameters, &patch);
-        in_time(format!("apply autoscaler {name}"), request).await
+    pub fn apply<'a>(&'a self, autoscaler: &'a Autoscaler) -> Call<'a, Live> {
+        Box::pin(async move {
+            let name = &autoscaler.name;
+            let object = json!({
+                "apiVersion": format!("autoscaling/{}", self.version),
+                "kind": "HorizontalPodAutoscaler",
+                "metadata": { "name": name, "labels": { PART_OF: PLATFORM, COMPONENT: "hpa", OPERATION: autoscaler.operation.name() } },
+                "spec": autoscaler.spec(),
+            });
+            let (parameters, patch) = (PatchParams::apply(FIELD_MANAGER).force(), Patch::Apply(&object));
+            let request = self.api.patch(name, &parameters, &patch);
+            in_time(format!("apply autoscaler {name}"), request).await
+        })
     }
 
     /// One autoscaler with its status.
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn get(&self, name: &str) -> Result<Option<Live>, Error> {
-        in_time(format!("get autoscaler {name}"), self.api.get_opt(name)).await
+    pub fn get<'a>(&'a self, name: &'a str) -> Call<'a, Option<Live>> {
+        Box::pin(async move { in_time(format!("get autoscaler {name}"), self.api.get_opt(name)).await })
     }
 
     /// Watches the platform's autoscalers.
@@ -293,26 +298,30 @@ impl Autoscalers {
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn sampled(&self, operation: Operation) -> Result<Option<String>, Error> {
-        let labels = format!("{PART_OF}={PLATFORM},{OPERATION}={}", operation.name());
-        let list = ListParams::default().labels(&labels);
-        let pods = in_time("list pod metrics".into(), self.samples.list(&list)).await?;
-        // All times have the same format and zone, so the smallest string is the oldest.
-        let timestamp = |pod: &DynamicObject| pod.data["timestamp"].as_str().map(str::to_owned);
-        Ok(pods.items.iter().filter_map(timestamp).min())
+    pub fn sampled(&self, operation: Operation) -> Call<'_, Option<String>> {
+        Box::pin(async move {
+            let labels = format!("{PART_OF}={PLATFORM},{OPERATION}={}", operation.name());
+            let list = ListParams::default().labels(&labels);
+            let pods = in_time("list pod metrics".into(), self.samples.list(&list)).await?;
+            // All times have the same format and zone, so the smallest string is the oldest.
+            let timestamp = |pod: &DynamicObject| pod.data["timestamp"].as_str().map(str::to_owned);
+            Ok(pods.items.iter().filter_map(timestamp).min())
+        })
     }
 
     /// Deletes the platform's autoscalers; succeeds if there are none.
     ///
     /// # Errors
     /// If the API call fails.
-    pub async fn delete_all(&self) -> Result<(), Error> {
-        let selector = ListParams::default().labels(&format!("{PART_OF}={PLATFORM}"));
-        let parameters = DeleteParams::default();
-        let request = self.api.delete_collection(&parameters, &selector);
-        in_time("delete the autoscalers".into(), request)
-            .await
-            .map(|_| ())
+    pub fn delete_all(&self) -> Call<'_, ()> {
+        Box::pin(async move {
+            let selector = ListParams::default().labels(&format!("{PART_OF}={PLATFORM}"));
+            let parameters = DeleteParams::default();
+            let request = self.api.delete_collection(&parameters, &selector);
+            in_time("delete the autoscalers".into(), request)
+                .await
+                .map(|_| ())
+        })
     }
 }
 

@@ -17,3 +17,9 @@ pub use deployment::DeploymentSummary;
 pub use fact::PodSummary;
 pub use labels::{COMPONENT, INCARNATION, NODE, OPERATION, PART_OF, PLATFORM, SET};
 pub use pod::{Template, TemplateError, read_pod, with_port};
+
+/// A call of the Kubernetes API.
+///
+/// It is boxed so that this crate compiles it. An `async fn` is compiled where it is awaited, and optimising the deserializers
+/// of Kubernetes' objects there takes over a minute.
+pub type Call<'a, T> = futures::future::BoxFuture<'a, Result<T, tally_kubernetes::Error>>;
