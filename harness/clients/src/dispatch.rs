@@ -96,17 +96,21 @@ fn drive_relieved(
 fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, clock: Clock) -> Effort {
     let mut sender = lock(shared);
     warm(&mut sender, inbox);
-    let (cpu, delay) = (thread_cpu(), realtime::run_delay());
+
+    let cpu = thread_cpu();
+    let delay = realtime::run_delay();
     let post = |sender: &mut Sender<'_>| {
         if let Some(watch) = watch {
             watch.post(sender.next_due());
         }
     };
+
     while !sender.is_over() {
         if sender.control.stopped() || (sender.is_finishing() && sender.in_flight == 0) {
             sender.abandon();
             break;
         }
+
         let rest = sender.turn(inbox);
         if rest != IdleWait::No {
             post(&mut sender);
@@ -119,6 +123,7 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
                 IdleWait::Doze(wake) => inbox.poll_coarsely(wake.saturating_sub(began)),
                 IdleWait::Sleep(wake) => inbox.poll(wake.saturating_sub(began)),
             }
+
             sender = lock(shared);
             match rest {
                 IdleWait::No | IdleWait::Spin(_) => {}
@@ -129,6 +134,7 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
                 }
             }
         }
+
         if let Some(nap) = sender.keep_limits() {
             post(&mut sender);
             drop(sender);
@@ -136,6 +142,7 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
             sender = lock(shared);
         }
     }
+
     Effort {
         cpu_ns: thread_cpu() - cpu,
         run_delay_ns: realtime::run_delay().saturating_sub(delay),

@@ -280,8 +280,10 @@ impl Prefetch<'_> {
             Some(order) => order[place] as usize,
             None => self.part + place * self.of,
         };
-        let (mut spare, mut collected, live) =
-            (Vec::<Block>::new(), Collected::default(), self.live.as_ref());
+
+        let mut spare = Vec::<Block>::new();
+        let mut collected = Collected::default();
+        let live = self.live.as_ref();
         for start in (0..len).step_by(self.block_len) {
             let mut block = spare.pop().unwrap_or_default();
             for place in start..len.min(start + self.block_len) {
@@ -299,6 +301,7 @@ impl Prefetch<'_> {
             if self.ready.send(block).is_err() {
                 break;
             }
+
             while let Ok(mut block) = self.used.try_recv() {
                 collected.take(&block, self.keep, live.is_some());
                 block.clear();
@@ -306,11 +309,13 @@ impl Prefetch<'_> {
             }
             collected.forward(live);
         }
+
         drop(self.ready);
         while let Ok(block) = self.used.recv() {
             collected.take(&block, self.keep, live.is_some());
             collected.forward(live);
         }
+
         while let Some(sent) = collected.spill.pop_front() {
             let gone = live.is_none_or(|live| live.send(sent).is_err());
             collected.unforwarded += u64::from(gone);

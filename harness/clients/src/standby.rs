@@ -96,9 +96,11 @@ pub(crate) fn stand_by(
     // The scheduling class is that of the first thread, which started this one.
     realtime::tighten_timers();
     realtime::stay_on(core);
+
     let mut sent = 0;
-    // `rest` is the earliest time of the next try, and `pause` the current backoff.
-    let (mut seen, mut pause, mut rest) = (NOTHING, RELIEF, 0);
+    let mut seen = NOTHING;
+    let mut backoff = RELIEF;
+    let mut next_try = 0;
     loop {
         let due = watch.due.load(Ordering::Acquire);
         if due == OVER {
@@ -109,30 +111,36 @@ pub(crate) fn stand_by(
             continue;
         }
         if due != seen {
-            (seen, pause) = (due, RELIEF);
+            seen = due;
+            backoff = RELIEF;
         }
-        let (now, until) = (clock.now(), rest.max(due.saturating_add(relief)));
+
+        let now = clock.now();
+        let until = next_try.max(due.saturating_add(relief));
         if now < until {
             thread::park_timeout(Duration::from_nanos(until - now));
             let woke = clock.now();
             if watch.due.load(Ordering::Acquire).saturating_add(relief) > woke {
-                rest = woke + SPACING;
+                next_try = woke + SPACING;
             }
             continue;
         }
+
         // Never block on the lock: if the first thread holds it, that thread is running.
         match shared.try_lock() {
             Ok(mut sender) if !sender.control.stopped() => {
                 sent += sender.send_due();
                 watch.post(sender.next_due());
             }
-            Ok(_) | Err(TryLockError::WouldBlock) => pause = (pause * 2).min(LONGEST),
+            Ok(_) | Err(TryLockError::WouldBlock) => backoff = (backoff * 2).min(LONGEST),
             Err(TryLockError::Poisoned(_)) => break,
         }
+
         // It rests at least as long as it worked, so that it cannot starve a server on its core.
         let done = clock.now();
-        rest = done + pause.max(done - now);
+        next_try = done + backoff.max(done - now);
     }
+
     StandbyReport {
         sent,
         cpu_ns: thread_cpu(),

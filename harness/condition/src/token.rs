@@ -46,6 +46,7 @@ fn token(rest: &str, first: char, at: usize) -> Result<(Token<'_>, usize), Diagn
         let message = "a condition names values without braces";
         return Err(error(Span::new(start, start + 2), message, "write `body == id`"));
     }
+
     let run = |more: &[char]| {
         let end = rest.find(|c: char| !c.is_alphanumeric() && !more.contains(&c));
         &rest[..end.unwrap_or(rest.len())]
@@ -67,9 +68,11 @@ fn token(rest: &str, first: char, at: usize) -> Result<(Token<'_>, usize), Diagn
         };
         return Ok((Token::Word(word), word.len()));
     }
+
     if let Some(symbol) = SYMBOLS.iter().find(|symbol| rest.starts_with(**symbol)) {
         return Ok((Token::Word(symbol), symbol.len()));
     }
+
     let help = match first {
         '=' => "write `==` to compare",
         '&' => "write `&&`",

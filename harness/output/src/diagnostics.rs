@@ -19,6 +19,7 @@ pub(super) fn render(name: &str, source: &str, problem: &Diagnostic, color: bool
     if let Some(help) = &problem.help {
         diagnostic = diagnostic.with_help(shown(help));
     }
+
     let (context, marked) = excerpt(source, problem.span.unwrap_or(Span::new(0, 0)));
     if problem.span.is_some() {
         let label = problem.label.as_ref().map(shown);
@@ -26,6 +27,7 @@ pub(super) fn render(name: &str, source: &str, problem: &Diagnostic, color: bool
     }
     let report =
         Report::new(diagnostic).with_source_code(NamedSource::new(sanitize(name, false), visible(&context)));
+
     let mut text = String::new();
     let theme = if color {
         GraphicalTheme::unicode()
@@ -40,6 +42,7 @@ pub(super) fn render(name: &str, source: &str, problem: &Diagnostic, color: bool
         // The narrated form cannot fail on odd sources.
         let _ = NarratableReportHandler::new().render_report(&mut text, report.as_ref());
     }
+
     // The heading counts columns in the excerpt, which may begin within its line.
     let heading = |(line, column): (usize, usize)| format!(":{line}:{column}]");
     match problem.span {

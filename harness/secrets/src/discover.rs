@@ -21,23 +21,27 @@ pub fn discover(
     environment: &dyn Fn(&str) -> Option<String>,
     public: &str,
 ) -> Vec<Secret> {
-    let (mut texts, mut typed) = (Vec::new(), Vec::new());
+    let mut texts = Vec::new();
+    let mut typed = Vec::new();
     walk(experiment, &mut texts, &mut typed);
     typed.extend(Sources::of(experiment, &texts, &typed).literals);
     let pairs = typed.clone();
     typed.extend(texts.iter().flat_map(|text| fields(text)));
     typed.retain(|(_, value)| !value.contains("{{") && !value.starts_with('$'));
+
     // A file of requests may have a token for each of them, and every secret costs time on every record.
     let mut distinct = BTreeSet::new();
     typed.retain(|(_, value)| {
         distinct.contains(value) || (distinct.len() < MAX_TYPED && distinct.insert(*value))
     });
+
     let occurrences = |value: &str| {
         texts
             .iter()
             .map(|text| text.matches(value).count())
             .sum::<usize>()
     };
+
     let mut secrets = Vec::new();
     for name in texts
         .iter()
@@ -54,6 +58,7 @@ pub fn discover(
             && fields(&value)
                 .into_iter()
                 .any(|(_, password)| is_word(password) && occurrences(password) > 0);
+
         if (is_distinctive(&value) || is_credential && value.len() >= 4)
             && !is_spelled_out
             && !has_common_password
@@ -65,10 +70,12 @@ pub fn discover(
             });
         }
     }
+
     for (name, written) in &typed {
         if !distinct.remove(written) {
             continue;
         }
+
         let decoded = |value: &str| {
             percent_encoding::percent_decode_str(value)
                 .decode_utf8_lossy()
@@ -78,6 +85,7 @@ pub fn discover(
         let value = after_scheme(written)
             .filter(|token| is_distinctive(token))
             .unwrap_or(written);
+
         // A password such as `postgres` may also be the name of a program.
         let as_credential = typed.iter().filter(|(_, other)| other == written).count();
         if is_distinctive(value) && !(is_word(value) && occurrences(value) > as_credential) {
@@ -92,6 +100,7 @@ pub fn discover(
                 value: plain,
                 typed: true,
             });
+
             // If it is encoded in an unusual way, no form of the decoded value matches it.
             if !forms(&secrets[secrets.len() - 1])
                 .iter()
@@ -105,6 +114,7 @@ pub fn discover(
             }
         }
     }
+
     let is_path = |value: &str| value.starts_with('/') && Path::new(value).exists();
     secrets.retain(|secret| !public.contains(&secret.value) && !is_path(&secret.value));
     secrets

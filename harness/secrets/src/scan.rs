@@ -72,6 +72,7 @@ fn value_of<'a>(before: &str, name: &str, rest: &'a str, is_credential: fn(&str)
     let closed = rest.trim_start_matches(['"', '\'', '\\', ']']);
     let spaced = closed.trim_start_matches([' ', '\t']);
     let is_quoted = closed.len() < rest.len();
+
     if let Some(after) = spaced.strip_prefix(['=', ':']) {
         if after.starts_with('=') || !(is_credential(name) || is_credential_flag(name)) {
             return None;
@@ -80,6 +81,7 @@ fn value_of<'a>(before: &str, name: &str, rest: &'a str, is_credential: fn(&str)
         if value.len() == after.len() && closed.starts_with('=') {
             return Some(quoted(value).unwrap_or_else(|| word(value)));
         }
+
         // Elsewhere than in a line of its own, a bare word is rather a part of a sentence, an expression or a key.
         let starts_line = before
             .trim_end_matches([' ', '\t'])
@@ -94,17 +96,20 @@ fn value_of<'a>(before: &str, name: &str, rest: &'a str, is_credential: fn(&str)
             (!line.contains(['(', '[', '{']) && !line.contains(name)).then_some(line)
         });
     }
+
     if matches!(name, "-u" | "--user") {
         // As for curl: `USER:PASSWORD`.
         let value = closed.trim_start_matches([' ', '\t', ',', '\n']);
         let (_, password) = quoted(value).unwrap_or_else(|| word(value)).split_once(':')?;
         return (!password.starts_with("//")).then_some(password);
     }
+
     if DIRECTIVES.contains(&name) || name.starts_with('-') && is_credential_flag(name) {
         let value = closed.trim_start_matches([' ', '\t', ',', '\n']);
         let is_next = value.len() < closed.len() && !value.starts_with(['-', '{']);
         return is_next.then(|| quoted(value).unwrap_or_else(|| word(value)));
     }
+
     // SQL: `PASSWORD 'x'`.
     (name.eq_ignore_ascii_case("password") && rest.starts_with(" '")).then(|| quoted(spaced))?
 }

@@ -99,25 +99,25 @@ fn assignments<'a>(value: &'a Value, assigns: bool, all: &mut Vec<(&'a str, &'a 
 
 /// The templates that `name` may stand for. A field such as `account.pw` may have been picked from any list.
 fn values_of<'a>(name: &'a str, assigned: &[(&str, &'a Value)]) -> Vec<(&'a str, &'a str)> {
-    let (key, mut values) = (
-        name.rsplit('.')
-            .find(|key| key.parse::<usize>().is_err())
-            .unwrap_or(name),
-        Vec::new(),
-    );
     if ["env.", "row.", "cookie."]
         .iter()
         .any(|start| name.starts_with(start))
     {
-        return values;
+        return Vec::new();
     }
+
+    let key = name
+        .rsplit('.')
+        .find(|key| key.parse::<usize>().is_err())
+        .unwrap_or(name);
+    let mut values = Vec::new();
     for (variable, value) in assigned {
-        values.extend(
-            value
-                .as_str()
-                .filter(|_| *variable == name)
-                .map(|text| (key, text)),
-        );
+        if *variable == name
+            && let Some(text) = value.as_str()
+        {
+            values.push((key, text));
+        }
+
         let Some(json) = value["json"].as_str() else {
             continue;
         };
@@ -132,11 +132,10 @@ fn values_of<'a>(name: &'a str, assigned: &[(&str, &'a Value)]) -> Vec<(&'a str,
                     open.extend(fields.into_iter().map(|(own, field)| (own == key, field)));
                 }
                 Value::String(text) if is_meant => {
-                    values.extend(
-                        json.matches(&crate::forms::json_escaped(&text))
-                            .next()
-                            .map(|text| (key, text)),
-                    );
+                    let escaped = crate::forms::json_escaped(&text);
+                    if let Some(written) = json.matches(&escaped).next() {
+                        values.push((key, written));
+                    }
                 }
                 _ => {}
             }

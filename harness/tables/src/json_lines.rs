@@ -107,19 +107,20 @@ impl<R: BufRead> Objects<R> {
                 .trim_ascii_start()
                 .starts_with(b"[")
         {
-            (self.line, self.array) = (1, Some(array::Place::Start));
+            self.line = 1;
+            self.array = Some(array::Place::Start);
         }
+
         if let Some(place) = &mut self.array {
             let Some((line, text)) = array::next(&mut self.source, place, &mut self.line)? else {
                 return Ok(None);
             };
             let invalid =
                 |_| TableError::new("this object is not valid JSON", "`jq . FILE` shows why").at(line);
-            return Ok(Some((
-                line,
-                serde_json::from_slice::<Object>(&text).map_err(invalid)?.0,
-            )));
+            let Object(entries) = serde_json::from_slice::<Object>(&text).map_err(invalid)?;
+            return Ok(Some((line, entries)));
         }
+
         let mut line = Vec::new();
         loop {
             line.clear();
@@ -138,6 +139,7 @@ impl<R: BufRead> Objects<R> {
                 break;
             }
         }
+
         match serde_json::from_slice::<Object>(&line) {
             Ok(Object(entries)) => Ok(Some((self.line, entries))),
             Err(error) => Err(self.not_an_object(&line, &error)),

@@ -47,6 +47,7 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
         }
         None => separated(start, more)?,
     };
+
     if let Some(width) = width {
         let fence = rows.first().filter(|row| row.cells[0].starts_with("```"));
         if let Some(first) = rows
@@ -63,6 +64,7 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
             )
             .at(first.line));
         }
+
         let cells = rows.iter().flat_map(|row| row.cells.iter().map(String::as_str));
         // In a list of single values, a comma is text unless every row has one.
         let is_list = width == 1 && rows.iter().any(|row| row.cells.len() == 1);
@@ -72,6 +74,7 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
             decimals: Decimals::of(cells, separator),
         });
     }
+
     let width = rows.iter().map(SampledRow::filled).max().unwrap_or(0);
     // A title stands in the first cell and leaves most of the others empty.
     let is_title = |row: &&SampledRow| {
@@ -84,6 +87,7 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
             "its first row names the columns",
         ));
     };
+
     let header = &rows[at];
     if header
         .cells
@@ -96,6 +100,7 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
         )
         .at(header.line));
     }
+
     let cells = rows[at + 1..]
         .iter()
         .flat_map(|row| row.cells.iter().map(String::as_str));

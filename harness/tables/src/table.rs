@@ -109,6 +109,7 @@ impl Table {
             .read_to_end(&mut start)
             .map_err(unreadable)?;
         let more = start.len() as u64 == SAMPLE;
+
         let table = |headers, decimals, rows| Self {
             file: name.map(str::to_owned),
             headers,
@@ -120,6 +121,7 @@ impl Table {
             types: Vec::new(),
             ended: false,
         };
+
         if is_json(&start) {
             if !columns.is_empty() {
                 return Err(TableError::new(
@@ -133,6 +135,7 @@ impl Table {
             let rows = Rows::Objects(Objects::new(Box::new(Cursor::new(start).chain(source))), columns);
             return Ok(table(headers, Decimals::Point, rows));
         }
+
         let layout = layout(&start, more, (!columns.is_empty()).then_some(columns.len()))?;
         let mut records = Records::new(
             Box::new(Cursor::new(start).chain(source)) as Source,
@@ -143,6 +146,7 @@ impl Table {
         if !columns.is_empty() {
             return Ok(table(columns.to_vec(), layout.decimals, Rows::Separated(records)));
         }
+
         let name = |cell| match narrow(cell, declared) {
             Ok(name) => Ok(name.trim().to_owned()),
             Err(problem) => Err(problem.at(layout.line)),

@@ -323,9 +323,11 @@ fn describe(
     headless: bool,
 ) -> Result<(Message, Ending), &'static str> {
     let status = head.code.unwrap_or(0);
-    let (mut length, mut coding) = (None, None);
+    let mut length = None;
+    let mut coding = None;
     let mut keep_alive = head.version == Some(1);
-    let (mut retry_after, mut encoded) = (None, false);
+    let mut retry_after = None;
+    let mut encoded = false;
     let mut has_events = false;
     for header in head.headers.iter() {
         let (name, value) = (header.name, header.value);
@@ -355,12 +357,14 @@ fn describe(
             retry_after = decimal(value).and_then(|seconds| u32::try_from(seconds).ok());
         }
     }
+
     let ending = match (coding, length) {
         _ if headless || matches!(status, 100..=199 | 204 | 304) => Ending::Length(0),
         (Some(coding), _) if coding.eq_ignore_ascii_case(b"chunked") => Ending::Chunked,
         (None, Some(length)) => Ending::Length(length),
         _ => Ending::Close,
     };
+
     let message = Message {
         status,
         error: None,

@@ -355,8 +355,10 @@ fn translate(request: &[u8], is_secure: bool) -> Option<(Request<()>, Bytes)> {
     else {
         return None;
     };
-    let (mut head, mut uri) = (Request::new(()), http::uri::Parts::default());
+
+    let mut head = Request::new(());
     *head.method_mut() = Method::from_bytes(parsed.method?.as_bytes()).ok()?;
+
     let path = parsed.path?;
     let shared = PathAndQuery::from_maybe_shared(request.slice_ref(path.as_bytes()));
     // `http` rejects these characters, which RFC 3986 does not allow either.
@@ -367,12 +369,12 @@ fn translate(request: &[u8], is_secure: bool) -> Option<(Request<()>, Bytes)> {
             .replace('"', "%22")
             .parse()
     };
+    let mut uri = http::uri::Parts::default();
     uri.path_and_query = Some(shared.or_else(escaped).ok()?);
+
     for field in parsed.headers.iter() {
-        let (name, value) = (
-            HeaderName::from_bytes(field.name.as_bytes()).ok()?,
-            request.slice_ref(field.value),
-        );
+        let name = HeaderName::from_bytes(field.name.as_bytes()).ok()?;
+        let value = request.slice_ref(field.value);
         match name.as_str() {
             "host" => {
                 uri.scheme = Some(if is_secure { Scheme::HTTPS } else { Scheme::HTTP });
@@ -380,12 +382,13 @@ fn translate(request: &[u8], is_secure: bool) -> Option<(Request<()>, Bytes)> {
             }
             "te" if value != "trailers" => {}
             name if DROPPED.contains(&name) => {}
-            _ => drop(
-                head.headers_mut()
-                    .append(name, HeaderValue::from_maybe_shared(value).ok()?),
-            ),
+            _ => {
+                let value = HeaderValue::from_maybe_shared(value).ok()?;
+                head.headers_mut().append(name, value);
+            }
         }
     }
+
     *head.uri_mut() = Uri::from_parts(uri).ok()?;
     Some((head, request.slice(length..)))
 }

@@ -104,7 +104,9 @@ impl Postgres {
     fn send_statement(&mut self) -> io::Result<()> {
         let mut commands = Commands(&self.request[self.progress.next..]);
         let mut arguments = commands.next().ok_or(io::ErrorKind::InvalidInput)?;
-        let (sql, out) = (arguments.next().flatten().unwrap_or_default(), &mut self.output);
+        let sql = arguments.next().flatten().unwrap_or_default();
+        let out = &mut self.output;
+
         // After a commit, a request could not start over if the statement turned out to be lost.
         let may_prepare = !self.server.is_pooled() && !self.progress.may_have_committed;
         let prepared = self.prepared.get(sql).filter(|_| may_prepare);
@@ -124,12 +126,14 @@ impl Postgres {
             self.preparing = (sql.to_vec(), name);
             &self.preparing.1
         };
+
         let write = |value: Option<&[u8]>, out: &mut BytesMut| {
             out.extend_from_slice(value.unwrap_or_default());
             Ok(value.map_or(IsNull::Yes, |_| IsNull::No))
         };
         frontend::bind("", name, [], arguments, write, [], out).map_err(|_| io::ErrorKind::InvalidInput)?;
         frontend::execute("", 0, out)?;
+
         // A procedure may commit, and then fail.
         let keyword = sql
             .split(|byte| !byte.is_ascii_alphabetic())
@@ -145,6 +149,7 @@ impl Postgres {
         self.progress.is_synced = commands.0.is_empty();
         self.progress.may_be_committing =
             self.progress.is_synced || is(&["CALL", "DO", "COMMIT", "END", "PREPARE"]);
+
         if self.progress.is_synced {
             frontend::sync(out);
         } else {

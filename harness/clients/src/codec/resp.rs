@@ -357,10 +357,12 @@ impl Codec for Resp {
 
     fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
         let asked = request.strip_prefix(&ASKED);
-        let (request, mut in_multi) = (asked.unwrap_or(request), false);
+        let request = asked.unwrap_or(request);
+        let mut in_multi = false;
         self.kinds.clear();
         self.kinds
             .extend(Commands(request).map(|command| Kind::of(command, &mut in_multi)));
+
         if self.kinds.is_empty() {
             return Err("a request has no command");
         }
@@ -371,14 +373,14 @@ impl Codec for Resp {
             return Err("`WAIT` confirms nothing inside `MULTI`; put it after `EXEC`");
         }
         // The keys would stay watched, and abort the transaction of another request.
-        if self
+        let last_watch_or_exec = self
             .kinds
             .iter()
-            .rfind(|kind| matches!(kind, Kind::Watch | Kind::Exec))
-            == Some(&Kind::Watch)
-        {
+            .rfind(|kind| matches!(kind, Kind::Watch | Kind::Exec));
+        if last_watch_or_exec == Some(&Kind::Watch) {
             return Err("a request has `WATCH` without `EXEC`");
         }
+
         let out = if self.login_replies > 0 {
             &mut self.held
         } else {
@@ -395,7 +397,11 @@ impl Codec for Resp {
             at += 1;
             push_command(command.map(Option::unwrap_or_default), out);
         }
-        (self.id, self.replied, self.received, self.may_have_written) = (Some(id), 0, 0, false);
+
+        self.id = Some(id);
+        self.replied = 0;
+        self.received = 0;
+        self.may_have_written = false;
         self.json.clear();
         self.json.push(b'[');
         Ok(())

@@ -116,10 +116,9 @@ impl Case {
                 .cloned()
                 .unwrap_or_default()
         };
-        let (tables, plan) = (
-            list("fault"),
-            Plan::expand(experiment, &tally_runner::registry().format),
-        );
+
+        let tables = list("fault");
+        let plan = Plan::expand(experiment, &tally_runner::registry().format);
         let faults = plan.faults.iter().enumerate().filter_map(|(index, spec)| {
             let (fault, table) = experiment
                 .faults
@@ -137,6 +136,7 @@ impl Case {
             }
             Some(occurrence)
         });
+
         Ok(Self {
             seed: experiment.seed,
             warmup: experiment.phases.warmup.as_millis() as u64,

@@ -83,11 +83,13 @@ impl Coverage {
         if let Some(doubt) = &run.doubt {
             return self.add_unchecked(doubt);
         }
+
         self.runs += 1;
         self.checked += 1;
         for result in run.trial.correctness.iter().flat_map(|found| &found.checkers) {
             add(&mut self.examined, &result.checker, result.examined);
         }
+
         for fault in &case.faults {
             let record = run.trial.faults.iter().find(|record| record.name == fault.name);
             let problem = record.and_then(|record| record.problem.as_deref());
@@ -97,6 +99,7 @@ impl Coverage {
             } else if let Some(reason) = self.untested.get_mut(fault.origin()) {
                 problem.unwrap_or("it was not injected").clone_into(reason);
             }
+
             let Some(record) = record.filter(|record| record.healed.is_some() || run.finding.is_some())
             else {
                 self.unconfirmed += 1;
@@ -107,6 +110,7 @@ impl Coverage {
                 );
                 continue;
             };
+
             let kind = fault.kind();
             add(&mut self.faults, kind, 1);
             if fault.is_disk_error() && outlasts_next(record, &run.trial.faults) {
@@ -122,6 +126,7 @@ impl Coverage {
             if fault.successor_within().is_some() {
                 add(&mut self.successors, kind, 1);
             }
+
             for victim in record
                 .target
                 .split(", ")
@@ -129,6 +134,7 @@ impl Coverage {
             {
                 add(&mut self.victims, victim, 1);
             }
+
             if kind == POWER_LOSS {
                 add(&mut self.crash_states, fault.get("state").unwrap_or("synced"), 1);
                 for key in ["names", "on", "during"] {
@@ -159,6 +165,7 @@ impl fmt::Display for Coverage {
                 .collect();
             write!(f, "\n  {label:<20}{}", counts.join(", "))?;
         }
+
         if !self.recovery_not_seen.is_empty() {
             write!(
                 f,
@@ -171,6 +178,7 @@ impl fmt::Display for Coverage {
                 "\n  the file has no check and no model, so only crashes could be found"
             )?;
         }
+
         if self.unconfirmed > 0 {
             write!(
                 f,
@@ -188,6 +196,7 @@ impl fmt::Display for Coverage {
                 self.runs - self.checked
             )?;
         }
+
         if !self.omitted.is_empty() {
             write!(f, "\n  {:<20}{}", "not in the file", self.omitted.join(", "))?;
         }

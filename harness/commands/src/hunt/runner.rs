@@ -208,6 +208,7 @@ impl<'a> Runner<'a> {
                 (None, None)
             }
         };
+
         match (&finding, &doubt) {
             (Some(finding), _) => self
                 .progress

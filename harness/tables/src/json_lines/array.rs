@@ -29,8 +29,12 @@ pub(super) fn next(
         )
         .at(line)
     };
-    let (mut text, mut first, mut depth) = (Vec::new(), *line, 0_u64);
-    let (mut is_quoted, mut is_escaped) = (false, false);
+
+    let mut text = Vec::new();
+    let mut first = *line;
+    let mut depth = 0_u64;
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     for (count, byte) in (1..).zip(source.bytes()) {
         let byte = byte.map_err(unreadable)?;
         *line += u64::from(byte == b'\n');
@@ -38,9 +42,16 @@ pub(super) fn next(
             _ if count == MAX_LINE => return Err(invalid("this object is larger than 16 MiB", first)),
             (0, b'[', Place::Start) => *place = Place::First,
             (0, b']', Place::First | Place::Objects | Place::Values) => *place = Place::End,
-            (0, b'{', Place::First | Place::Objects) => (depth, first, *place) = (1, *line, Place::Objects),
+            (0, b'{', Place::First | Place::Objects) => {
+                depth = 1;
+                first = *line;
+                *place = Place::Objects;
+            }
             (0, b'"' | b'-' | b'0'..=b'9', Place::First | Place::Values) => {
-                (depth, first, *place, is_quoted) = (1, *line, Place::Values, byte == b'"');
+                depth = 1;
+                first = *line;
+                *place = Place::Values;
+                is_quoted = byte == b'"';
             }
             (1, b',' | b']', Place::Values) if !is_quoted => {
                 if byte == b']' {
@@ -58,6 +69,7 @@ pub(super) fn next(
             (_, b'}', _) if !is_quoted => depth -= 1,
             _ => {}
         }
+
         if depth > 0 || !text.is_empty() {
             text.push(byte);
             if depth == 0 {
@@ -65,6 +77,7 @@ pub(super) fn next(
             }
         }
     }
+
     if *place == Place::End {
         Ok(None)
     } else {
