@@ -208,6 +208,7 @@ fn trace(answer: &Value, output: &Output) {
                 .saturating_sub(from.as_u64().unwrap_or(0))) as f64
                 / 1e6
         };
+
         let votes = task["certificate"]
             .as_str()
             .and_then(decode_hex)
@@ -224,6 +225,7 @@ fn trace(answer: &Value, output: &Output) {
                     certificate.epoch.0
                 )
             });
+
         output.line(&format!(
             "  task {index}  {} = {:<12} {:<8} queue {:.2} ms, compute and vote {:.2} ms, {votes}",
             describe_job(job),

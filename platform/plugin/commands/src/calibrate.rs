@@ -32,13 +32,16 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
         changes: sets(&set),
         ..Platform::at(Location::Local).settings(&global.runs_dir.join("calibration"))
     };
+
     let interrupt = Interrupt::listen();
-    let (mut training, mut held_out) = (Vec::new(), Vec::new());
+    let mut training = Vec::new();
+    let mut held_out = Vec::new();
     for trials in &experiments {
         let [first, second] = measure(trials, &settings, interrupt, output)?;
         training.extend(first);
         held_out.extend(second);
     }
+
     let failed = |problem: String| {
         output.error(&problem, None);
         if interrupt.is_set() {
@@ -47,7 +50,9 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
             Exit::Environment
         }
     };
-    let (mut progress, mut candidates) = (output.progress(), 0);
+
+    let mut progress = output.progress();
+    let mut candidates = 0;
     let costs = fit(cpus, |costs| {
         if interrupt.is_set() {
             return Err("interrupted; no calibration was stored".to_owned());
@@ -59,6 +64,7 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
         predict(&training, costs)
     });
     drop(progress);
+
     let costs = costs.map_err(failed)?;
     let calibration = Calibration {
         schema_version: Calibration::VERSION,
@@ -66,6 +72,7 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
         predictions: predict(&held_out, costs).map_err(failed)?,
     };
     let path = calibration.store(&global.runs_dir).map_err(failed)?;
+
     for one in &calibration.predictions {
         output.line(&format!(
             "{} {}: simulated {}, measured {}, ratio {:.2}",
@@ -76,6 +83,7 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
             one.ratio()
         ));
     }
+
     let is_close = calibration
         .predictions
         .iter()
@@ -90,6 +98,7 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
         exit.word(),
         TOLERANCE * 100.0
     ));
+
     output.line(&format!(
         "Simulations now use {}; remove it to return to the built-in costs.",
         path.display()

@@ -34,7 +34,10 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
         .map(|&(key, value)| (key.to_owned(), value.to_owned()))
         .collect();
     let changes = sets(&overrides);
-    overrides.extend(args.seed.map(|seed| ("seed".to_owned(), seed.to_string())));
+    if let Some(seed) = args.seed {
+        overrides.push(("seed".to_owned(), seed.to_string()));
+    }
+
     // The demo is an ordinary experiment of the catalog.
     let text = catalog_entry("demo").map_or("", |entry| entry.source);
     let experiment = match tally_config::parse_with(text, &overrides, &tally_runner::registry().format) {
@@ -44,10 +47,12 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
             return Exit::Bug;
         }
     };
+
     output.note("tally demo: a platform of real processes, a burst, dependent expressions, two kills, every answer checked");
     if !changes.is_empty() {
         output.note("This build is not optimised, so the load is light. For the full load: cargo run --release -- demo");
     }
+
     let settings = Settings {
         changes,
         ..Platform::at(Location::Local).settings(&global.runs_dir)
@@ -58,6 +63,7 @@ pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
         name: experiment.name.clone(),
         seconds: started.elapsed().as_secs_f64(),
     };
+
     let finished = &entry.finished;
     if output.is_quiet() {
         output.line(&entry.line());

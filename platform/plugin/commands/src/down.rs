@@ -26,6 +26,7 @@ pub(crate) fn run(args: &Down, output: &Output) -> Exit {
             return Exit::Environment;
         }
     };
+
     if args.dry_run {
         output.line(&format!(
             "would stop process {} and remove {}",
@@ -35,6 +36,7 @@ pub(crate) fn run(args: &Down, output: &Output) -> Exit {
         output.document(&json!({ "would_stop": state.process, "would_remove": state.data }));
         return Exit::Pass;
     }
+
     // The port of a supervisor that has died may belong to another platform by now.
     if crate::status::is_running(state.process)
         && is_alive(state.supervisor)
@@ -43,6 +45,7 @@ pub(crate) fn run(args: &Down, output: &Output) -> Exit {
         output.error(&problem, Some("`tally status --leaks` shows what is left"));
         return Exit::Cleanup;
     }
+
     if let Err(problem) = remove(&state.data) {
         output.error(&problem, None);
         return Exit::Cleanup;
@@ -54,6 +57,7 @@ pub(crate) fn run(args: &Down, output: &Output) -> Exit {
         );
         return Exit::Cleanup;
     }
+
     output.line("stopped");
     output.document(&json!({ "stopped": true }));
     Exit::Pass

@@ -119,11 +119,13 @@ impl Schedule {
             ..settings.clone()
         };
         let estimates: Vec<Duration> = self.remaining().iter().map(|left| left.time).collect();
+
         let started = Instant::now();
-        let (mut exit, mut sections) = (Exit::Pass, Vec::new());
+        let mut exit = Exit::Pass;
+        let mut sections = Vec::new();
         for (index, (topic, plan)) in self.plans.iter().enumerate() {
-            let (past, future) = estimates.split_at(index);
-            let (past, future) = (past.iter().sum::<Duration>(), future.iter().sum::<Duration>());
+            let past: Duration = estimates[..index].iter().sum();
+            let future: Duration = estimates[index..].iter().sum();
             // The topics so far show how far off the estimate is on this machine.
             let correction = if past.is_zero() {
                 1.0
@@ -137,6 +139,7 @@ impl Schedule {
                     format_estimate(future.mul_f64(correction))
                 ));
             }
+
             let result = resume_all(plan, &settings, interrupt, output);
             let worst = exit.worse(result.exit);
             let is_complete = finished_trials(plan, &self.root) == plan.slots().len();
@@ -149,6 +152,7 @@ impl Schedule {
                 };
                 return (unfinished.worse(Exit::Inconclusive), None);
             };
+
             match self.section(topic, &directory, into) {
                 Ok(section) => {
                     exit = if result.exit == Exit::Unsafe && topic.is_recovery() {

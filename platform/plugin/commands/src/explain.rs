@@ -14,17 +14,20 @@ pub(crate) fn run(text: &str, output: &Output) -> Exit {
             return Exit::BadInput;
         }
     };
+
     let remarks = tally_expression::lint(&expression);
     if !output.is_json() {
         output.diagnostics("expression", text, &remarks);
     }
+
     let dag = expression.dag();
     let operand = |operand: &Operand| match operand {
         Operand::Literal(value) => value.clone(),
         Operand::Task { index, negated } => format!("{}f{}", if *negated { "-" } else { "" }, index + 1),
     };
     for task in &dag.tasks {
-        let (left, right) = (operand(&task.left), operand(&task.right));
+        let left = operand(&task.left);
+        let right = operand(&task.right);
         let level = task.level;
         if task.operation == Operation::Call {
             let arguments: Vec<String> = task.arguments.iter().map(operand).collect();
@@ -41,6 +44,7 @@ pub(crate) fn run(text: &str, output: &Output) -> Exit {
             task.operation.symbol()
         ));
     }
+
     let answer = expression.calls().next().is_none().then(|| expression.evaluate());
     let value = answer
         .as_ref()
@@ -49,6 +53,7 @@ pub(crate) fn run(text: &str, output: &Output) -> Exit {
     output.line(&format!("answer = {}{value}", operand(&dag.root)));
     let levels = dag.tasks.iter().map(|task| task.level).max().unwrap_or(0);
     output.line(&format!("{} task(s) in {levels} level(s)", dag.tasks.len()));
+
     let tasks: Vec<_> = dag
         .tasks
         .iter()

@@ -60,6 +60,7 @@ pub(super) struct SimulationOptions {
 pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path, output: &Output) -> Exit {
     let started = Instant::now();
     let interrupt = Interrupt::listen();
+
     let mut problems = Vec::new();
     let mut cases = Vec::new();
     let mut progress = output.progress();
@@ -80,12 +81,14 @@ pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path
         progress.step(&label);
     }
     drop(progress);
+
     for (_, problem) in &problems {
         output.error(problem, None);
     }
     if let Some(exit) = problems.iter().map(|(exit, _)| *exit).reduce(Exit::worse) {
         return exit;
     }
+
     let comparison = PolicyComparison {
         schema_version: 1,
         cases,
@@ -93,6 +96,7 @@ pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path
         repro: plan.repro.clone(),
     };
     output.line(&policies_text(&comparison, 130, output.is_colored()));
+
     let page = match write(&comparison, runs_dir) {
         Ok(page) => page,
         Err(problem) => {
@@ -101,6 +105,7 @@ pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path
         }
     };
     output.line(&format!("comparison: {}", page.display()));
+
     // A policy may be slow, but must not lose requests.
     let [unanswered, wrong, ..] = comparison.error_counts();
     let arms = comparison.cases.iter().flat_map(|case| &case.arms);
@@ -170,12 +175,14 @@ fn simulate_case(
         .collect();
     let seeds = scenarios.len();
     let total = policies.len() * seeds;
+
     let mut results: Vec<Option<Result<PolicyResult, String>>> = (0..total).map(|_| None).collect();
     run_parallel(
         options.threads,
         total as u64,
         |job| {
-            let (policy, seed) = (policies[job as usize / seeds], job as usize % seeds);
+            let policy = policies[job as usize / seeds];
+            let seed = job as usize % seeds;
             let platform = PlatformConfig {
                 scaler: policy,
                 ..case.seeds[seed].platform().clone()
@@ -194,6 +201,7 @@ fn simulate_case(
             }
         },
     );
+
     let interrupted = || Err("interrupted".to_owned());
     let results = results
         .into_iter()
@@ -201,6 +209,7 @@ fn simulate_case(
     let result: Vec<PolicyResult> = results
         .collect::<Result<_, _>>()
         .map_err(|problem| (Exit::Setup, problem))?;
+
     // Results under another load than the planned one cannot be compared.
     if let Some(reason) = result.iter().find_map(|result| result.invalid_reason.as_ref()) {
         return Err((
@@ -208,6 +217,7 @@ fn simulate_case(
             format!("{}: cannot tell: {reason}", case.name),
         ));
     }
+
     let arms = policies.iter().zip(result.chunks(seeds.max(1)));
     let compared = PolicyCase {
         name: case.name.clone(),

@@ -79,6 +79,7 @@ fn replay_trial(run: &str, number: u32, global: &Global, output: &Output) -> Res
         );
         return Err((Exit::BadInput, problem, Some("tally run FILE --target sim")));
     }
+
     let unreadable = |error: HistoryError| (Exit::BadInput, error.to_string(), None);
     let trials = run.trials().map_err(unreadable)?;
     let recorded = trials
@@ -93,6 +94,7 @@ fn replay_trial(run: &str, number: u32, global: &Global, output: &Output) -> Res
         })?;
     let facts: Facts = recorded.simulation().map_err(unreadable)?;
     let recorded: Plan = plan_of(&run, recorded).map_err(unreadable)?;
+
     let mut stored = run.resolved().map_err(unreadable)?;
     tally_platform_config::format()
         .restore(&mut stored)
@@ -104,6 +106,7 @@ fn replay_trial(run: &str, number: u32, global: &Global, output: &Output) -> Res
             )
         })?;
     let experiment = tally_platform_config::format().with_seed(&stored, recorded.seed);
+
     let replayed = rerun(&run, &experiment, &recorded, number, &facts, output)
         .map_err(|problem| (Exit::Setup, problem, None))?;
     Ok(Replayed {
@@ -128,6 +131,7 @@ fn rerun(
     if plan.fingerprint != recorded.fingerprint {
         return Err("this version of the program makes another plan of the experiment".to_owned());
     }
+
     let scratch = tempfile::tempdir().map_err(|error| to_message(&error))?;
     let start = RunStart {
         seed: experiment.seed,
@@ -148,6 +152,7 @@ fn rerun(
     .map_err(|error| to_message(&error))?
     .with_plugins(tally_runner::registry().history.plugins());
     let trial = writer.trial(number).map_err(|error| to_message(&error))?;
+
     let watch = Watch::new(experiment, &plan, trial.directory());
     let costs = Costs {
         pod_start: facts.pod_start,

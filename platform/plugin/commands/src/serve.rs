@@ -47,6 +47,7 @@ pub(crate) fn run(args: &Serve) -> Exit {
         | Role::Autoscaler
         | Role::Metrics => serve_pod(args.role).map_err(|error| error.to_string()),
     };
+
     match result {
         Ok(()) => Exit::Pass,
         Err(error) => {

@@ -104,13 +104,14 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
             return Exit::BadInput;
         }
     };
+
     let Some(mut set) = pairs(&args.set, output) else {
         return Exit::BadInput;
     };
-    set.extend(
-        args.minutes
-            .map(|minutes| ("phases.measure".to_owned(), format!("{}s", minutes * 60.0))),
-    );
+    if let Some(minutes) = args.minutes {
+        set.push(("phases.measure".to_owned(), format!("{}s", minutes * 60.0)));
+    }
+
     // All files are read before the first is run, so that an error in the last is reported at once.
     let mut read = Vec::new();
     let mut exit = Exit::Pass;
@@ -126,10 +127,12 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
     if exit != Exit::Pass {
         return exit;
     }
+
     let all = read.iter().flat_map(|(_, loaded)| loaded);
     if let Err(exit) = unsupported::check_for_simulation(all.map(|(_, one)| one), output) {
         return exit;
     }
+
     let experiments_of =
         |loaded: &[(String, Experiment)]| loaded.iter().map(|(_, one)| one.clone()).collect();
     let cases: Vec<_> = read
@@ -149,6 +152,7 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         }
         Ok(None) => {}
     }
+
     let experiments: Vec<_> = read.into_iter().flat_map(|(_, loaded)| loaded).collect();
     let settings = Settings {
         changes: sets(&set),

@@ -72,6 +72,7 @@ fn show(state: &State, local_status: &LocalStatus, output: &Output) {
         .ok()
         .and_then(|reply| serde_json::from_slice(&reply.body).ok())
         .unwrap_or(Value::Null);
+
     output.line(&format!("gateway        http://{}", state.http));
     let control = &local_status.control_plane.pod;
     output.line(&format!(
@@ -80,6 +81,7 @@ fn show(state: &State, local_status: &LocalStatus, output: &Output) {
         control.process.unwrap_or(0),
         control.incarnation
     ));
+
     let running = local_status
         .pods
         .iter()
@@ -89,6 +91,7 @@ fn show(state: &State, local_status: &LocalStatus, output: &Output) {
         "pods           {running} of {} run",
         local_status.pods.len()
     ));
+
     output.line(&format!("pending        {}", platform["pending"]));
     for layer in platform["layers"].as_array().into_iter().flatten() {
         output.line(&format!(
@@ -103,6 +106,7 @@ fn show(state: &State, local_status: &LocalStatus, output: &Output) {
     for fault in &local_status.faults {
         output.line(&format!("fault          {fault}"));
     }
+
     let pods: Vec<_> = local_status.pods.iter().map(|occupant| &occupant.pod).collect();
     output.document(&json!({
         "running": true, "http": state.http, "control_plane": control, "pods": pods,

@@ -110,6 +110,7 @@ impl PolicyChoice {
         if policies.is_empty() {
             return Ok(None);
         }
+
         let mut refused = false;
         let own = PlatformConfig {
             scaling: Scaling {
@@ -125,6 +126,7 @@ impl PolicyChoice {
                 Some("`--policies` names a program from the folder that you are in"),
             );
         }
+
         for experiment in experiments().filter(|experiment| !experiment.faults.is_empty()) {
             refused = true;
             output.error(
@@ -138,6 +140,7 @@ impl PolicyChoice {
         if refused {
             return Err(Exit::BadInput);
         }
+
         let case = |(point, seeds): &(&Changes, Vec<Experiment>)| {
             let mut seeds = seeds.clone();
             if self.program.is_some() {

@@ -59,10 +59,12 @@ pub(crate) fn settings(experiment: &Experiment, target: Location) -> Vec<Refusal
                 target.name()
             )),
         };
-        unsupported
-            .extend(problem.map(|problem| (problem, "run it with `tally run`, without --target".to_owned())));
+        if let Some(problem) = problem {
+            unsupported.push((problem, "run it with `tally run`, without --target".to_owned()));
+        }
         return unsupported;
     }
+
     if target == Location::Local && experiment.platform().scaling.spares > Some(0) {
         unsupported.push((
             "`spares` of [platform] are pods, and local processes start at once".to_owned(),
@@ -72,24 +74,25 @@ pub(crate) fn settings(experiment: &Experiment, target: Location) -> Vec<Refusal
     if target != Location::Local {
         unsupported.extend(local_faults(experiment));
     }
+
     match target {
         Location::Local | Location::Sim => {
             unsupported.extend(cluster_faults(experiment));
-            let program = own_policy::program(experiment.platform());
-            unsupported.extend(program.err().map(|problem| {
+            if let Err(problem) = own_policy::program(experiment.platform()) {
                 let help = "`scaler` names a program from the folder that you are in, such as ./mine.py";
-                (problem, help.to_owned())
-            }));
+                unsupported.push((problem, help.to_owned()));
+            }
         }
         Location::Kind | Location::Kube => {
-            unsupported.extend(experiment.platform().scaling.program.as_ref().map(|program| {
-                (
+            if let Some(program) = &experiment.platform().scaling.program {
+                unsupported.push((
                     format!("{program} runs on this machine, and the platform's pods do not"),
                     "run it without --target, or in virtual time with --target sim".to_owned(),
-                )
-            }));
+                ));
+            }
         }
     }
+
     if target == Location::Sim {
         unsupported.extend(http_limits(&experiment.platform().limits));
         if !calling_expressions(experiment).is_empty() {
@@ -148,6 +151,7 @@ fn http_limits(limits: &Limits) -> Vec<Refusal> {
     let bytes = |bytes: usize| format!("{bytes}B");
     let number = |number: usize| number.to_string();
     let wait = |wait: Duration| format!("{}ms", wait.as_millis());
+
     let all = [
         ("body", bytes(limits.body), bytes(default.body)),
         ("headers", bytes(limits.headers), bytes(default.headers)),
@@ -173,6 +177,7 @@ fn http_limits(limits: &Limits) -> Vec<Refusal> {
         ),
         ("wait", wait(limits.wait), wait(default.wait)),
     ];
+
     let changed = all.into_iter().filter(|(_, own, default)| own != default);
     changed
         .map(|(key, _, default)| {

@@ -126,6 +126,7 @@ fn start(options: &Options, file: &StateFile, progress: &mut Progress) -> Result
         help: "nothing of it runs on; `tally doctor` looks at the machine, `tally down` removes its files"
             .to_owned(),
     };
+
     let platform = Platform::start(options).map_err(|error| match &error {
         Error::SettingsMismatch { made, .. } => StartError {
             exit: Exit::BadInput,
@@ -134,6 +135,7 @@ fn start(options: &Options, file: &StateFile, progress: &mut Progress) -> Result
         },
         _ => failed(Exit::Setup, error.to_string()),
     })?;
+
     let state = platform.state().clone();
     let written = file.write(&state).map_err(|error| {
         let problem = format!("{} cannot be written: {error}", file.path().display());
@@ -151,13 +153,12 @@ fn start(options: &Options, file: &StateFile, progress: &mut Progress) -> Result
     let Err((exit, mut problem)) = ready else {
         return Ok(state);
     };
-    for cleanup_error in [
-        platform.stop().err().map(|error| error.to_string()),
-        file.remove()
-            .err()
-            .map(|error| format!("{}: {error}", file.path().display())),
-    ] {
-        problem.extend(cleanup_error.map(|cleanup_error| format!("; {cleanup_error}")));
+
+    if let Err(error) = platform.stop() {
+        problem = format!("{problem}; {error}");
+    }
+    if let Err(error) = file.remove() {
+        problem = format!("{problem}; {}: {error}", file.path().display());
     }
     Err(failed(exit, problem))
 }
@@ -190,6 +191,7 @@ pub(super) fn platform_config(args: &Up, output: &Output) -> Result<PlatformConf
         ("suite", args.suite.clone()),
         ("replicas", args.replicas.map(|replicas| replicas.to_string())),
     ];
+
     if let Some(file) = &args.file {
         let changes: Vec<(String, String)> = flags
             .into_iter()
@@ -210,12 +212,14 @@ pub(super) fn platform_config(args: &Up, output: &Output) -> Result<PlatformConf
             Exit::BadInput
         });
     }
+
     let mut platform = PlatformConfig::default();
     // Names were checked when the command line was read.
     let named = args.protocol.as_deref().and_then(Protocol::from_name);
     platform.protocol = named.unwrap_or(platform.protocol);
     let named = args.suite.as_deref().and_then(Suite::from_name);
     platform.suite = named.unwrap_or(platform.suite);
+
     let sizes = platform.protocol.sizes();
     platform.replicas = args.replicas.or(sizes.first().copied()).unwrap_or_default();
     if args.replicas.is_some() && !sizes.contains(&platform.replicas) {

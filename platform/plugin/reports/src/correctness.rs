@@ -42,17 +42,21 @@ pub(crate) fn section(doc: &mut Document, found: &Correctness) {
             "an answer that a later read did not find again",
         ),
     ];
-    kinds.extend((found.overdue > 0).then_some((
-        found.overdue,
-        "overdue",
-        "still in progress when Tally stopped waiting",
-    )));
+    if found.overdue > 0 {
+        kinds.push((
+            found.overdue,
+            "overdue",
+            "still in progress when Tally stopped waiting",
+        ));
+    }
+
     let flaws: BTreeMap<String, u64> = found.extra.get("flaws");
     let invalid: u64 = flaws.values().sum();
     let violations = invalid + kinds.iter().map(|kind| kind.0).sum::<u64>();
     doc.paragraph(found.summary(violations, "accepted", kinds.iter().map(|kind| (kind.0, kind.1))));
-    let [audited, total] =
-        ["certificates_audited", "certificates_total"].map(|key| found.extra.get::<u64>(key));
+
+    let audited = found.extra.get::<u64>("certificates_audited");
+    let total = found.extra.get::<u64>("certificates_total");
     doc.paragraph(if total + invalid == 0 {
         Text::badge(Tone::Doubtful, "certificates").then("no answer has one")
     } else {
@@ -65,10 +69,12 @@ pub(crate) fn section(doc: &mut Document, found: &Correctness) {
                 unit::count(flaws)
             ),
         };
-        let [audited, total] = [audited, total].map(unit::count);
+        let audited = unit::count(audited);
+        let total = unit::count(total);
         let text = badge.then(format!("{audited} of {total} audited, {result}"));
         text.note("An audit verifies every signature against the keys in the run directory.")
     });
+
     if doc.shows(Detail::Full) {
         let rows = kinds
             .iter()

@@ -60,6 +60,7 @@ fn depth_chart(time: &Timeline, samples: &[LayerSample]) -> Result<Chart, Error>
         let points = depths(layer).map(|(depth, _, at)| (at as f64 / 1e9, Some(depth as f64)));
         Line::straight(Style::series(layer.index()), points.collect())
     });
+
     let deepest = layers().flat_map(depths).max_by_key(|(depth, ..)| *depth);
     let description = match deepest {
         Some((depth, layer, at)) if depth > 0 => {
@@ -71,6 +72,7 @@ fn depth_chart(time: &Timeline, samples: &[LayerSample]) -> Result<Chart, Error>
         }
         _ => "Tasks waiting in each layer. Every sample found the queues empty.".into(),
     };
+
     let panel = time.panel(
         "",
         [220, 200],
@@ -80,6 +82,7 @@ fn depth_chart(time: &Timeline, samples: &[LayerSample]) -> Result<Chart, Error>
     )?;
     let legend =
         time.legend(layers().map(|layer| LegendEntry::line(Style::series(layer.index()), &label(layer))));
+
     let samples_per_row = per_row(samples.len(), ROWS);
     let rows = samples.chunks(samples_per_row).map(|group| {
         let depths = layers().map(|layer| group.iter().map(|sample| sample.visible[layer.index()]).max());
@@ -93,6 +96,7 @@ fn depth_chart(time: &Timeline, samples: &[LayerSample]) -> Result<Chart, Error>
     let table = Table::new(head.chain(["pending requests"]), rows);
     let note = (samples_per_row > 1)
         .then(|| format!("Each row has the highest values of {samples_per_row} samples."));
+
     Ok(Chart::new("Queue depth per layer", description, vec![panel], legend).data(table, note))
 }
 
@@ -118,6 +122,7 @@ fn sets_chart(
     if layers.is_empty() {
         return Ok(None);
     }
+
     let peak = |layer: &Operation| {
         samples
             .iter()
@@ -130,6 +135,7 @@ fn sets_chart(
     let highest = layers.iter().filter_map(peak).chain(decided).max().unwrap_or(1);
     // Half a set of room above, for the marks.
     let y = Axis::counts(f64::from(highest) + 0.5);
+
     let panel = |layer: &Operation| -> Result<Panel, Error> {
         let line = |style, of: fn(&LayerSample, usize) -> u32| {
             let point =
@@ -148,6 +154,7 @@ fn sets_chart(
             &marks(*layer, samples, events),
         )
     };
+
     let legend = time.legend([
         LegendEntry::line(Style::Series(0), "ready sets"),
         LegendEntry::line(Style::Series(1), "starting sets"),
@@ -155,6 +162,7 @@ fn sets_chart(
         LegendEntry::filled(Style::Ready, "dot", "a set became ready"),
     ]);
     let panels = layers.iter().map(panel).collect::<Result<_, _>>()?;
+
     let samples_per_row = per_row(samples.len(), ROWS);
     let note = (samples_per_row > 1)
         .then(|| format!("Each row covers {samples_per_row} samples, with the maximum of starting sets."));
@@ -257,6 +265,7 @@ pub(crate) fn task_times(doc: &mut Document, trial: &TrialReport) {
         .iter()
         .map(|layer| layer.queue_wait.mean + layer.compute.mean)
         .fold(1.0, f64::max);
+
     let rows = layers.iter().map(
         |LayerTimes {
              operation,
@@ -276,6 +285,7 @@ pub(crate) fn task_times(doc: &mut Document, trial: &TrialReport) {
             row
         },
     );
+
     let head = [
         "layer",
         "tasks",
@@ -288,6 +298,7 @@ pub(crate) fn task_times(doc: &mut Document, trial: &TrialReport) {
         "mean, both",
     ];
     doc.table(Table::new(head, rows));
+
     doc.note(if layers.is_empty() {
         "No answer listed its tasks."
     } else {
@@ -306,6 +317,7 @@ pub(crate) fn workers(doc: &mut Document, arms: &[ArmTrials<'_>]) {
         doc.note("The platform was not sampled.");
         return;
     }
+
     let end = chart::longest_trial(arms);
     let lines = |arm: &ArmTrials<'_>| {
         let sets = chart::median_over_time(&arm.trials, end, &|trial, nanos| {
@@ -319,6 +331,7 @@ pub(crate) fn workers(doc: &mut Document, arms: &[ArmTrials<'_>]) {
     let lines: Vec<[Line; 2]> = arms.iter().map(lines).collect();
     // Half a set of room above, so that no line runs along the frame.
     let y = Axis::counts(chart::values(lines.as_flattened()).fold(1.0, f64::max) + 0.5);
+
     let mut legend = vec![LegendEntry::line(
         Style::series(0),
         "worker sets (ready or starting), all layers",
@@ -332,6 +345,7 @@ pub(crate) fn workers(doc: &mut Document, arms: &[ArmTrials<'_>]) {
             "demand: the sets that the offered load would keep busy",
         ));
     }
+
     let description = "Where demand is above the sets, tasks wait; where it is below, sets idle. Demand is the request rate times the mean \
                        service time of a request's tasks. Each point is the median over the trials.";
     let empty = Chart::new(

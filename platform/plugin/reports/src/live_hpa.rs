@@ -227,6 +227,7 @@ fn chart(time: &Timeline, autoscaler: &LiveAutoscaler) -> Result<Option<Chart>, 
     if reconciles.is_empty() {
         return Ok(None);
     }
+
     let seconds = |reconcile: &LiveReconcile| (reconcile.at.max(0) as f64 / 1e9).min(time.end);
     let line = |style, of: fn(&LiveReconcile) -> Option<i32>| {
         let mut points: Vec<_> = reconciles
@@ -234,17 +235,16 @@ fn chart(time: &Timeline, autoscaler: &LiveAutoscaler) -> Result<Option<Chart>, 
             .map(|reconcile| (seconds(reconcile), of(reconcile).map(f64::from)))
             .collect();
         // The last desired count holds until the end.
-        points.extend(
-            reconciles
-                .last()
-                .map(|reconcile| (time.end, of(reconcile).map(f64::from))),
-        );
+        if let Some(last) = reconciles.last() {
+            points.push((time.end, of(last).map(f64::from)));
+        }
         Line::stepped(style, points)
     };
     let lines = [
         line(Style::Series(0), |reconcile| reconcile.live),
         line(Style::Series(1), |reconcile| reconcile.model),
     ];
+
     let differing = reconciles
         .iter()
         .filter(|reconcile| reconcile.differs())
@@ -254,6 +254,7 @@ fn chart(time: &Timeline, autoscaler: &LiveAutoscaler) -> Result<Option<Chart>, 
             value: f64::from(reconcile.model.or(reconcile.live).unwrap_or(0)),
         });
     let marks: Vec<Mark> = differing.collect();
+
     let peak = reconciles
         .iter()
         .flat_map(|reconcile| [reconcile.live, reconcile.model])
@@ -265,6 +266,7 @@ fn chart(time: &Timeline, autoscaler: &LiveAutoscaler) -> Result<Option<Chart>, 
         LegendEntry::line(Style::Series(1), "model"),
         LegendEntry::filled(Style::Decision, "triangle", "a reconcile in which they differ"),
     ]);
+
     let title = format!(
         "{}: desired pods of the live HPA and of the model",
         label(autoscaler.operation)

@@ -316,7 +316,8 @@ pub(crate) fn comparison_section(doc: &mut Document, comparison: &Comparison) {
 fn chart(arms: &[(&str, Reaction)]) -> Result<Option<Chart>, Error> {
     let stages = || stages_after_onset().take(7).zip((0..).map(Style::series));
     let bar = |(label, reaction): &(&str, Reaction)| {
-        let (mut from, mut bars) = (0.0, Vec::new());
+        let mut from = 0.0;
+        let mut bars = Vec::new();
         for (stage, style) in stages() {
             if let Some(reached) = reaction.at(stage) {
                 let to = (reached.median / 1e9).max(from);
@@ -324,6 +325,7 @@ fn chart(arms: &[(&str, Reaction)]) -> Result<Option<Chart>, Error> {
                 from = to;
             }
         }
+
         let drained = reaction.at(Stage::BacklogDrained);
         let dots = drained
             .iter()
@@ -337,6 +339,7 @@ fn chart(arms: &[(&str, Reaction)]) -> Result<Option<Chart>, Error> {
         }
     };
     let rows: Vec<Row> = arms.iter().map(bar).collect();
+
     let ends = rows.iter().flat_map(|row| {
         row.bars
             .iter()
@@ -347,6 +350,7 @@ fn chart(arms: &[(&str, Reaction)]) -> Result<Option<Chart>, Error> {
     if end <= 0.0 {
         return Ok(None);
     }
+
     let x = [Axis::span(end * 1.04, 8), Axis::span(end * 1.04, 3)];
     let panel = Rows {
         rows: &rows,
@@ -355,6 +359,7 @@ fn chart(arms: &[(&str, Reaction)]) -> Result<Option<Chart>, Error> {
         upright: None,
     }
     .panel("")?;
+
     let legend = stages()
         .map(|(stage, style)| LegendEntry::filled(style, "area", &format!("until {}", stage.label())));
     let legend = legend.chain([LegendEntry::filled(Style::Series(5), "dot", "backlog drained")]);

@@ -153,6 +153,7 @@ impl Fault {
             .collect();
         self.record.target = names.join(", ");
         self.control_incarnation = world.control().1;
+
         let signal = match action {
             Action::Signal(signal) => signal,
             Action::Messages(mut fault) => {
@@ -172,6 +173,7 @@ impl Fault {
                 return Ok(());
             }
         };
+
         for Victim { node, pod, .. } in &self.victims {
             match (node, signal) {
                 (NodeId::Control, Signal::Kill) => world.kill_control(),
@@ -181,6 +183,7 @@ impl Fault {
                 (_, Signal::Corrupt) => world.answer_wrongly(pod, true).map_err(FaultError::of)?,
             }
         }
+
         let effect = match signal {
             Signal::Kill => "is gone",
             Signal::Pause => "is stopped",

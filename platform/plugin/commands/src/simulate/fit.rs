@@ -115,6 +115,7 @@ pub(crate) fn fit(
     ];
     let mut error_of =
         |costs| predict(costs).map(|all| all.iter().map(|one| one.ratio().ln().powi(2)).sum::<f64>());
+
     let mut best = MachineCosts {
         cpus,
         event_micros: 40,
@@ -123,6 +124,7 @@ pub(crate) fn fit(
         start_micros: 10_000,
     };
     let mut least = error_of(best)?;
+
     for step in STEPS {
         for _ in 0..MAX_PASSES {
             let before = best;
@@ -133,7 +135,8 @@ pub(crate) fn fit(
                     *cost = (f64::from(*cost) * factor).ceil() as u32;
                     let error = error_of(candidate)?;
                     if error < least * MIN_GAIN {
-                        (best, least) = (candidate, error);
+                        best = candidate;
+                        least = error;
                         break;
                     }
                 }

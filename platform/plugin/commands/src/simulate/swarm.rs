@@ -82,6 +82,7 @@ pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
         "swarm: {} seed(s) from {} on {} core(s)",
         swarm.seeds, swarm.first, swarm.jobs
     ));
+
     let started = Instant::now();
     let mut total = Total::default();
     run_parallel(
@@ -105,6 +106,7 @@ pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
                 swarm.seeds,
                 total.failed.len()
             ));
+
             let timed_out = swarm.limit.is_some_and(|limit| started.elapsed() >= limit);
             if timed_out || total.failed.len() >= MAX_FAILURES_SHOWN {
                 ControlFlow::Break(())
@@ -114,6 +116,7 @@ pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
         },
     );
     drop(progress);
+
     total.failed.sort_by_key(|report| report.seed);
     summarize(swarm, &total, started.elapsed(), output)
 }
@@ -131,13 +134,16 @@ fn summarize(swarm: &Swarm, total: &Total, real: Duration, output: &Output) -> (
     for report in &total.failed {
         print_failure(swarm, report, output);
     }
+
     let missing = rare(swarm, &total.coverage);
     if swarm.coverage {
         for event in Sometimes::ALL {
-            let (count, runs) = (total.coverage.count(event), total.coverage.runs(event));
+            let count = total.coverage.count(event);
+            let runs = total.coverage.runs(event);
             output.line(&format!("  {:<24} {count:>9} in {runs:>5} seed(s)", event.name()));
         }
     }
+
     output.line(&format!(
         "{} seed(s), {} violation(s); {:.0} s simulated in {:.1} s ({:.0} times real time); {} events, {:.2} million per CPU-second; {} packets said in the busiest second (seed {}); trace {:032x}",
         total.seeds,
@@ -151,6 +157,7 @@ fn summarize(swarm: &Swarm, total: &Total, real: Duration, output: &Output) -> (
         total.busiest.1,
         total.trace
     ));
+
     let mut exit = if total.failed.is_empty() {
         Exit::Pass
     } else {
@@ -166,6 +173,7 @@ fn summarize(swarm: &Swarm, total: &Total, real: Duration, output: &Output) -> (
         );
         exit = exit.worse(Exit::Fail);
     }
+
     let failed: Vec<Value> = total
         .failed
         .iter()
@@ -229,8 +237,11 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
     let mut progress = output.progress();
     let all = twins::scenarios(rounds);
     progress.step(&format!("twins: {all} scenario(s) of {rounds} round(s)"));
+
     let started = Instant::now();
-    let (mut finished, mut messages, mut changes) = (0, 0, 0);
+    let mut finished = 0;
+    let mut messages = 0;
+    let mut changes = 0;
     let mut failed: Vec<(u64, String)> = Vec::new();
     run_parallel(
         jobs,
@@ -242,7 +253,9 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
                 Ok(result) => {
                     messages += result.messages;
                     changes += result.view_changes;
-                    failed.extend(result.violation.map(|violation| (number, violation.to_string())));
+                    if let Some(violation) = result.violation {
+                        failed.push((number, violation.to_string()));
+                    }
                 }
                 Err(error) => failed.push((number, error.to_string())),
             }
@@ -254,6 +267,7 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
         },
     );
     drop(progress);
+
     failed.sort();
     for (number, violation) in failed.iter().take(MAX_FAILURES_SHOWN) {
         output.line(&format!(
@@ -265,6 +279,7 @@ pub(crate) fn all_twins(rounds: u32, jobs: usize, output: &Output) -> (Exit, Val
         failed.len(),
         started.elapsed().as_secs_f64()
     ));
+
     let exit = if failed.is_empty() {
         Exit::Pass
     } else {

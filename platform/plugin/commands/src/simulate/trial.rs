@@ -157,21 +157,25 @@ impl SimulatedRunner<'_> {
                     now as f64 / 1e9
                 ));
             }
+
             self.watch(now)?;
             Fault::advance_all(&mut self.faults, &mut self.world, self.trial_start);
             if self.is_over(now, &mut deadline) {
                 break;
             }
+
             let due = self.faults.iter().filter_map(|fault| fault.due(now)).min();
             let next = due.filter(|_| now < plan.end()).unwrap_or(u64::MAX).min(sample);
             self.world
                 .advance(Duration::from_nanos(next.saturating_sub(now).max(1)));
         }
+
         self.collect()?;
         self.world.read_again(self.reread.sorted());
         self.world.advance(REREAD_TIMEOUT);
         self.world.abandon_open_requests();
         self.collect()?;
+
         for stray in self.world.take_strays() {
             self.writer.stray(tally_platform_history::Stray {
                 id: stray.id,

@@ -54,7 +54,9 @@ fn write(doc: &mut Document, comparison: &PolicyComparison) {
     doc.paragraph(format!(
         "Simulated with built-in costs, which predicted {LOCAL_ERROR} and, with `cpus`, {CLUSTER_ERROR}."
     ));
-    let (all, charted) = (comparison.rows(), doc.charted(64));
+
+    let all = comparison.rows();
+    let charted = doc.charted(64);
     // With one case, this table repeats the next, but a page needs it for its chart.
     let detail = if comparison.cases.len() > 1 {
         Detail::Summary
@@ -65,6 +67,7 @@ fn write(doc: &mut Document, comparison: &PolicyComparison) {
         doc.table(table(&all));
         doc.chart(|| scores(&all));
     });
+
     for (index, case) in comparison.cases.iter().enumerate() {
         doc.section(Detail::Summary, format!("experiment {}", case.name), |doc| {
             doc.note(&case.title);
@@ -77,6 +80,7 @@ fn write(doc: &mut Document, comparison: &PolicyComparison) {
             }
         });
     }
+
     // A page has the intervals in its tables.
     if !doc.shows(Detail::Full) && all.iter().any(|row| row.estimates[0].interval.is_some()) {
         doc.section(
@@ -94,6 +98,7 @@ fn write(doc: &mut Document, comparison: &PolicyComparison) {
             },
         );
     }
+
     doc.section(Detail::Summary, "method", |doc| {
         doc.definitions(
             METHOD
@@ -139,6 +144,7 @@ fn scores(policies: &[PolicyRow]) -> Result<Chart, Error> {
         let all = policies.iter().map(move |policy| &policy.estimates[measure]);
         all.flat_map(ends).collect::<Vec<f64>>()
     };
+
     let rows = |measure: usize| -> Vec<Row> {
         let row = |policy: &PolicyRow| {
             let estimate = &policy.estimates[measure];
@@ -155,6 +161,7 @@ fn scores(policies: &[PolicyRow]) -> Result<Chart, Error> {
         };
         policies.iter().map(row).collect()
     };
+
     let violated = Axis::counts(values(MISSED).into_iter().fold(1.0, f64::max));
     let mut panels = vec![
         Rows {
@@ -165,6 +172,7 @@ fn scores(policies: &[PolicyRow]) -> Result<Chart, Error> {
         }
         .panel("Windows in which the target was missed, %")?,
     ];
+
     let ratios = values(RATIO);
     if !ratios.is_empty() {
         let factors = [false, true].map(|narrow| Axis::factors(ratios.iter().copied(), narrow));
@@ -178,6 +186,7 @@ fn scores(policies: &[PolicyRow]) -> Result<Chart, Error> {
             .panel("Cost, as a multiple of the ideal")?,
         );
     }
+
     let legend = vec![
         LegendEntry::filled(Style::series(0), "dot", "median over seeds"),
         LegendEntry::line(

@@ -44,6 +44,7 @@ impl Trial {
             .ok_or("it has no trial")?;
         let measure = report.measure_phase().ok_or("it has no measure phase")?;
         let protocol = reader.keys()?.ok_or("it has no keys.json")?.config.protocol;
+
         let lines = PlatformHistory::lines(reader)?.0.into_iter();
         let requests: Vec<Operation> = lines
             .filter_map(|line| match line {
@@ -51,6 +52,7 @@ impl Trial {
                 _ => None,
             })
             .collect();
+
         let length = measure.length() / (faults.len() as u64 + 1);
         let window = |(index, name): (u64, Option<&String>)| {
             let from = measure.from + index * length;
@@ -69,6 +71,7 @@ impl Trial {
                     ..WindowResult::default()
                 };
             }
+
             WindowResult {
                 time_to_redundancy: fault.and_then(|fault| {
                     let from = fault.effective.as_ref()?.at;
@@ -87,6 +90,7 @@ impl Trial {
             .zip(std::iter::once(None).chain(faults.iter().map(Some)))
             .map(window)
             .collect();
+
         let is_valid = report.validity().counts();
         let exit_code = if protocol != Protocol::None || !only_lies_got_through(report, &windows) {
             run.report.exit_code
@@ -102,6 +106,7 @@ impl Trial {
         } else {
             INCONCLUSIVE
         };
+
         Ok(Self {
             is_valid,
             windows,

@@ -147,6 +147,7 @@ impl<'a> Recording<'a> {
             .filter(is_own_reading)
             .map(|served| (served.at, served.value))
             .collect();
+
         let has_reading = |at: i64| {
             syncs
                 .iter()
@@ -159,6 +160,7 @@ impl<'a> Recording<'a> {
             .collect();
         syncs.extend(without_reading.into_iter().map(|at| (at, None)));
         syncs.sort_by_key(|(at, _)| *at);
+
         let next = syncs.iter().skip(1).map(|(at, _)| *at).chain([i64::MAX]);
         let ends = syncs
             .iter()
