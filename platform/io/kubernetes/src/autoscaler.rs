@@ -17,7 +17,7 @@ use kube::api::{ApiResource, DeleteParams, ListParams, Patch, PatchParams};
 use kube::core::{DynamicObject, GroupVersionKind, Object};
 use kube::{Api, Client};
 use serde_json::{Value, json};
-use tally_kubernetes::{Error, Mapped, in_time, watch_objects};
+use tally_kubernetes::{Mapped, in_time, watch_objects};
 use tally_model::Operation;
 
 use crate::Call;
