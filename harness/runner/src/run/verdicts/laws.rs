@@ -128,6 +128,11 @@ const FOR_BROKEN: &[Law] = &[
         change: disturb,
         forbids: acquits,
     },
+    Law {
+        name: "a busy machine never acquits",
+        change: |case, random| case.busy = random.random_range(0..=case.end),
+        forbids: acquits,
+    },
 ];
 
 const FOR_CORRECT: &[Law] = &[
@@ -199,6 +204,11 @@ const FOR_CORRECT: &[Law] = &[
     Law {
         name: "a disturbance never accuses",
         change: disturb,
+        forbids: accuses,
+    },
+    Law {
+        name: "a busy machine never accuses",
+        change: |case, random| case.busy = random.random_range(0..=case.end),
         forbids: accuses,
     },
 ];
