@@ -57,6 +57,9 @@ fn ticket(status: u16, body: &[u8]) -> Option<u128> {
 
 /// Options for a test: no real-time class, few connections, patient.
 pub(crate) fn options(target: SocketAddr) -> Options {
+    // The generators and servers of all tests share this process, and a login shell allows it only 1,024 files.
+    tally_clients::reserve_files(4_000);
+
     Options {
         connections_min: 2,
         connections_max: 256,
