@@ -1,10 +1,10 @@
 //! Tests that real processes and the simulation agree: the same plan and seed give the same answers, computed by the same
-//! tasks on the same sets.
+//! tasks, and use the same sets.
 //!
-//! One user sends one request after the other, so no decision of the scheduler depends on the order of two answers. The
-//! number of requests in a second differs, so only those that both had time for are compared.
+//! Which set gets a given task depends on which answered first, so sets are compared over the run. The number of requests in
+//! a second differs, so only those that both had time for are compared.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::program::{Sandbox, in_turns};
 use tally_history::{RunReader, TrialReader, fold_frames, parse_line};
@@ -50,36 +50,43 @@ struct Decided {
     n: u64,
     expression: String,
     outcome: String,
-    /// Each task: what it computed, what came out, on which set.
+    /// Each task: what it computed, and what came out.
     tasks: Vec<String>,
 }
 
+struct Answer {
+    decided: Decided,
+    sets: Vec<String>,
+}
+
 /// The tasks of every answer, by request.
-fn tasks(trial: &TrialReader) -> BTreeMap<u64, Vec<String>> {
+fn tasks(trial: &TrialReader) -> BTreeMap<u64, Vec<CertifiedTask>> {
     let path = trial.certificates_path();
     let (lines, _) = fold_frames(&path, 1, Vec::new, |lines, line, frame| {
         lines.push(parse_line::<CertificateLine>(line, frame, &path)?);
         Ok(())
     })
     .unwrap();
-    let reported = |task: &CertifiedTask| {
-        let CertifiedTask {
-            job, outcome, set, ..
-        } = task;
-        let parts = || format!("{} {} {}", job.left, job.operation.symbol(), job.right);
-        let what = job.expression.clone().unwrap_or_else(parts);
-        format!("{}: {what} = {outcome} on {set}", job.task.index)
-    };
-    let all = lines.concat().into_iter();
-    all.map(|line| (line.n, line.tasks.iter().map(reported).collect()))
-        .collect()
+    let all = lines.into_iter().flatten();
+    all.map(|line| (line.n, line.tasks)).collect()
+}
+
+fn describe(task: &CertifiedTask) -> String {
+    let job = &task.job;
+    let parts = || format!("{} {} {}", job.left, job.operation.symbol(), job.right);
+    let what = job.expression.clone().unwrap_or_else(parts);
+    format!("{}: {what} = {}", job.task.index, task.outcome)
+}
+
+fn sets_used(answers: &[Answer]) -> BTreeSet<&String> {
+    answers.iter().flat_map(|answer| &answer.sets).collect()
 }
 
 /// The fewest requests that are compared.
 const ENOUGH: usize = 12;
 
 /// At least [`ENOUGH`] answers on one target. A busy machine needs a longer run for them.
-fn result(protocol: &str, dispatch: &str, target: &str) -> Vec<Decided> {
+fn result(protocol: &str, dispatch: &str, target: &str) -> Vec<Answer> {
     let mut runs = ["4s", "16s", "64s"]
         .into_iter()
         .map(|length| answers(protocol, dispatch, target, length));
@@ -87,7 +94,7 @@ fn result(protocol: &str, dispatch: &str, target: &str) -> Vec<Decided> {
 }
 
 /// All answers of one run, in the order of the plan.
-fn answers(protocol: &str, dispatch: &str, target: &str, length: &str) -> Vec<Decided> {
+fn answers(protocol: &str, dispatch: &str, target: &str, length: &str) -> Vec<Answer> {
     let sandbox = Sandbox::new();
     let file = sandbox.write("parity.toml", &PLAN.replace("LENGTH", length));
     let [protocol, dispatch] = [("protocol", protocol), ("dispatch", dispatch)]
@@ -101,31 +108,33 @@ fn answers(protocol: &str, dispatch: &str, target: &str, length: &str) -> Vec<De
     let run = RunReader::open(&sandbox.path("runs"), "latest").unwrap();
     let trial = run.trials().unwrap().remove(0);
     let mut tasks = tasks(&trial);
-    let decided = |operation: Operation| Decided {
-        n: operation.n,
-        tasks: tasks.remove(&operation.n).unwrap_or_default(),
-        outcome: operation
-            .outcome
-            .map(|outcome| outcome.to_string())
-            .unwrap_or_default(),
-        expression: operation.expression,
+    let answer = |operation: Operation| {
+        let tasks = tasks.remove(&operation.n).unwrap_or_default();
+        let decided = Decided {
+            n: operation.n,
+            tasks: tasks.iter().map(describe).collect(),
+            outcome: operation.outcome.unwrap().to_string(),
+            expression: operation.expression,
+        };
+        let sets = tasks.iter().map(|task| task.set.to_string()).collect();
+        Answer { decided, sets }
     };
     let answered = |line| match line {
         HistoryLine::Op(operation) if operation.outcome.is_some() => Some(operation),
         _ => None,
     };
-    let mut all: Vec<Decided> = tally_platform_history::PlatformHistory::lines(&trial)
+    let mut all: Vec<Answer> = tally_platform_history::PlatformHistory::lines(&trial)
         .unwrap()
         .0
         .into_iter()
         .filter_map(answered)
-        .map(decided)
+        .map(answer)
         .collect();
-    all.sort_by_key(|request| request.n);
+    all.sort_by_key(|answer| answer.decided.n);
     all
 }
 
-/// Answers, tasks and their sets are the same in the simulation and on real processes.
+/// Answers, tasks and the sets in use are the same in the simulation and on real processes.
 #[test]
 fn the_simulated_world_decides_as_the_local_one() {
     let cases = [
@@ -142,10 +151,14 @@ fn the_simulated_world_decides_as_the_local_one() {
         );
         let both = local.len().min(simulated.len());
         assert!(both >= ENOUGH, "{protocol}, {dispatch}: only {both} requests");
-        assert_eq!(local[..both], simulated[..both], "{protocol}, {dispatch}");
-        let mut tasks = local.iter().flat_map(|request| &request.tasks);
+        for (local, simulated) in local.iter().zip(&simulated) {
+            assert_eq!(local.decided, simulated.decided, "{protocol}, {dispatch}");
+        }
+
+        let sets = sets_used(&local[..both]);
+        assert_eq!(sets, sets_used(&simulated[..both]), "{protocol}, {dispatch}");
         assert_eq!(
-            tasks.any(|task| task.ends_with("-2")),
+            sets.iter().any(|set| set.ends_with("-2")),
             dispatch != "whole",
             "a second set is used where there are two tasks at once"
         );
