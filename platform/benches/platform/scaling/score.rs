@@ -148,6 +148,8 @@ impl Table {
                 );
                 let cost = k(trace, scaler) / k(trace, Scaler::Clairvoyant);
                 match closed {
+                    // A share of almost no gap is huge and means little.
+                    Some(closed) if closed < -1.0 => format!("below -100 % at {cost:.2}"),
                     Some(closed) => format!("{:.0} % at {cost:.2}", closed * 100.0),
                     None => format!("no gap at {cost:.2}"),
                 }
