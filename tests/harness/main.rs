@@ -58,6 +58,7 @@ mod protocols;
 mod rate_limit;
 mod read_back_atomic;
 mod read_back_fields;
+mod read_back_loads;
 mod records;
 mod replay;
 mod results;

@@ -8,6 +8,7 @@ mod preconditions;
 pub(crate) mod program;
 mod steps;
 mod tolerances;
+mod unsent;
 mod variables;
 
 use std::time::Duration;
@@ -505,8 +506,10 @@ impl BoundLoads {
     ) -> Result<Self, TrialError> {
         let loads = experiment.loads.iter().zip(inputs).enumerate();
         let loads = loads.map(|(index, (load, input))| {
-            let bound = BoundLoad::bind(index, load, input, service, plan, scope, authority)?;
             let spec = &service.loads[index];
+            let anonymous = unsent::Anonymous::among(&input.requests, spec, service);
+            let bound = BoundLoad::bind(index, load, input, service, plan, scope, authority)?;
+            anonymous.check(&load.name, &bound.read_backs, service)?;
 
             let records_iterations = spec.model.is_none()
                 && (spec.scenario.is_some()

@@ -32,6 +32,15 @@ pub(super) enum EmptyReply {
     Missing(Empty),
 }
 
+/// Whether the check passes for a missing item, and fails for a present one.
+pub(crate) fn holds_only_if_absent(check: &ReadBackCheck, values: &Values<'_>) -> bool {
+    let any_passes =
+        |contents: &[Option<&str>]| contents.iter().any(|content| passes(check, values, *content));
+    let n = values.n.to_string();
+    let id = format!("\"{}\"", values.id);
+    any_passes(&[None, Some("0")]) && !any_passes(&[Some("1"), Some(&n), Some(&id)])
+}
+
 impl Reader<'_> {
     /// Runs the control with values like those of `write`, and records it.
     pub(super) fn control(&self, pass: &Pass<'_>, write: u32) -> Result<EmptyReply, TrialError> {
@@ -169,12 +178,7 @@ impl Reader<'_> {
         let deletes = ["DELETE", "DEL", "UNLINK"]
             .iter()
             .any(|known| verb.eq_ignore_ascii_case(known));
-        let any_passes =
-            |contents: &[Option<&str>]| contents.iter().any(|content| passes(check, values, *content));
-        let n = values.n.to_string();
-        let id = format!("\"{}\"", values.id);
-        (deletes && check.that.asks_content())
-            || (any_passes(&[None, Some("0")]) && !any_passes(&[Some("1"), Some(&n), Some(&id)]))
+        (deletes && check.that.asks_content()) || holds_only_if_absent(check, values)
     }
 
     /// Sends the control; none if no response says anything about the item.
