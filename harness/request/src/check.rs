@@ -145,6 +145,16 @@ impl Check {
         self.root.asks_response()
     }
 
+    /// Whether it reads the body, its size or a header.
+    pub fn asks_beyond_status(&self) -> bool {
+        self.root.any(&mut |node| {
+            matches!(
+                node,
+                Node::Body | Node::Size | Node::Header(_) | Node::Regex(_) | Node::Json(_) | Node::Count(_)
+            )
+        })
+    }
+
     /// Whether it depends on the duration of the response.
     pub fn asks_duration(&self) -> bool {
         self.root.any(&mut |node| matches!(node, Node::Took))

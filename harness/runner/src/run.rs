@@ -21,6 +21,7 @@ mod repro;
 mod sentence;
 mod settings;
 mod trial;
+mod unread_content;
 mod verdict;
 #[cfg(test)]
 mod verdicts;

@@ -301,7 +301,11 @@ impl Measured<'_> {
         all.extend(analysis.warnings().map(warnings::note));
 
         match (verdict(claims), self.result.host) {
-            (Exit::Pass, _) => all.extend(warnings::outlasted(&self.result.faults, self.plan.measure_end())),
+            (Exit::Pass, _) => {
+                let faults = &self.result.faults;
+                all.extend(warnings::outlasted(faults, self.plan.measure_end()));
+                all.extend(super::unread_content::warning(self.experiment, faults).map(warnings::note));
+            }
             (Exit::Fail, Some(host)) if host.may_include_service && host.contended > 0 => {
                 let disturbances = &[Disturbance::busy(host.contended, self.experiment, self.plan)];
                 let if_unrelated = Evaluator {

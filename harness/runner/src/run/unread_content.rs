@@ -1,0 +1,52 @@
+//! Says when a power loss was followed only by read-backs of a status, which an emptied or torn item passes.
+
+use tally_config::{Experiment, ServiceCheck};
+use tally_history::{FaultRecord, RecordedKind};
+
+/// The warning and its remedy.
+pub(super) fn warning(experiment: &Experiment, faults: &[FaultRecord]) -> Option<(String, String)> {
+    let fault = faults
+        .iter()
+        .find(|fault| fault.recorded_kind() == RecordedKind::PowerLoss)?;
+    let checks = &experiment.service()?.checks;
+    if checks.iter().any(reads_content_back) {
+        return None;
+    }
+
+    let check = checks.iter().find(|check| check.after.is_some())?;
+    Some((
+        format!(
+            "the read-back `{}` compared no content, so `{}` may have emptied or damaged items unnoticed",
+            check.name, fault.name
+        ),
+        "compare the response with what was written, as in `json('$.key') == id`".to_owned(),
+    ))
+}
+
+fn reads_content_back(check: &ServiceCheck) -> bool {
+    let after = check.after.as_ref();
+    after.is_some_and(|after| after.count.is_some() || check.that.asks_beyond_status())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::run::fixtures::{SERVICE, experiment};
+
+    #[test]
+    fn a_status_says_too_little_only_after_a_power_loss() {
+        let (service, _) = SERVICE.split_once("[[check]]").unwrap();
+        for (that, kind, warns) in [
+            ("status == 200", "power-loss", true),
+            ("status == 200", "kill", false),
+            ("status == 200 && body == id", "power-loss", false),
+        ] {
+            let check = format!(
+                "[[check]]\nname = 'kept'\nwhen = 'after'\nrequest = '/{{{{ id }}}}'\nthat = '{that}'"
+            );
+            let (experiment, _) = experiment("0s", &format!("{service}{check}"));
+            let faults = [FaultRecord::planned("cut", kind, "service", 1, 1)];
+            assert_eq!(warning(&experiment, &faults).is_some(), warns, "{that}, {kind}");
+        }
+    }
+}
