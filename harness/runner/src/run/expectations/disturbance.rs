@@ -112,7 +112,11 @@ impl Disturbance {
             ),
             Self::Busy {
                 may_time_out: true, ..
-            } => (delayed, vec![&mut counts.timeout]),
+            } => {
+                // `timeout` includes lost connections, which a delay does not explain.
+                let timed_out = counts.timeout.saturating_sub(counts.reset);
+                (delayed.min(timed_out), vec![&mut counts.timeout])
+            }
             _ => return,
         };
 

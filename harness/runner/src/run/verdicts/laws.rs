@@ -330,6 +330,31 @@ fn a_busy_machine_explains_only_timeouts_that_end() {
 }
 
 #[test]
+fn a_busy_machine_excuses_no_error_but_a_timeout() {
+    for seed in 0..8 {
+        let share = ChaCha8Rng::seed_from_u64(seed).random_range(0.2..0.9);
+
+        for symptom in FAILURES {
+            let errors = Trouble {
+                share,
+                ..Trouble::total(0..FOREVER, symptom)
+            };
+            let case = Case {
+                busy: 40_000,
+                faults: Vec::new(),
+                ..plain(Expects::Default, Arrivals::Constant, vec![errors])
+            };
+            let exit = if symptom == Symptom::Hang {
+                Exit::Inconclusive
+            } else {
+                Exit::Fail
+            };
+            assert_eq!(case.judge().exit(), exit, "{case:?}");
+        }
+    }
+}
+
+#[test]
 fn busy_nodes_do_not_hide_that_the_users_of_another_hang() {
     let hang = Trouble {
         node: Some(0),
