@@ -20,7 +20,6 @@ use tally_history::{FaultRecord, Found, ReadBack, Transcript, is_retired};
 use tally_request::Values;
 use tally_trial::TrialError;
 
-pub(crate) use self::control::holds_only_if_absent;
 use crate::empty_reply::Empty;
 use crate::outcome::{describe, found, outage};
 use crate::recorder::{AckedWrite, Recorder};

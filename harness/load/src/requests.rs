@@ -6,6 +6,7 @@ mod items;
 pub(crate) mod origins;
 mod preconditions;
 pub(crate) mod program;
+pub(crate) mod sample_replies;
 mod steps;
 mod tolerances;
 mod unsent;

@@ -1,16 +1,15 @@
 //! The negative control of a read-back: a check that finds every write proves something only if it misses an item that was never
 //! written. Where no such item can be named, the check is evaluated on the protocol's empty reply.
 
-use std::time::Duration;
-
 use tally_clients::Exchange;
 use tally_history::{Found, ReadBack, Transcript};
-use tally_request::{Cell, CheckOutcome, Code, Headers, Name, ResponseView, Status, Values};
+use tally_request::{Cell, Name, Values};
 use tally_trial::TrialError;
 
 use super::{Pace, Pass, Reader, Round};
 use crate::empty_reply::Empty;
 use crate::outcome::{describe, found};
+use crate::requests::sample_replies::{holds_only_if_absent, passes};
 use crate::requests::{ReadBackCheck, RequestPosition};
 use crate::scenario::read_back as scenario;
 
@@ -30,15 +29,6 @@ pub(super) enum EmptyReply {
     Kept,
     /// The write is missing, if the reply is of this kind.
     Missing(Empty),
-}
-
-/// Whether the check passes for a missing item, and fails for a present one.
-pub(crate) fn holds_only_if_absent(check: &ReadBackCheck, values: &Values<'_>) -> bool {
-    let any_passes =
-        |contents: &[Option<&str>]| contents.iter().any(|content| passes(check, values, *content));
-    let n = values.n.to_string();
-    let id = format!("\"{}\"", values.id);
-    any_passes(&[None, Some("0")]) && !any_passes(&[Some("1"), Some(&n), Some(&id)])
 }
 
 impl Reader<'_> {
@@ -258,29 +248,6 @@ fn judge_empty_reply(
         line.detail = format!("`{}`: an empty reply is a miss", check.name);
     }
     (line, EmptyReply::Missing(Empty::Nothing))
-}
-
-/// Whether the check passes for a reply of its protocol that has the JSON value `content`, or for the empty reply.
-fn passes(check: &ReadBackCheck, values: &Values<'_>, content: Option<&str>) -> bool {
-    let (request, headers): (_, &Headers<'_>) = (&check.request, &|_| None);
-    let syntax = request.protocol.scheme().map(|scheme| scheme.syntax);
-    let body = match (syntax, content) {
-        (Some(tally_request::Syntax::Sql), None) => r#"{"rows":[],"value":null,"count":0}"#.to_owned(),
-        (Some(tally_request::Syntax::Sql), Some(value)) => {
-            format!(r#"{{"rows":[{{"value":{value}}}],"value":{value},"count":1}}"#)
-        }
-        (Some(_), None) => "null".to_owned(),
-        (_, content) => content.unwrap_or_default().to_owned(),
-    };
-    let status = match (syntax, request.bound.call(), content) {
-        (Some(_), ..) => Status::OK,
-        (None, Some(_), None) => Status::Grpc(Code::NOT_FOUND),
-        (None, Some(_), Some(_)) => Status::Grpc(Code::OK),
-        (None, None, _) => Status::Http(if content.is_some() { 200 } else { 404 }),
-    };
-    let view = ResponseView::of_commands(status, headers, body.as_bytes(), Duration::ZERO);
-    (!status.is_gone() || check.that.expects_for(status, values))
-        && check.that.judge(&view, values) == CheckOutcome::Passed
 }
 
 /// An id of the same form as `id` that the service has not assigned: a serial number becomes a huge one, and a random id gets another

@@ -5,7 +5,7 @@ use tally_request::{Name, Request, Template, Values};
 use tally_trial::TrialError;
 
 use super::ReadBackCheck;
-use crate::read_back::holds_only_if_absent;
+use super::sample_replies::holds_only_if_absent;
 
 /// The requests of a load that carry neither their `id` nor their `n`.
 pub(super) struct Anonymous {
