@@ -9,7 +9,7 @@ version = 1
 name = "lies"
 title = "One replica of four lies"
 seed = 6
-phases = { warmup = "500ms", measure = "7s", drain = "90s" }
+phases = { warmup = "500ms", measure = "5s", drain = "90s" }
 
 [platform]
 protocol = "pbft"
@@ -27,10 +27,10 @@ that = "lost == 0 && wrong == 0 && conflicting == 0 && duplicated == 0"
 when = "always"
 "#;
 
-fn lie(how: &str, role: &str, operation: &str, at: &str) -> String {
+fn lie(how: &str, role: &str, operation: &str) -> String {
     format!(
         "[[fault]]\nname = \"{how}\"\nkind = \"corrupt\"\nhow = \"{how}\"\nrole = \"{role}\"\noperation = \"{operation}\"\n\
-         at = \"{at}\"\nfor = \"1s\"\n"
+         at = \"500ms\"\nfor = \"1s\"\n"
     )
 }
 
@@ -38,18 +38,20 @@ fn lie(how: &str, role: &str, operation: &str, at: &str) -> String {
 #[test]
 fn a_byzantine_replica_loses_no_answer() {
     let _turn = turn();
-    let sandbox = Sandbox::new();
-    let text = [
-        SUMS.to_owned(),
-        lie("equivocate", "leader", "add", "500ms"),
-        lie("flood", "follower", "add", "2500ms"),
-        lie("mute", "leader", "add", "4500ms"),
-    ];
-    sandbox.write("lies.toml", &text.concat());
-    verified(&sandbox, "lies", 3, |name| {
-        if name == "mute" { "not said" } else { "false" }
-    });
-    sandbox.is_deserted();
+
+    // One run each: a liar is replaced, and on a slow machine the next fault would find no victim.
+    for (how, role) in [
+        ("equivocate", "leader"),
+        ("flood", "follower"),
+        ("mute", "leader"),
+    ] {
+        let sandbox = Sandbox::new();
+        sandbox.write("lies.toml", &[SUMS, &lie(how, role, "add")].concat());
+        verified(&sandbox, "lies", 1, |name| {
+            if name == "mute" { "not said" } else { "false" }
+        });
+        sandbox.is_deserted();
+    }
 }
 
 /// A replica that sends no messages cannot lie, so such a fault proves nothing.
@@ -57,7 +59,7 @@ fn a_byzantine_replica_loses_no_answer() {
 fn a_byzantine_fault_without_effect_is_no_pass() {
     let _turn = turn();
     let sandbox = Sandbox::new();
-    let text = [SUMS, &lie("withhold", "follower", "div", "500ms")];
+    let text = [SUMS, &lie("withhold", "follower", "div")];
     let file = sandbox.write("lies.toml", &text.concat());
     let done = sandbox
         .tally(&["run", &file, "--set", "phases.measure=2s"])
