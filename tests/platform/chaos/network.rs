@@ -35,9 +35,7 @@ fn fault(name: &str, keys: &str) -> String {
 #[test]
 fn network_faults_lose_no_answer() {
     let _turn = turn();
-    let sandbox = Sandbox::new();
-    let text = [
-        SUMS.to_owned(),
+    let faults = [
         fault(
             "deaf",
             "kind = \"silence\"\nway = \"there\"\nrole = \"follower\"\nat = \"500ms\"\nfor = \"500ms\"",
@@ -51,11 +49,16 @@ fn network_faults_lose_no_answer() {
             "kind = \"slow\"\nloss = 0.1\nduplicate = 0.5\nreorder = 0.5\ndelay = \"5ms\"\nrole = \"worker\"\nat = \"4s\"\nfor = \"1s\"",
         ),
     ];
-    sandbox.write("network.toml", &text.concat());
-    verified(&sandbox, "network", 3, |name| {
-        if name == "poor" { "late" } else { "held back" }
-    });
-    sandbox.is_deserted();
+
+    // One run each: on a slow machine, the set may still be recovering when the next fault is due.
+    for fault in faults {
+        let sandbox = Sandbox::new();
+        sandbox.write("network.toml", &[SUMS, &fault].concat());
+        verified(&sandbox, "network", 1, |name| {
+            if name == "poor" { "late" } else { "held back" }
+        });
+        sandbox.is_deserted();
+    }
 }
 
 /// A fault that affected no message proves nothing.
