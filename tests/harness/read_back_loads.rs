@@ -5,13 +5,14 @@ use super::mock_server::MockServer;
 use super::program::{Done, Sandbox};
 use super::scenarios::{parts, reply, run};
 
-/// Runs the load `shop` and a second one against a correct store, which has an index at `/`.
+/// Runs the load `shop` and a second one against a correct store, which has an index at `/` and a search.
 fn against_a_store(shop: &str, other: &str, check: &str) -> Done {
     let items = std::sync::Mutex::new(vec!["/".to_owned()]);
     let server = MockServer::on("127.0.0.1:0", move |request| {
         let ((method, path, _), mut items) = (parts(request), items.lock().unwrap());
         items.extend((method == "PUT").then(|| path.to_owned()));
-        let is_found = method == "DELETE" || items.iter().any(|item| item == path);
+        let is_found =
+            method == "DELETE" || path.starts_with("/search") || items.iter().any(|item| item == path);
         reply(if is_found { 200 } else { 404 }, "1")
     });
 
@@ -33,6 +34,18 @@ fn a_request_is_never_lost_under_a_name_that_it_did_not_send() {
             says(&refused, "`GET /` of the load `browse` does not send");
             against_a_store(&write, other, &format!("{check}\nload = 'shop'")).expect_of_run(0);
         }
+    }
+}
+
+#[test]
+fn a_search_for_an_id_is_no_lost_write() {
+    let check = "request = '/{{ id }}'\nthat = 'status == 200'";
+    for other in [
+        "request = 'GET /search/{{ id }}'",
+        "request = '/search/{{ id }}'\nset.page = 1",
+    ] {
+        let undecided = against_a_store("PUT /{{ id }}", other, check).expect(3);
+        says(&undecided, "of the load `browse` had stored");
     }
 }
 

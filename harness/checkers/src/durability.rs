@@ -5,6 +5,7 @@
 //! miss one.
 
 mod ledger;
+mod queries;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,6 +18,7 @@ use crate::checker::{Checker, OpLines, Trial, step};
 use crate::finding::{EXAMPLES, Example, Finding};
 use crate::report::CheckReport;
 use ledger::{Ledger, Read, Write};
+use queries::Queries;
 
 pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
     Ok(Box::new(Durability {
@@ -28,6 +30,7 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
 #[derive(Debug, Default)]
 struct Durability {
     ledger: Ledger,
+    queries: Queries,
     writes: u64,
     /// By load: when its first write was acknowledged.
     first_writes: BTreeMap<usize, u64>,
@@ -156,6 +159,7 @@ impl Checker for Durability {
                 id: op.id as u32,
                 load: op.load,
                 node: op.node.unwrap_or(u16::MAX),
+                query: self.queries.number(op),
                 acknowledged,
             });
         }
@@ -176,10 +180,16 @@ impl Checker for Durability {
         }
 
         let mut ledger = std::mem::take(&mut self.ledger);
+        self.queries.find_effects(&mut ledger, &trial.contract);
+
         let mut groups = BTreeMap::<State, Group>::new();
         let mut losses = BTreeMap::new();
-        for (write, reads) in ledger.joined() {
+        for (write, mut reads) in ledger.joined() {
             report.reads += reads.chunk_by(|a, b| a.check == b.check).count() as u64;
+            if self.queries.may_only_read(write) {
+                reads.clear();
+            }
+
             let verdict = Verdict::of(write, &reads, trial, |name, state| {
                 count_check(&mut report.read_backs, name, state);
             });
@@ -384,6 +394,10 @@ impl Durability {
                 control.detail.clone(),
                 "compare the response with what was written, as in `json('$.amount') == n`, or add `count`",
             ));
+        }
+
+        if let Some(doubt) = self.queries.doubt(&trial.contract) {
+            return Some(doubt);
         }
 
         if unread.count > 0 {

@@ -2,10 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
+use proptest::prelude::*;
 use serde_json::{Value, json};
 use tally_checkers::{CheckReport, Options, Registry, Safety};
 use tally_history::{
-    Contract, Effect, FaultRecord, LoadContract, ReadBackContract, TrialReader, TrialWriter,
+    Contract, Effect, FaultRecord, Found, LoadContract, ReadBackContract, TrialReader, TrialWriter,
 };
 
 const MILLISECOND: u64 = 1_000_000;
@@ -165,4 +166,58 @@ fn every_step_of_a_scenario_has_to_succeed_outside_the_faults() {
         assert!(doubt(second, true).unwrap().contains(words), "{words}");
         assert_eq!(doubt(second, false), None, "older trials keep their verdicts");
     }
+}
+
+/// Checks acknowledged requests, each given with its load and with whether its read-back found it.
+fn read_back(requests: &[(&str, u16, bool)]) -> CheckReport {
+    let mut lines = Vec::new();
+    for (n, (text, load, is_found)) in (0..).zip(requests) {
+        let found = if *is_found { Found::Kept } else { Found::Gone };
+        lines.push(request(
+            n,
+            n,
+            json!({ "request": text, "load": load, "owed": true }),
+        ));
+        lines.push(json!({ "kept": { "n": n, "at": 900 * MILLISECOND, "found": found } }));
+    }
+
+    let load = LoadContract {
+        read_backs: vec![ReadBackContract::default()],
+        ..LoadContract::default()
+    };
+    let last_load = requests.iter().map(|(_, load, _)| *load).max().unwrap();
+    let contract = Contract {
+        loads: vec![load; usize::from(last_load) + 1],
+        ..Contract::default()
+    };
+    checked(&lines, contract, Vec::new())
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    #[test]
+    fn reads_beside_the_writes_neither_add_a_loss_nor_hide_one(
+        write in prop::sample::select(vec!["PUT /{{ id }}", "GET /set/{{ id }}", "SELECT send({{ id }})"]),
+        kept in prop::collection::vec(prop::bool::weighted(0.8), 0..6),
+        read in prop::sample::select(vec!["GET /?q={{ id }}", "HEAD /", "GET key:{{ n }}", "select {{ n }}"]),
+        load in 0..2_u16,
+        places in prop::collection::vec(any::<prop::sample::Index>(), 1..6),
+    ) {
+        let lost = kept.iter().filter(|is_kept| !**is_kept).count() as u64;
+        let mut requests: Vec<_> = kept.iter().chain(&[true]).map(|is_kept| (write, 0, *is_kept)).collect();
+        prop_assert_eq!(read_back(&requests).lost.count, lost);
+
+        for place in places {
+            requests.insert(place.index(requests.len() + 1), (read, load, false));
+        }
+        let report = read_back(&requests);
+        prop_assert_eq!(report.lost.count, lost);
+        prop_assert_eq!(report.safety, if lost > 0 { Safety::Unsafe } else { Safety::Incomplete });
+    }
+}
+
+#[test]
+fn a_write_is_lost_even_if_none_was_ever_found() {
+    assert_eq!(read_back(&[("PUT /{{ id }}", 0, false); 3]).lost.count, 3);
 }
