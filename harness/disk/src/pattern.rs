@@ -10,7 +10,9 @@ pub(crate) fn selects(pattern: Option<&str>, path: &str) -> bool {
         return ends_with(path, pattern);
     }
 
-    ends_with(&generalize(path), pattern) || ends_with(&anchored(path), pattern)
+    // A pattern may spell out a suffix that only looks random.
+    let forms: [fn(&str) -> String; 3] = [generalize, mask_numbers, anchored];
+    forms.iter().any(|form| ends_with(&form(path), pattern))
 }
 
 /// `./PATH`, or `.` for the root.
@@ -22,8 +24,33 @@ pub(crate) fn anchored(path: &str) -> String {
     }
 }
 
-/// The pattern for `path` and the paths that differ from it only in numbers. It has no secret, and is safe to print.
+/// The pattern for `path` and the paths that differ from it only in numbers and random names. It has no secret, and is safe to
+/// print.
 pub(crate) fn generalize(path: &str) -> String {
+    let path = tally_secrets::mask(path);
+    let names: Vec<String> = path.split('/').map(mask_random_suffix).collect();
+    mask_numbers(&names.join("/"))
+}
+
+/// Masks what `mkstemp` appends to a name such as `upload-XXXXXX`, unless it is spelled like a word.
+fn mask_random_suffix(name: &str) -> String {
+    let stem = name.trim_end_matches(|c: char| c.is_ascii_alphanumeric());
+    let suffix = &name[stem.len()..];
+    if stem.is_empty() || suffix.len() != RANDOM_SUFFIX {
+        return name.to_owned();
+    }
+
+    let letters = suffix.trim_end_matches(|c: char| c.is_ascii_digit());
+    let is_word = letters.bytes().all(|c| c.is_ascii_uppercase())
+        || letters.bytes().skip(1).all(|c| c.is_ascii_lowercase());
+    if is_word {
+        name.to_owned()
+    } else {
+        format!("{stem}#")
+    }
+}
+
+fn mask_numbers(path: &str) -> String {
     let mut pattern = String::new();
     let mut is_temporary = false;
     for piece in tally_secrets::mask(path).split_inclusive(|c: char| !c.is_ascii_alphanumeric()) {
@@ -118,6 +145,9 @@ mod tests {
                 "db/tmp_obj_ShoAuS",
             ),
             ("tmp/journal", "./tmp/journal", "tmp/journal", "tmp/snapshot"),
+            ("7-CuSxuf", "./#-#", "8-uw3zbu", "8-backup"),
+            ("db.aB3xyz/log", "./db.#/log", "db.QRStuv/log", "db.Backup/log"),
+            ("db.LOCKED", "./db.LOCKED", "db.LOCKED", "db.LOCkED"),
             ("seg12", "./seg#", "seg3", "seg"),
             ("{{\u{1b}*", "./????", "{{\u{1b}*", "name"),
         ] {
@@ -128,5 +158,6 @@ mod tests {
             );
         }
         assert!(selects(Some("./snap.9"), "snap.9") && !selects(Some("./snap.9"), "snap.8"));
+        assert!(selects(Some("./#.myData"), "9.myData"));
     }
 }
