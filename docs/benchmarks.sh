@@ -103,7 +103,9 @@ for topic in "${topics[@]}"; do
   fi
   # Keeps the tables, with an empty line between two.
   awk '/^\|/ { if (gap && seen) print ""; print; seen = 1; gap = 0; next } { gap = 1 }' "$work/output" >"$work/tables"
-  # Exit code 1 is a missed target, which is a result too.
+  # Exit code 1 is a missed target, which is a result too, unless rows are missing: a script that crashes has that code as well.
+  rows=$(sed -n "/^<!-- $name -->\$/,/^<!-- \/$name -->\$/p" $page | grep -c '^|' || true)
+  if [ "$status" = 1 ] && [ "$(grep -c '^|' "$work/tables")" -lt "$rows" ]; then : >"$work/tables"; fi
   if [ "$status" -gt 1 ] || [ ! -s "$work/tables" ]; then
     [ "$status" != 130 ] && [ "$status" != 143 ] || exit "$status"
     failed+=("$name (exit code $status)")
