@@ -149,6 +149,7 @@ fn play(way: Way, loss: Loss, replicas: u8, seed: u64) -> Seed {
         tag: "leaders".to_owned(),
         timeout: Duration::from_secs(30),
     });
+
     let before = world.work().packets;
     let at = ChaCha8Rng::seed_from_u64(seed).random_range(FALLS);
     world.advance(Duration::from_micros(at));
@@ -162,10 +163,12 @@ fn play(way: Way, loss: Loss, replicas: u8, seed: u64) -> Seed {
             let _gone = world.resume(&victim);
         }
     }
+
     while world.violation().is_none() && (world.has_more_requests() || world.open_requests() > 0) {
         world.advance(Duration::from_secs(1));
     }
     assert_eq!(world.violation(), None, "{}, seed {seed}", way.0);
+
     let mut done: Vec<Instant> = world
         .take_finished()
         .iter()
@@ -177,6 +180,7 @@ fn play(way: Way, loss: Loss, replicas: u8, seed: u64) -> Seed {
         "{}, seed {seed}: everything is answered",
         way.0
     );
+
     done.sort_unstable();
     let gap = done.windows(2).map(|two| two[1].since(two[0])).max().unwrap();
     Seed {

@@ -51,9 +51,11 @@ fn execute(count: u64, rate: u64, target: std::net::SocketAddr) -> Result<(), Fa
     );
     let experiment = tally_config::parse(&text, tally_platform_config::format())
         .map_err(|problems| format!("{problems:?}"))?;
+
     let root = tempfile::tempdir()?;
     let plan = Plan::expand(&experiment, tally_platform_config::format());
     say("plan");
+
     let start = RunStart {
         seed: 1,
         plan: &plan.fingerprint,
@@ -64,10 +66,12 @@ fn execute(count: u64, rate: u64, target: std::net::SocketAddr) -> Result<(), Fa
     let environment = Environment::observe("release");
     let run = RunWriter::create(root.path(), "million", start, &experiment, &plan, environment)?;
     say("plan.json");
+
     let begun = Instant::now();
     let finished = tally_platform_target::rehearse(plan, target, run.trial(1)?)?;
     println!("{finished:?} in {:.1} s", begun.elapsed().as_secs_f64());
     say("trial");
+
     let trial = RunReader::open(root.path(), "latest")?.trials()?.remove(0);
     let (analysis, check) = tally_platform_history::registry().analyze(
         &trial,
@@ -75,6 +79,7 @@ fn execute(count: u64, rate: u64, target: std::net::SocketAddr) -> Result<(), Fa
         &tally_checkers::Options::default(),
     )?;
     say("check");
+
     let summary = analysis.summary(Window::ALWAYS);
     say("analysis");
     println!(
