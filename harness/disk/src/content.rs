@@ -252,12 +252,11 @@ impl Drop for Content {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
-    use proptest::test_runner::RngSeed;
 
     use super::*;
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
+        #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
         /// After any sequence of writes, holes, truncations and syncs that succeed or fail, it behaves like a model that keeps a full
         /// copy of the page cache and one of the disk.

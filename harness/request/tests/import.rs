@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use serde_json::{Value, json};
 use tally_request::import::{Imported, curl, har, is_curl, is_har, unsupported_format};
 use tally_request::{Check, Headers, ResponseView, Scope, Template, Values, Within};
@@ -528,8 +527,6 @@ fn literal(template: &Template) -> String {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
     /// Both readers keep any body as it is, whatever it means to a shell or a template.
     #[test]
     fn any_body_is_imported_unchanged(text in "x[ a-c@&=\"'\\\\$`#(){}\n%\u{e9}<>|;]{0,40}") {

@@ -3,14 +3,13 @@
 use std::io::Cursor;
 
 use proptest::prelude::*;
-use proptest::test_runner::{Config, RngSeed};
+use proptest::test_runner::Config;
 use tally_tables::{Table, text};
 
 /// The same cases every time, and few enough for every run.
 fn config() -> Config {
     Config {
         cases: 200,
-        rng_seed: RngSeed::Fixed(19),
         failure_persistence: None,
         ..Config::default()
     }

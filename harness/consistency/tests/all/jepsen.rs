@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use tally_consistency::jepsen::{Conventions, Format, Origin, Reservation, read, write};
 use tally_consistency::models::append::Append;
 use tally_consistency::models::lock::Lock;
@@ -293,7 +292,6 @@ fn what_a_run_did_not_know_is_no_violation() {
 
 proptest! {
     #![proptest_config(ProptestConfig {
-        rng_seed: RngSeed::Fixed(1),
         failure_persistence: None,
         ..ProptestConfig::default()
     })]

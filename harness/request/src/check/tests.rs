@@ -388,7 +388,6 @@ fn the_nesting_of_a_path_is_limited() {
 
 proptest::proptest! {
     #![proptest_config(proptest::test_runner::Config {
-        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
         failure_persistence: None,
         ..Default::default()
     })]

@@ -186,7 +186,6 @@ const PIECES: &str = r#"(\{\{ ?(id|n|row\.user|row\.x|env\.TOKEN|uuid|text\(2\)|
 
 proptest::proptest! {
     #![proptest_config(proptest::test_runner::Config {
-        rng_seed: proptest::test_runner::RngSeed::Fixed(1),
         failure_persistence: None,
         ..Default::default()
     })]
