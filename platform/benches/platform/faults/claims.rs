@@ -75,10 +75,9 @@ fn answered(trials: &[TrialReport], target: &'static str, min_share: f64) -> Fig
     }
 }
 
-/// Seconds from each confirmed fault to its repair, in order, and how many have none.
-fn recoveries(trials: &[TrialReport]) -> (Vec<f64>, usize) {
-    let times = trials.iter().flat_map(|trial| &trial.summary.faults);
-    let all: Vec<Option<u64>> = times.map(|fault| fault.time_to_recover).collect();
+/// The known times in seconds, in order, and how many are unknown.
+fn sorted_seconds(nanos: impl Iterator<Item = Option<u64>>) -> (Vec<f64>, usize) {
+    let all: Vec<Option<u64>> = nanos.collect();
     let mut known: Vec<f64> = all.iter().flatten().map(|nanos| *nanos as f64 / 1e9).collect();
     known.sort_by(f64::total_cmp);
     let unknown = all.len() - known.len();
@@ -120,7 +119,9 @@ pub(crate) fn kills(scale: &Scale) -> Vec<Figure> {
         &faults.concat(),
     );
     let trials = run(&text, scale.runs.path());
-    let (times, unknown) = recoveries(&trials);
+
+    let faults = trials.iter().flat_map(|trial| &trial.summary.faults);
+    let (times, unknown) = sorted_seconds(faults.map(|fault| fault.time_to_recover));
     let p95 = percentile(&times, 95);
     vec![
         answers(&trials),
@@ -171,7 +172,10 @@ pub(crate) fn restarts(scale: &Scale) -> Vec<Figure> {
         &format!("{wave}{}", faults.concat()),
     );
     let trials = run(&text, scale.runs.path());
-    let (times, unknown) = recoveries(&trials);
+
+    // The backlog is meant to outlast the load, so latency never recovers.
+    let faults = trials.iter().flat_map(|trial| &trial.summary.faults);
+    let (times, unknown) = sorted_seconds(faults.map(|fault| fault.answer_gap));
     let samples = trials.iter().flat_map(|trial| {
         let faults = trial.faults.iter().filter(|fault| fault.role == "control-plane");
         // By the clients' count: due before the fault, and answered after it.
@@ -190,9 +194,9 @@ pub(crate) fn restarts(scale: &Scale) -> Vec<Figure> {
     vec![
         answers(&trials),
         Figure {
-            what: "time to recover",
+            what: "gap in answers",
             shown: format!(
-                "{} rounds, p50 {:.2} s, longest {longest:.2} s, {unknown} not seen to recover",
+                "{} rounds, p50 {:.2} s, longest {longest:.2} s, {unknown} not seen to end",
                 (times.len() + unknown) / 4,
                 percentile(&times, 50)
             ),
