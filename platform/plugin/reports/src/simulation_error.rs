@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use tally_reports::unit;
 
 // The ratios under "Virtual time" in docs/benchmarks.md.
-pub(crate) const LOCAL_ERROR: &str = "0.79 to 0.90 times the latencies of local runs on two cores";
+pub(crate) const LOCAL_ERROR: &str = "0.09 to 0.82 times the latencies of local runs on two cores";
 pub(crate) const CLUSTER_ERROR: &str = "0.07 to 0.92 times the latencies of a burst on kind on two cores";
 
 /// A latency that was both measured and simulated, on seeds that the costs were not fitted to.
