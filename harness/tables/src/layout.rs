@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use csv::ByteRecord;
 
+use crate::annotations::{is_row_of_units, units_error};
 use crate::error::TableError;
 use crate::number::{Decimals, reading};
 use crate::records::Records;
@@ -21,6 +22,8 @@ pub(crate) struct Layout {
     /// The line of the column names, or the last one before the rows; 0 if there is none.
     pub(crate) line: u64,
     pub(crate) decimals: Decimals,
+    /// See [`Table::doubtful_title`](crate::Table::doubtful_title).
+    pub(crate) doubtful_title: Option<String>,
 }
 
 /// A row of the sample from the start of the file.
@@ -34,6 +37,20 @@ struct SampledRow {
 impl SampledRow {
     fn filled(&self) -> usize {
         self.cells.iter().filter(|cell| !cell.is_empty()).count()
+    }
+
+    fn has_only_numbers(&self) -> bool {
+        self.cells
+            .iter()
+            .all(|cell| cell.is_empty() || reading(cell).is_some())
+    }
+
+    /// Whether JSON begins in one of its cells, as it does in no title and no name of a column.
+    fn has_json(&self) -> bool {
+        self.cells.iter().any(|cell| {
+            let inside = cell.trim_start_matches(['{', '[', ' ']);
+            inside.len() < cell.len() && inside.starts_with('"')
+        })
     }
 }
 
@@ -72,6 +89,7 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
             separator: if is_list { NONE } else { separator },
             line: fence.map_or_else(|| u64::from(declared_separator(start).is_some()), |row| row.line),
             decimals: Decimals::of(cells, separator),
+            doubtful_title: None,
         });
     }
 
@@ -88,17 +106,38 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
         ));
     };
 
+    // A short header above values with unquoted separators looks like a title. The values then give it away.
+    let doubtful_title = doubtful_title(&rows[..=at]);
+    let is_word = |title: &String| !title.contains(' ');
+    let first_value = match rows[1..=at].iter().position(SampledRow::has_json) {
+        Some(index) => Some(index + 1),
+        None if rows[at].has_only_numbers() && doubtful_title.as_ref().is_some_and(is_word) => Some(1),
+        None => None,
+    };
+    if let Some(first_value) = first_value {
+        let header = &rows[first_value - 1];
+        return Ok(Layout {
+            separator: if header.cells.len() == 1 { NONE } else { separator },
+            line: header.line,
+            decimals: Decimals::of(std::iter::empty(), NONE),
+            doubtful_title: None,
+        });
+    }
+
     let header = &rows[at];
-    if header
-        .cells
-        .iter()
-        .all(|cell| cell.is_empty() || reading(cell).is_some())
-    {
+    if header.has_only_numbers() {
         return Err(TableError::new(
             "the first row has numbers where the names of the columns are expected",
             "write a row of names above it; for the `data` of a load, `columns` can name them instead",
         )
         .at(header.line));
+    }
+
+    if let [first, below @ ..] = &rows[at + 1..] {
+        let below: Vec<&[String]> = below.iter().map(|row| &row.cells[..]).collect();
+        if header.cells.len() > 1 && is_row_of_units(&first.cells, &below) {
+            return Err(units_error(first.line));
+        }
     }
 
     let cells = rows[at + 1..]
@@ -108,7 +147,17 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
         separator,
         line: header.line,
         decimals: Decimals::of(cells, separator),
+        doubtful_title,
     })
+}
+
+/// The first of `rows`, which end with the header, if nothing marks it as a title: neither empty cells beside it, as a spreadsheet
+/// writes them, nor an empty line below it, nor the sign of a comment.
+fn doubtful_title(rows: &[SampledRow]) -> Option<String> {
+    let [first, second, ..] = rows else { return None };
+    let [title] = &first.cells[..] else { return None };
+    let is_marked = second.line > first.line + 1 || title.starts_with(['#', '`']);
+    (!is_marked).then(|| title.clone())
 }
 
 /// The separator that a first line `sep=;` names, as Excel reads it.

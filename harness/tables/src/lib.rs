@@ -3,6 +3,7 @@
 //! [`text`] decodes a file that is read as a whole. A [`Table`] streams the rows of a file of columns (separated by commas,
 //! semicolons, tabs or `|`) or of JSON Lines, in memory for one row at a time.
 
+mod annotations;
 mod decoded;
 mod encoding;
 mod error;

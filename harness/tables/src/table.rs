@@ -8,6 +8,7 @@ use std::path::Path;
 use csv::ByteRecord;
 use encoding_rs::Encoding;
 
+use crate::annotations::Totals;
 use crate::decoded::{Source, decoded, unreadable};
 use crate::encoding::narrow;
 use crate::error::{TableError, quoted};
@@ -39,6 +40,8 @@ pub struct Table {
     record: ByteRecord,
     quoted: Vec<usize>,
     types: Vec<JsonType>,
+    doubtful_title: Option<String>,
+    totals: Totals,
     ended: bool,
 }
 
@@ -119,6 +122,8 @@ impl Table {
             record: ByteRecord::new(),
             quoted: Vec::new(),
             types: Vec::new(),
+            doubtful_title: None,
+            totals: Totals::default(),
             ended: false,
         };
 
@@ -152,7 +157,16 @@ impl Table {
             Err(problem) => Err(problem.at(layout.line)),
         };
         let headers = header.iter().map(name).collect::<Result<_, _>>()?;
-        Ok(table(headers, layout.decimals, Rows::Separated(records)))
+        Ok(Self {
+            doubtful_title: layout.doubtful_title,
+            ..table(headers, layout.decimals, Rows::Separated(records))
+        })
+    }
+
+    /// The first line, if it was skipped as a title although it may be the name of the only column, whose values then have
+    /// unquoted separators. Only the caller knows which columns it expects.
+    pub fn doubtful_title(&self) -> Option<&str> {
+        self.doubtful_title.as_deref()
     }
 
     /// What the file is called in messages.
@@ -250,7 +264,7 @@ impl Table {
             }
             Rows::Separated(records) => loop {
                 let Some(line) = records.next(&mut self.record)? else {
-                    return Ok(None);
+                    return self.totals.check().map(|()| None);
                 };
                 let is_empty = |field: &[u8]| field.trim_ascii().is_empty();
                 if !self.record.iter().skip(self.headers.len()).all(is_empty) {
@@ -268,6 +282,7 @@ impl Table {
                 let is_blank =
                     self.record.iter().all(is_empty) && self.quoted.iter().all(|length| *length == 0);
                 if !is_fence && !is_blank {
+                    self.totals.observe(line, &self.record);
                     return Ok(Some(line));
                 }
             },

@@ -310,3 +310,65 @@ fn a_separator_inside_quotes_separates_nothing() {
     let rows = read("a,b\n1,\"p|q\nr|s\nt|u\"\n").unwrap();
     assert_eq!(fields(&rows), [["1", "p|q\nr|s\nt|u"]]);
 }
+
+#[test]
+fn a_short_header_is_not_taken_for_a_title() {
+    for values in [
+        [
+            "{\"name\":\"ann\",\"tags\":[1,2]}",
+            "{\"name\":\"bo\",\"tags\":[3,4]}",
+            "{\"a\":1,\"b\":[5,6]}",
+        ],
+        [
+            "{\"a\":1}",
+            "{\"a\":1,\"b\":2,\"c\":3}",
+            "{\"a\":4,\"b\":5,\"c\":6}",
+        ],
+        ["1,5", "2,25", "3,75"],
+    ] {
+        let text = format!("doc\n{}\n", values.join("\n"));
+        assert_eq!(open(&text).unwrap().headers(), ["doc"]);
+        assert_eq!(fields(&read(&text).unwrap()), values.map(|value| [value]));
+    }
+    let unquoted = error_of("id,doc\n1,{\"a\":1,\"b\":2,\"c\":3}\n2,{\"a\":4,\"b\":5,\"c\":6}\n");
+    assert!(unquoted.contains("line 2: this row has 4 fields"), "{unquoted}");
+
+    for (start, title) in [
+        ("name\n", Some("name")),
+        ("name\n\n", None),
+        ("name,\n", None),
+        ("", None),
+    ] {
+        let table = open(format!("{start}Smith,John\nDoe,Jane\n")).unwrap();
+        assert_eq!(table.doubtful_title(), title, "{start:?}");
+    }
+}
+
+#[test]
+fn a_row_of_units_or_of_totals_is_not_read_as_data() {
+    let (header, rows) = ("item,mass,price\n", "tea,2,3.5\nrice,5,1\n");
+    for units in [",kg,EUR", "-,(lb),[$]", ",-,-"] {
+        let error = error_of(format!("{header}{units}\n{rows}"));
+        assert!(
+            error.contains("line 2: this row seems to give the units"),
+            "{error}"
+        );
+    }
+    for totals in ["Total,7,4.5", "SUM:,,4.5\n\nSource: the shop"] {
+        let error = error_of(format!("{header}{rows}{totals}\n"));
+        assert!(
+            error.contains("line 4: the last row seems to give the totals"),
+            "{error}"
+        );
+    }
+
+    for data in [
+        format!("{header}salt,kg,-\n{rows}"),
+        format!("{header}total,1,1\n{rows}"),
+        format!("{header}{rows}total,none,1\n"),
+        "size,shape\ns,-\nm,round\nl,flat\n".to_owned(),
+        "word\nsum\nkg\ntotal\n".to_owned(),
+    ] {
+        assert_eq!(read(&data).unwrap().len(), 3, "{data}");
+    }
+}

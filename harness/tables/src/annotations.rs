@@ -1,0 +1,87 @@
+//! Recognizes rows that a spreadsheet has for its human reader: units below the names of the columns, and totals at the end.
+//!
+//! Such a row could also be data, so it is refused, and not dropped.
+
+use csv::ByteRecord;
+
+use crate::error::TableError;
+use crate::number::reading;
+
+/// In lower case. `-` stands for no unit.
+const UNITS: &str = "- % $ \u{20ac} \u{a3} \u{a5} usd eur gbp jpy cny chf ns us \u{b5}s ms s sec seconds min minutes h hours days \
+    mg g kg t lb mm cm m km ml l hz v w kw kwh \u{b0}c \u{b0}f b bytes kb mb gb kib mib gib pcs 1/s";
+
+const TOTAL_LABELS: [&str; 8] = [
+    "total",
+    "totals",
+    "grand total",
+    "sum",
+    "summe",
+    "gesamt",
+    "totale",
+    "totaal",
+];
+
+fn is_unit(cell: &str) -> bool {
+    let is_bracketed = cell.starts_with(['(', '[']) && cell.ends_with([')', ']']);
+    let has_digit = cell.contains(|c: char| c.is_ascii_digit());
+    let lower = cell.to_lowercase();
+    is_bracketed && !has_digit || UNITS.split_whitespace().any(|unit| unit == lower)
+}
+
+/// Whether the row `first` has nothing but units, and one of them above a column in which the rows `below` have numbers.
+pub(crate) fn is_row_of_units(first: &[String], below: &[&[String]]) -> bool {
+    let has_numbers = |column: usize| {
+        let cells = below.iter().filter_map(|row| row.get(column));
+        let mut filled = cells.filter(|cell| !cell.is_empty()).peekable();
+        filled.peek().is_some() && filled.all(|cell| reading(cell).is_some())
+    };
+    first.iter().all(|cell| cell.is_empty() || is_unit(cell))
+        && (0..first.len()).any(|column| !first[column].is_empty() && has_numbers(column))
+}
+
+pub(crate) fn units_error(line: u64) -> TableError {
+    TableError::new(
+        "this row seems to give the units of the columns",
+        "remove it; if it is data, move it further down",
+    )
+    .at(line)
+}
+
+/// Watches whether the rows of a table end with one of totals.
+#[derive(Debug, Default)]
+pub(crate) struct Totals {
+    /// The line of such a row, while only notes have followed it.
+    line: Option<u64>,
+}
+
+impl Totals {
+    pub(crate) fn observe(&mut self, line: u64, record: &ByteRecord) {
+        let mut filled = record
+            .iter()
+            .map(<[u8]>::trim_ascii)
+            .filter(|field| !field.is_empty());
+        let (Some(label), Some(second)) = (filled.next(), filled.next()) else {
+            return;
+        };
+        let label = label.strip_suffix(b":").unwrap_or(label);
+        let is_number = |field: &[u8]| reading(&String::from_utf8_lossy(field)).is_some();
+
+        let is_totals = TOTAL_LABELS
+            .iter()
+            .any(|known| label.eq_ignore_ascii_case(known.as_bytes()))
+            && is_number(second)
+            && filled.all(is_number);
+        self.line = is_totals.then_some(line);
+    }
+
+    /// Called after the last row.
+    pub(crate) fn check(&self) -> Result<(), TableError> {
+        let Some(line) = self.line else { return Ok(()) };
+        let error = TableError::new(
+            "the last row seems to give the totals of the columns",
+            "remove it; if it is data, move it further up",
+        );
+        Err(error.at(line))
+    }
+}
