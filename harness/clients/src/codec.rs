@@ -2,6 +2,7 @@
 
 mod body;
 pub(crate) mod commands;
+mod decompressor;
 mod driver;
 pub(crate) mod events;
 pub(crate) mod http1;
@@ -14,7 +15,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use commands::{CommandError, Login};
-use events::{Events, StreamEnd};
+use decompressor::Coding;
+use events::{Events, StreamEnd, StreamSyntax};
 
 /// Why a response cannot be used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -307,12 +309,22 @@ pub struct Message {
     pub(crate) retry_after: Option<u32>,
     /// The size of a body that was too large to keep; otherwise 0.
     pub(crate) discarded: usize,
-    /// Whether the head announces server-sent events, without compression.
-    pub(crate) is_event_stream: bool,
+    /// The kind of stream that its media type announces.
+    pub(crate) syntax: Option<StreamSyntax>,
+    pub(crate) coding: Coding,
     pub(crate) events: Option<Events>,
 }
 
 impl Message {
+    /// The syntax in which to count its events. JSON Lines are an ordinary body, unless the request says where they `end`.
+    fn scanned_syntax(&self, end: &StreamEnd) -> Option<StreamSyntax> {
+        match self.syntax? {
+            _ if self.coding == Coding::Other => None,
+            StreamSyntax::JsonLines if *end == StreamEnd::default() => None,
+            syntax => Some(syntax),
+        }
+    }
+
     /// Appends the message, which is located in `from`, to `to`; returns its offsets there.
     pub(crate) fn copy(self, from: &[u8], to: &mut Vec<u8>) -> Self {
         let start = to.len();

@@ -10,6 +10,7 @@ use thiserror::Error;
 
 use crate::codec::Message;
 use crate::codec::commands::{CODE, CommandError};
+use crate::codec::events::StreamSyntax;
 use crate::codec::http1::{Parsed, Parser, chunk};
 
 /// The maximum size of a decompressed body; a few compressed bytes can expand to any size.
@@ -27,6 +28,7 @@ pub struct Response {
     body: usize,
     chunked: bool,
     encoded: bool,
+    is_json_lines: bool,
     discarded: usize,
     /// The trailers, as lines.
     trailers: String,
@@ -95,6 +97,7 @@ impl Response {
             body: start,
             chunked: message.chunked,
             encoded: message.encoded,
+            is_json_lines: message.syntax == Some(StreamSyntax::JsonLines),
             discarded: message.discarded,
             trailers: String::from_utf8_lossy(&bytes[end..message.end]).into_owned(),
             combined: OnceLock::new(),
@@ -138,6 +141,11 @@ impl Response {
     /// The HTTP status; zero for a reply to commands.
     pub const fn status(&self) -> u16 {
         self.status
+    }
+
+    /// Whether its media type is one of JSON Lines.
+    pub const fn is_json_lines(&self) -> bool {
+        self.is_json_lines
     }
 
     /// The value of the header of this name, in whatever case. The values of several lines are joined with `, ` (RFC 9110,

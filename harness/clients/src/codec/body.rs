@@ -1,5 +1,6 @@
 //! Collects an HTTP response whose head has arrived. A body above the limit is counted and discarded.
 
+use super::decompressor::{Coding, Decompressor};
 use super::events::{Scanner, StreamEnd};
 use super::{DecodeError, Message};
 
@@ -10,21 +11,45 @@ pub(super) struct Incoming {
     pub(super) message: Message,
     limit: usize,
     scanner: Option<Box<Scanner>>,
+    /// For a compressed stream, from its first byte on. The stream is kept decompressed.
+    decompressor: Option<Box<Decompressor>>,
 }
 
 impl Incoming {
     /// `message` describes `head`.
-    pub(super) fn new(head: Vec<u8>, message: Message, limit: usize, end: StreamEnd) -> Self {
+    pub(super) fn new(head: Vec<u8>, mut message: Message, limit: usize, end: StreamEnd) -> Self {
+        let syntax = message.scanned_syntax(&end);
+        if syntax.is_some() && message.coding != Coding::Identity {
+            message.encoded = false;
+        }
         Self {
             bytes: head,
             message,
             limit,
-            scanner: message.is_event_stream.then(|| Box::new(Scanner::new(end))),
+            scanner: syntax.map(|syntax| Box::new(Scanner::new(syntax, end))),
+            decompressor: None,
         }
     }
 
-    /// Adds a part of the body. Fails if a single event exceeds the limit.
-    pub(super) fn push(&mut self, mut data: &[u8], now: u64) -> Result<(), DecodeError> {
+    /// Adds a part of the body. Fails if a single event exceeds the limit, or a stream cannot be decompressed.
+    pub(super) fn push(&mut self, data: &[u8], now: u64) -> Result<(), DecodeError> {
+        if self.scanner.is_some()
+            && self.decompressor.is_none()
+            && let Some(first) = data.first()
+        {
+            self.decompressor = Decompressor::new(self.message.coding, *first).map(Box::new);
+        }
+
+        match &mut self.decompressor {
+            Some(decompressor) => {
+                let decompressed = decompressor.push(data)?;
+                self.collect(&decompressed, now)
+            }
+            None => self.collect(data, now),
+        }
+    }
+
+    fn collect(&mut self, mut data: &[u8], now: u64) -> Result<(), DecodeError> {
         if let Some(scanner) = &mut self.scanner {
             data = &data[..scanner.scan(data, now)];
             if scanner.pending.len() > self.limit {
@@ -52,7 +77,7 @@ impl Incoming {
     pub(super) fn finish(&self) -> Message {
         Message {
             end: self.bytes.len(),
-            events: self.scanner.as_ref().map(|scanner| scanner.events),
+            events: self.scanner.as_ref().map(|scanner| scanner.events_at_end()),
             ..self.message
         }
     }
@@ -61,6 +86,8 @@ impl Incoming {
     pub(super) fn abandon(mut self, now: u64) -> (Message, Vec<u8>) {
         if let Some(scanner) = &mut self.scanner {
             scanner.stop_waiting(now);
+            // The unfinished line is no event.
+            scanner.pending.clear();
         }
         (self.finish(), self.bytes)
     }

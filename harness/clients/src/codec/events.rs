@@ -1,9 +1,11 @@
-//! Counts and times server-sent events as they arrive (HTML Standard, section 9.2.6), and finds the end of their stream.
+//! Counts and times the events of a stream as they arrive, and finds its end.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// Where the client ends a stream: at the first of these.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -29,19 +31,71 @@ pub struct Events {
     pub has_reached_end: bool,
 }
 
-/// Whether a `Content-Type` is that of server-sent events.
-pub(super) fn is_event_stream(kind: &[u8]) -> bool {
-    let name = b"text/event-stream";
-    kind.get(..name.len())
-        .is_some_and(|start| start.eq_ignore_ascii_case(name))
+/// How a stream separates its events.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum StreamSyntax {
+    /// HTML Standard, section 9.2.6.
+    #[default]
+    ServerSentEvents,
+    /// Each line that is not blank is an event.
+    JsonLines,
+}
+
+impl StreamSyntax {
+    /// The syntax that a `Content-Type` announces. JSON Lines have no registered type; these are the ones in use.
+    pub(super) fn of(content_type: &[u8]) -> Option<Self> {
+        const JSON_LINES: [&[u8]; 6] = [
+            b"application/x-ndjson",
+            b"application/ndjson",
+            b"application/jsonl",
+            b"application/jsonlines",
+            b"application/x-jsonlines",
+            b"application/stream+json",
+        ];
+        let end = memchr::memchr2(b';', b',', content_type).unwrap_or(content_type.len());
+        let name = content_type[..end].trim_ascii();
+
+        if name.eq_ignore_ascii_case(b"text/event-stream") {
+            Some(Self::ServerSentEvents)
+        } else if JSON_LINES.iter().any(|known| name.eq_ignore_ascii_case(known)) {
+            Some(Self::JsonLines)
+        } else {
+            None
+        }
+    }
+}
+
+/// Where a line of a server-sent event lacks the optional space after the name of its field.
+fn missing_space(line: &[u8]) -> Option<usize> {
+    let fields: [&[u8]; 4] = [b"data:", b"event:", b"id:", b"retry:"];
+    let field = fields.iter().find(|field| line.starts_with(field))?;
+    (line.get(field.len()) != Some(&b' ')).then_some(field.len())
+}
+
+/// `text` with that space in each of its lines.
+fn with_spaces(text: &str) -> Vec<u8> {
+    let mut spaced = Vec::new();
+    for line in text.as_bytes().split_inclusive(|byte| *byte == b'\n') {
+        let start = spaced.len();
+        spaced.extend_from_slice(line);
+        if let Some(at) = missing_space(line) {
+            spaced.insert(start + at, b' ');
+        }
+    }
+    spaced
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Scanner {
+    syntax: StreamSyntax,
     end: StreamEnd,
+    /// The text of the last event as `pending` would have it, if it begins with a field.
+    spaced_last: Option<Vec<u8>>,
     pub(super) events: Events,
     latest_ns: u64,
-    /// The lines of the unfinished event, without comments.
+    /// When the latest input arrived.
+    input_ns: u64,
+    /// The lines of the unfinished event, without comments, and with a space after the name of each field.
     pub(super) pending: Vec<u8>,
     /// Where its unfinished line begins.
     line: usize,
@@ -50,15 +104,35 @@ pub(super) struct Scanner {
 }
 
 impl Scanner {
-    pub(super) fn new(end: StreamEnd) -> Self {
+    pub(super) fn new(syntax: StreamSyntax, end: StreamEnd) -> Self {
+        let last = end.last.as_deref();
         Self {
+            syntax,
+            spaced_last: last
+                .and_then(|text| Some(with_spaces(text)).filter(|spaced| spaced.len() > text.len())),
             end,
             ..Self::default()
         }
     }
 
+    /// The events of a response that ends here. The last of JSON Lines needs no line break.
+    pub(super) fn events_at_end(&self) -> Events {
+        if self.syntax != StreamSyntax::JsonLines || self.pending.is_empty() {
+            return self.events;
+        }
+        let mut ended = Self {
+            end: self.end.clone(),
+            spaced_last: None,
+            pending: self.pending.clone(),
+            ..*self
+        };
+        ended.end_line(self.input_ns);
+        ended.events
+    }
+
     /// Returns how much of `input` comes before the end of the stream.
     pub(super) fn scan(&mut self, input: &[u8], now: u64) -> usize {
+        self.input_ns = now;
         let mut used = 0;
         for piece in input.split_inclusive(|byte| matches!(byte, b'\r' | b'\n')) {
             if self.events.has_reached_end {
@@ -87,12 +161,22 @@ impl Scanner {
     }
 
     fn end_line(&mut self, now: u64) {
-        let line = &self.pending[self.line..];
-        match line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line) {
+        if self.syntax == StreamSyntax::JsonLines {
+            self.has_data = !self.pending.trim_ascii().is_empty();
+            return self.dispatch(now);
+        }
+
+        if self.pending[self.line..].starts_with(BYTE_ORDER_MARK) {
+            self.pending.drain(self.line..self.line + BYTE_ORDER_MARK.len());
+        }
+        match &self.pending[self.line..] {
             [] => self.dispatch(now),
             [b':', ..] => self.pending.truncate(self.line),
             line => {
                 self.has_data |= line == b"data" || line.starts_with(b"data:");
+                if let Some(at) = missing_space(line) {
+                    self.pending.insert(self.line + at, b' ');
+                }
                 self.pending.push(b'\n');
             }
         }
@@ -109,11 +193,14 @@ impl Scanner {
             self.latest_ns = now;
         }
 
-        let is_last = self
-            .end
-            .last
-            .as_ref()
-            .is_some_and(|text| memchr::memmem::find(&self.pending, text.as_bytes()).is_some());
+        let spellings = [
+            self.end.last.as_deref().map(str::as_bytes),
+            self.spaced_last.as_deref(),
+        ];
+        let is_last = spellings
+            .into_iter()
+            .flatten()
+            .any(|text| memchr::memmem::find(&self.pending, text).is_some());
         self.events.has_reached_end = is_last || self.end.events == Some(self.events.count);
         self.pending.clear();
     }
@@ -123,16 +210,50 @@ impl Scanner {
 mod tests {
     use super::*;
 
+    fn ending_with(syntax: StreamSyntax, last: &str) -> Scanner {
+        let end = StreamEnd {
+            last: Some(last.into()),
+            ..StreamEnd::default()
+        };
+        Scanner::new(syntax, end)
+    }
+
+    #[test]
+    fn the_space_after_the_name_of_a_field_is_optional() {
+        for (last, stream, is_last) in [
+            ("event: stop", "event:stop\ndata:1\n\n", true),
+            ("event:stop", "event: stop\ndata: 1\n\n", true),
+            ("event:stop\ndata: 1", "event: stop\ndata:1\n\n", true),
+            ("id:7", "data: id:7\n\n", true),
+            ("event: stop", "event:  stop\ndata: 1\n\n", false),
+        ] {
+            let mut scanner = ending_with(StreamSyntax::ServerSentEvents, last);
+            scanner.scan(stream.as_bytes(), 0);
+            assert_eq!(scanner.events.has_reached_end, is_last, "{last} {stream}");
+        }
+    }
+
+    #[test]
+    fn each_of_json_lines_is_an_event_and_the_last_needs_no_line_break() {
+        let stream = b"{\"a\":1}\r\n\n \n[]\n{\"done\":true}";
+        for size in 1..=stream.len() {
+            let mut scanner = ending_with(StreamSyntax::JsonLines, "\"done\":true");
+            for part in stream.chunks(size) {
+                scanner.scan(part, 0);
+            }
+            let (before, after) = (scanner.events, scanner.events_at_end());
+            assert_eq!((before.count, before.has_reached_end), (2, false));
+            assert_eq!((after.count, after.has_reached_end), (3, true));
+        }
+    }
+
     #[test]
     fn neither_line_endings_nor_packets_change_the_events() {
         let stream = "\u{feff}data: a\ndata: b\n\n: [DONE]\n\nretry: 5\n\ndata\n\ndatabase: 1\n\ndata: [DONE]\n\ndata: late\n\n";
         for ending in ["\n", "\r\n", "\r"] {
             let stream = stream.replace('\n', ending);
             for size in 1..=stream.len() {
-                let mut scanner = Scanner::new(StreamEnd {
-                    last: Some("[DONE]".into()),
-                    ..StreamEnd::default()
-                });
+                let mut scanner = ending_with(StreamSyntax::ServerSentEvents, "[DONE]");
                 let used: usize = stream
                     .as_bytes()
                     .chunks(size)

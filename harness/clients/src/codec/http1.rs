@@ -9,7 +9,8 @@ use httparse::Status;
 
 use self::framing::Framing;
 use super::body::Incoming;
-use super::events::{StreamEnd, is_event_stream};
+use super::decompressor::Coding;
+use super::events::{StreamEnd, StreamSyntax};
 use super::{Codec, DecodeError, Decoded, Event, Link, Message};
 
 const HEADERS: usize = 128;
@@ -110,10 +111,9 @@ impl Codec for Http1 {
         let received = if is_first { input } else { &self.pending };
         let parsed = self.parser.read(received, headless, self.limit);
         let is_large = matches!(parsed, Parsed::Refused(DecodeError::TooLarge));
-        let needs_framing = self
-            .parser
-            .head
-            .is_some_and(|(head, _)| head.body <= self.limit && (is_large || head.is_event_stream));
+        let needs_framing = self.parser.head.is_some_and(|(head, _)| {
+            head.body <= self.limit && (is_large || head.scanned_syntax(&self.stream_end).is_some())
+        });
 
         match parsed {
             _ if needs_framing => {
@@ -327,8 +327,8 @@ fn describe(
     let mut coding = None;
     let mut keep_alive = head.version == Some(1);
     let mut retry_after = None;
-    let mut encoded = false;
-    let mut has_events = false;
+    let mut content_coding = Coding::Identity;
+    let mut syntax = None;
     for header in head.headers.iter() {
         let (name, value) = (header.name, header.value);
         if name.eq_ignore_ascii_case("content-length") {
@@ -350,9 +350,9 @@ fn describe(
                 }
             }
         } else if name.eq_ignore_ascii_case("content-encoding") {
-            encoded |= !matches!(value, b"identity" | b"none");
+            content_coding = content_coding.and(value);
         } else if name.eq_ignore_ascii_case("content-type") {
-            has_events = is_event_stream(value);
+            syntax = StreamSyntax::of(value);
         } else if name.eq_ignore_ascii_case("retry-after") {
             retry_after = decimal(value).and_then(|seconds| u32::try_from(seconds).ok());
         }
@@ -373,11 +373,12 @@ fn describe(
         end: body,
         trailers: 0,
         chunked: ending == Ending::Chunked,
-        encoded: encoded || coding.is_some(),
+        encoded: content_coding != Coding::Identity || coding.is_some(),
         keep_alive: keep_alive && ending != Ending::Close && status != 101,
         retry_after,
         discarded: 0,
-        is_event_stream: has_events && !encoded && !headless,
+        syntax: if headless { None } else { syntax },
+        coding: content_coding,
         events: None,
     };
     Ok((message, ending))

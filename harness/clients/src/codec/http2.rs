@@ -17,7 +17,8 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::body::Incoming;
-use super::events::{StreamEnd, is_event_stream};
+use super::decompressor::Coding;
+use super::events::{StreamEnd, StreamSyntax};
 use super::{Codec, DecodeError, Decoded, Event, Link, Message};
 
 /// The most streams on one connection, if the server allows more.
@@ -296,24 +297,20 @@ fn translate_head(head: &http::response::Parts) -> (Vec<u8>, Message) {
     write_fields(&head.headers, &mut bytes);
     bytes.extend_from_slice(b"\r\n");
 
-    let encoded = head
-        .headers
-        .get(CONTENT_ENCODING)
-        .is_some_and(|coding| coding != "identity" && coding != "none");
-    let has_events = head
-        .headers
-        .get(CONTENT_TYPE)
-        .is_some_and(|kind| is_event_stream(kind.as_bytes()));
+    let codings = head.headers.get_all(CONTENT_ENCODING).iter();
+    let coding = codings.fold(Coding::Identity, |coding, header| coding.and(header.as_bytes()));
+    let content_type = head.headers.get(CONTENT_TYPE);
     let message = Message {
         status: head.status.as_u16(),
         body: bytes.len(),
-        encoded,
+        encoded: coding != Coding::Identity,
         keep_alive: true,
         retry_after: head
             .headers
             .get(RETRY_AFTER)
             .and_then(|value| value.to_str().ok()?.parse().ok()),
-        is_event_stream: has_events && !encoded,
+        syntax: content_type.and_then(|kind| StreamSyntax::of(kind.as_bytes())),
+        coding,
         ..Message::default()
     };
     (bytes, message)

@@ -1,0 +1,149 @@
+//! Decompresses a stream while it arrives, so that its events can be timed.
+
+use std::fmt;
+use std::io::{self, Write};
+
+use brotli_decompressor::DecompressorWriter;
+use flate2::write::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
+
+use super::DecodeError;
+
+/// The most output for one piece of input. A few bytes can expand to any size.
+const MAX_OUTPUT: usize = 64 << 20;
+
+/// The content coding of a response.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Coding {
+    #[default]
+    Identity,
+    Gzip,
+    Deflate,
+    Brotli,
+    /// An unknown one, several, or zstd, whose decoder holds a window of output back until its frame ends.
+    Other,
+}
+
+impl Coding {
+    /// The coding after a further `Content-Encoding` header.
+    pub(super) fn and(self, header: &[u8]) -> Self {
+        match (self, &header.to_ascii_lowercase()[..]) {
+            (_, b"identity" | b"none") => self,
+            (Self::Identity, b"gzip" | b"x-gzip") => Self::Gzip,
+            (Self::Identity, b"deflate") => Self::Deflate,
+            (Self::Identity, b"br") => Self::Brotli,
+            _ => Self::Other,
+        }
+    }
+}
+
+/// The output for one piece of input.
+#[derive(Default)]
+pub(super) struct Output(Vec<u8>);
+
+impl Write for Output {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.0.len() + bytes.len() > MAX_OUTPUT {
+            return Err(io::ErrorKind::FileTooLarge.into());
+        }
+        self.0.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+pub(super) enum Decompressor {
+    Gzip(MultiGzDecoder<Output>),
+    Zlib(ZlibDecoder<Output>),
+    RawDeflate(DeflateDecoder<Output>),
+    Brotli(Box<DecompressorWriter<Output>>),
+}
+
+impl fmt::Debug for Decompressor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Decompressor").finish_non_exhaustive()
+    }
+}
+
+impl Decompressor {
+    /// For a body that begins with `first_byte`; none if there is nothing that it could decompress.
+    pub(super) fn new(coding: Coding, first_byte: u8) -> Option<Self> {
+        let output = Output::default();
+        Some(match coding {
+            Coding::Identity | Coding::Other => return None,
+            Coding::Gzip => Self::Gzip(MultiGzDecoder::new(output)),
+            // `deflate` means the zlib format, but some servers leave out its header (RFC 9110, section 8.4.1.2).
+            Coding::Deflate if first_byte & 0x0f == 8 => Self::Zlib(ZlibDecoder::new(output)),
+            Coding::Deflate => Self::RawDeflate(DeflateDecoder::new(output)),
+            Coding::Brotli => Self::Brotli(Box::new(DecompressorWriter::new(output, 4_096))),
+        })
+    }
+
+    /// All that can be decompressed now that `input` has arrived.
+    pub(super) fn push(&mut self, input: &[u8]) -> Result<Vec<u8>, DecodeError> {
+        let feed = |decoder: &mut dyn Write| decoder.write_all(input).and_then(|()| decoder.flush());
+        let (fed, output) = match self {
+            Self::Gzip(decoder) => (feed(decoder), decoder.get_mut()),
+            Self::Zlib(decoder) => (feed(decoder), decoder.get_mut()),
+            Self::RawDeflate(decoder) => (feed(decoder), decoder.get_mut()),
+            Self::Brotli(decoder) => (feed(&mut **decoder), decoder.get_mut()),
+        };
+
+        match fed {
+            Ok(()) => Ok(std::mem::take(&mut output.0)),
+            Err(error) if error.kind() == io::ErrorKind::FileTooLarge => Err(DecodeError::TooLarge),
+            Err(_) => Err("the stream is not compressed as its header says".into()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flate2::Compression;
+    use flate2::write::{DeflateEncoder, GzEncoder, ZlibEncoder};
+
+    use super::*;
+
+    const EVENT: &[u8] = b"data: 1\n\n";
+
+    #[test]
+    fn what_the_server_has_flushed_comes_out_at_once() {
+        let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
+        let mut zlib = ZlibEncoder::new(Vec::new(), Compression::fast());
+        let mut raw = DeflateEncoder::new(Vec::new(), Compression::fast());
+        for encoder in [&mut gzip as &mut dyn Write, &mut zlib, &mut raw] {
+            encoder.write_all(EVENT).unwrap();
+            encoder.flush().unwrap();
+        }
+        // One uncompressed meta-block that is not the last (RFC 7932, section 9.2).
+        let brotli = [&[0x80, 0, 0x10], EVENT].concat();
+
+        for (coding, bytes) in [
+            (Coding::Gzip, gzip.get_ref()),
+            (Coding::Deflate, zlib.get_ref()),
+            (Coding::Deflate, raw.get_ref()),
+            (Coding::Brotli, &brotli),
+        ] {
+            for size in 1..=bytes.len() {
+                let mut decompressor = Decompressor::new(coding, bytes[0]).unwrap();
+                let output = bytes
+                    .chunks(size)
+                    .flat_map(|piece| decompressor.push(piece).unwrap());
+                assert_eq!(output.collect::<Vec<u8>>(), EVENT, "{coding:?} {size}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_output_of_one_piece_is_limited() {
+        let mut member = GzEncoder::new(Vec::new(), Compression::fast());
+        member.write_all(&vec![0; 1 << 20]).unwrap();
+        let members = member.finish().unwrap().repeat((MAX_OUTPUT >> 20) + 1);
+
+        let pushed = Decompressor::new(Coding::Gzip, members[0])
+            .unwrap()
+            .push(&members);
+        assert_eq!(pushed.err(), Some(DecodeError::TooLarge));
+    }
+}
