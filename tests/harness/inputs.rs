@@ -188,3 +188,103 @@ fn no_row_of_a_queue_is_used_twice() {
         assert_eq!(targets, expected.concat(), "{flags:?}");
     }
 }
+
+/// Runs `keys` once for each of two rows, and returns the requests that arrived after the probe.
+fn sent_twice(sandbox: &Sandbox, keys: &str) -> Vec<String> {
+    let server = MockServer::on("127.0.0.1:0", |_| response("200 OK", "", b""));
+    let keys = format!("users = 1\niterations = 2\n{keys}");
+    super::scenarios::run(sandbox, &server, &keys, super::flow::UNHURRIED).expect_of_run(0);
+
+    let mut requests = server.requests();
+    requests.retain(|request| request.starts_with("POST"));
+    requests
+}
+
+#[test]
+fn a_row_chooses_the_path_and_the_file_also_when_the_run_is_repeated() {
+    let sandbox = Sandbox::new();
+    sandbox.write("rows.csv", "path,file\n/a/1?q=x,one.json\n/b,two.txt\n");
+    sandbox.write("one.json", "[1]");
+    sandbox.write("two.txt", "{{ two }}");
+    let keys = "data = 'rows.csv'\nrequest = 'POST {{ row.path }}'\n";
+
+    let sent = sent_twice(&sandbox, &format!("{keys}body_file = '{{{{ row.file }}}}'"));
+    let sent: Vec<_> = sent
+        .iter()
+        .map(|request| super::scenarios::parts(request))
+        .collect();
+    assert_eq!(sent, [("POST", "/a/1?q=x", "[1]"), ("POST", "/b", "{{ two }}")]);
+
+    let sent = sent_twice(
+        &sandbox,
+        &format!("{keys}multipart = [{{ name = 'f', file = '{{{{ row.file }}}}' }}]"),
+    );
+    assert!(sent[0].contains("filename=\"one.json\"\r\nContent-Type: application/json\r\n\r\n[1]\r\n"));
+    assert!(sent[1].contains("filename=\"two.txt\"\r\nContent-Type: text/plain\r\n\r\n{{ two }}\r\n"));
+    let stored = sandbox.path("runs/latest/experiment.toml").display().to_string();
+    sandbox.tally(&["validate", &stored]).expect(0);
+}
+
+#[test]
+fn a_column_with_unquoted_commas_is_read_if_the_load_names_it() {
+    let sandbox = Sandbox::new();
+    sandbox.write("names.csv", "name\nSmith, John\nDoe, Jane\n");
+    let sent = sent_twice(
+        &sandbox,
+        "data = 'names.csv'\nrequest = 'POST /'\nbody = '{{ row.name }}'",
+    );
+    assert!(
+        sent[0].ends_with("\nSmith, John") && sent[1].ends_with("\nDoe, Jane"),
+        "{sent:?}"
+    );
+}
+
+#[test]
+fn what_cannot_be_sent_is_refused_with_its_remedy() {
+    let sandbox = Sandbox::new();
+    sandbox.write("names.csv", "name\nSmith, John\nDoe, Jane\n");
+    sandbox.write("paths.csv", "path\n/a\nb\n");
+    let local = "http://127.0.0.1:1";
+    for (url, keys, expected) in [
+        (
+            local,
+            "data = 'names.csv'\nrequest = 'GET /{{ row }}'",
+            "{{ row.name }}",
+        ),
+        (
+            local,
+            "data = 'paths.csv'\nrequest = 'GET {{ row.path }}'",
+            "with row 2",
+        ),
+        (
+            local,
+            "data = 'paths.csv'\nsteps = [{ request = 'GET {{ row.path }}' }]",
+            "with row 2",
+        ),
+        (
+            local,
+            "request = 'POST /'\nbody_file = '{{ n }}.json'",
+            "{{ row.file }}",
+        ),
+        ("http://127.0.0.1:{{ port.app }}", "request = 'GET /'", "`program"),
+    ] {
+        let file = sandbox.write("case.toml", &experiment(url, keys));
+        super::flow::says(&sandbox.tally(&["validate", &file]).expect(2), expected);
+    }
+}
+
+#[test]
+fn the_probe_finds_a_health_check_on_either_side_of_the_base_path() {
+    for (health, code) in [("/health", 0), ("/v2/health", 0), ("/other", 6)] {
+        let server = MockServer::on("127.0.0.1:0", move |request| {
+            let is_known = [health, "/v2/items"].contains(&super::scenarios::parts(request).1);
+            response(if is_known { "200 OK" } else { "404 Not Found" }, "", b"")
+        });
+        let sandbox = Sandbox::new();
+        let text = experiment(&format!("http://{}/v2", server.address), "request = 'GET /items'");
+        let file = sandbox.write("case.toml", &text);
+        sandbox
+            .tally(&["run", &file, "--once", "--set", "target.ready=GET /health"])
+            .expect(code);
+    }
+}

@@ -69,6 +69,7 @@ mod service;
 #[path = "../support/shop.rs"]
 mod shop;
 mod signals;
+mod signed_requests;
 mod soak;
 mod streams;
 mod supervisor;

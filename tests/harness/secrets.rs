@@ -50,7 +50,7 @@ pub(crate) fn text_of(file: &Path) -> String {
 }
 
 /// Fails if one of `secrets` is in a run or in the output of any command so far.
-fn assert_hidden(sandbox: &Sandbox, secrets: &[&str]) {
+pub(super) fn assert_hidden(sandbox: &Sandbox, secrets: &[&str]) {
     let files = ["runs", "jobs"].map(|folder| sandbox.files(folder)).concat();
     assert!(files.iter().any(|file| file.ends_with("history.jsonl.zst")));
     for file in files.iter().filter(|file| file.is_file()) {

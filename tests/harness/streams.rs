@@ -1,7 +1,7 @@
 //! Server-sent events. `tests/zoo/streams.py` has real servers, HTTP/2 and faults.
 
 use super::flow::{UNHURRIED, says};
-use super::mock_server::MockServer;
+use super::mock_server::{MockServer, response};
 use super::program::{Done, Sandbox};
 use super::scenarios::{parts, reply, run};
 
@@ -83,4 +83,47 @@ fn a_stream_without_events_has_waited_for_one() {
         &load(keys, &[]).expect(3),
         "2 streams with 0 events; first event p95",
     );
+}
+
+#[test]
+fn json_lines_are_a_stream_of_their_documents_also_if_compressed() {
+    let server = MockServer::on("127.0.0.1:0", |request| {
+        let kind = "Content-Type: application/x-ndjson\r\n";
+        let (first, last) = ("{\"done\":false}\n", "{\"done\":true}");
+        match parts(request).1 {
+            "/one" => response("200 OK", kind, last.as_bytes()),
+            "/cut" => response("200 OK", kind, first.as_bytes()),
+            "/gzip" => {
+                let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+                std::io::Write::write_all(&mut encoder, [first, last].concat().as_bytes()).unwrap();
+                response(
+                    "200 OK",
+                    &format!("{kind}Content-Encoding: gzip\r\n"),
+                    &encoder.finish().unwrap(),
+                )
+            }
+            _ => response("200 OK", kind, [first, last].concat().as_bytes()),
+        }
+    });
+    let end = "stream.last = '\"done\":true'";
+    for (path, end, code, expected) in [
+        ("/two", end, 0, "2 streams with 4 events"),
+        ("/gzip", end, 0, "2 streams with 4 events"),
+        ("/one", end, 0, "2 streams with 2 events"),
+        ("/cut", end, 1, "ended after 1 event(s)"),
+        ("/two", "", 3, "only with `stream`"),
+    ] {
+        let keys =
+            format!("iterations = 2\nrequest = '{path}'\n{end}\ncheck = \"json('$[-1].done') == true\"");
+        let flags: &[&str] = if code == 0 { UNHURRIED } else { &["--once"] };
+        let done = run(&Sandbox::new(), &server, &keys, flags);
+        says(
+            &if code == 0 {
+                done.expect_of_run(0)
+            } else {
+                done.expect(code)
+            },
+            expected,
+        );
+    }
 }

@@ -36,6 +36,18 @@ impl Fingerprint {
         }
     }
 
+    /// The same for a value that is too large to hold. `write` is called twice, and must write the same both times.
+    pub fn add_written_fact(&mut self, name: &str, write: impl Fn(&mut dyn std::io::Write)) {
+        let mut counted = blake3::Hasher::new();
+        write(&mut counted);
+
+        self.0.update(&[0xff]);
+        self.0.update(&(name.len() as u64).to_le_bytes());
+        self.0.update(name.as_bytes());
+        self.0.update(&counted.count().to_le_bytes());
+        write(&mut self.0);
+    }
+
     /// 32 lower-case hexadecimal digits.
     pub fn finish(&self) -> String {
         self.0.finalize().to_hex().chars().take(32).collect()
@@ -54,6 +66,14 @@ pub fn fingerprint<'a>(requests: impl IntoIterator<Item = (u64, u64, &'a str)>, 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_fact_may_be_written_in_pieces() {
+        let (mut whole, mut pieces) = (Fingerprint::default(), Fingerprint::default());
+        whole.add_fact("name", "abcabc");
+        pieces.add_written_fact("name", |out| (0..2).for_each(|_| out.write_all(b"abc").unwrap()));
+        assert_eq!(whole.finish(), pieces.finish());
+    }
 
     /// Any change of a number, a time, a text or a border between texts shows; what lies beyond `first` does not.
     #[test]

@@ -96,7 +96,7 @@ fn note_headers(service: &Service, output: &Output) {
         let is_json = data
             .file
             .extension()
-            .is_some_and(|end| end.to_string_lossy().contains("json"));
+            .is_some_and(|end| end.to_string_lossy().to_lowercase().contains("json"));
         if data.columns.is_empty() && !is_json {
             output.note_once(&format!(
                 "{} is read with a header; if it has none, name its `columns` in the load",

@@ -145,13 +145,19 @@ fn catalog() -> Vec<Named> {
 fn list(output: &Output) -> Exit {
     let templates = templates();
     let catalog = catalog();
+    let widest = templates
+        .iter()
+        .chain(&catalog)
+        .map(|(name, _)| name.len())
+        .max()
+        .unwrap_or(0);
     for (head, texts) in [
         ("Templates: --template NAME", &templates),
         ("Experiments of the catalog: --from NAME", &catalog),
     ] {
         output.line(head);
         for (name, text) in texts {
-            output.line(&format!("  {name:<22}{}", source::title(text)));
+            output.line(&format!("  {name:<widest$}  {}", source::title(text)));
         }
     }
     let names = |texts: &[Named]| -> Vec<&str> { texts.iter().map(|(name, _)| *name).collect() };

@@ -227,7 +227,7 @@ impl Service {
         self.workload.as_ref()?.manifest.as_deref()
     }
 
-    /// Every file that the loads and the workload name.
+    /// Every file that the loads and the workload name, except those that a row chooses.
     pub fn files(&self) -> impl Iterator<Item = &Path> {
         let data = self
             .loads
@@ -238,7 +238,7 @@ impl Service {
         let proto = self.proto.as_ref().map(|proto| proto.file.as_path());
         let bodies = self.loads.iter().flat_map(RequestSpec::body_files);
         data.chain(targets)
-            .chain(bodies)
+            .chain(bodies.filter(|file| !tally_request::has_placeholder(file)))
             .chain(self.manifest())
             .chain(proto)
     }

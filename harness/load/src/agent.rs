@@ -79,7 +79,7 @@ pub(crate) fn details(client: &ServiceClient<'_>, key: SealingKey) -> Result<ser
         TrialError::Setup(format!("the assignment of the agents cannot be encoded: {error}"))
     };
     let inputs = inputs::read(service, plan, &client.url.authority())?;
-    let requests: Vec<_> = inputs.iter().map(|input| &input.requests).collect();
+    let requests = crate::body_files::searchable(inputs.iter().flat_map(|input| &input.requests));
     let text = serde_json::to_string(&(service, requests)).map_err(encoding_error)?;
     let mut environment = client.scope.environment.clone();
     environment.retain(|name, _| mentions(&text, name));

@@ -136,7 +136,7 @@ impl<'a> ServiceClient<'a> {
         let authority = self.url.authority();
         let inputs = inputs::read(&self.service, trial.plan, &authority)?;
         // Files of requests may name variables and hold credentials too.
-        let requests: Vec<_> = inputs.iter().map(|input| &input.requests).collect();
+        let requests = crate::body_files::searchable(inputs.iter().flat_map(|input| &input.requests));
         secrets::register(&(trial.experiment, requests), trial.experiment, &self.logs);
         let service = &self.service;
         let tag = id_prefix(&trial.tag(), trial.number);

@@ -2,13 +2,14 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 use tally_config::{Plan, Program, RequestSpec, Service, Url};
-use tally_request::{MAX_BODY, Name, Request, Target, Template, body_text};
+use tally_request::{MAX_BODY, Name, Request, Target, Template, has_placeholder};
 use tally_trial::TrialError;
 
+use crate::body_files::{BodyFiles, check_size};
 use crate::rows::{MAX_TABLE_BYTES, Rows};
 
 /// The most bytes of a targets file, and of all the bodies that it names together.
@@ -32,6 +33,7 @@ pub(crate) fn read_for(
     plan: &Plan,
     authority: Option<&str>,
 ) -> Result<Vec<Input>, TrialError> {
+    let mut files = BodyFiles::new(service);
     let loads = service.loads.iter().zip(&plan.loads);
     let inputs = loads.map(|(spec, planned)| {
         let has_login = spec
@@ -44,36 +46,94 @@ pub(crate) fn read_for(
                 .unwrap_or(planned.requests),
             u64::from,
         );
-        input(service, spec, rows, plan.seed, authority)
+        input(service, spec, &mut files, rows, plan.seed, authority)
     });
     inputs.collect()
 }
 
-/// Reads the files of a load of `requests` requests. With `authority`, all targets must be for that server.
+/// Reads the files of a load of `count` requests. With `authority`, all targets must be for that server.
 fn input(
     service: &Service,
     spec: &RequestSpec,
-    requests: u64,
+    files: &mut BodyFiles<'_>,
+    count: u64,
     seed: u64,
     authority: Option<&str>,
 ) -> Result<Input, TrialError> {
-    Ok(Input {
-        rows: match &spec.data {
-            Some(data) => Rows::read(data, &service.file(&data.file), requests, seed)?,
-            None => Rows::default(),
-        },
-        requests: match &spec.targets {
-            Some(file) => targets(service, file, authority)?,
-            None => {
-                let all = spec
-                    .requests
-                    .iter()
-                    .enumerate()
-                    .map(|(index, request)| with_body(service, request, &spec.file_variables(index)));
-                all.collect::<Result<_, _>>()?
+    let mut requests = match &spec.targets {
+        Some(file) => targets(service, file, authority)?,
+        None => {
+            let all = spec.requests.iter().enumerate();
+            let all = all.map(|(index, request)| files.read_fixed(request, &spec.file_variables(index)));
+            all.collect::<Result<_, _>>()?
+        }
+    };
+
+    let rows = match &spec.data {
+        Some(data) => Rows::read(
+            data,
+            &service.file(&data.file),
+            &columns_used(spec, &requests),
+            count,
+            seed,
+        )?,
+        None => Rows::default(),
+    };
+    for request in &mut requests {
+        files.read_for_rows(request, &rows)?;
+    }
+    Ok(Input { requests, rows })
+}
+
+/// The columns that the requests and the variables of a load name; an empty name for `{{ row }}`.
+fn columns_used<'a>(spec: &'a RequestSpec, requests: &'a [Request]) -> Vec<&'a str> {
+    let assignments = spec.scenario.iter().flat_map(|scenario| {
+        let of_steps = scenario.steps.iter().flat_map(|step| &step.set);
+        scenario.set.iter().chain(of_steps)
+    });
+    let templates = requests.iter().flat_map(Request::templates);
+    let names = templates
+        .chain(assignments.map(|(_, value)| value))
+        .flat_map(Template::names);
+
+    let columns = names.filter_map(|name| match name {
+        Name::Row(column) => Some(column.as_str()),
+        _ => None,
+    });
+    Vec::from_iter(columns.collect::<BTreeSet<_>>())
+}
+
+/// The files that rows choose, for a run to copy. A copy is found by its last name alone, so files that share theirs are left out.
+pub fn files_of_rows(service: &Service) -> Vec<PathBuf> {
+    let mut by_last_name = BTreeMap::<_, BTreeSet<PathBuf>>::new();
+    for spec in &service.loads {
+        if !spec.body_files().any(has_placeholder) {
+            continue;
+        }
+        // The trial reports what cannot be read.
+        let Ok(input) = input(service, spec, &mut BodyFiles::new(service), 0, 0, None) else {
+            continue;
+        };
+
+        for request in &input.requests {
+            let uploads = request.parts.iter().flat_map(|part| &part.row_files);
+            for name in uploads
+                .chain(&request.row_files)
+                .flat_map(|files| files.contents.keys())
+            {
+                let file = service.file(Path::new(name));
+                by_last_name
+                    .entry(file.file_name().map(ToOwned::to_owned))
+                    .or_default()
+                    .insert(file);
             }
-        },
-    })
+        }
+    }
+    by_last_name
+        .into_values()
+        .filter(|files| files.len() == 1)
+        .flatten()
+        .collect()
 }
 
 /// Makes the fingerprint of a service's plan cover what the files of its loads contain. A file that is missing or malformed is left
@@ -99,7 +159,12 @@ pub fn fingerprint_files(service: &mut Service) -> Result<(), TrialError> {
         for (file, limit) in &files {
             check_size(&service.file(file), *limit)?;
         }
-        if let (false, Ok(Input { requests, rows })) = (files.is_empty(), input(service, spec, 0, 0, None)) {
+        if files.is_empty() {
+            continue;
+        }
+
+        let read = input(service, spec, &mut BodyFiles::new(service), 0, 0, None);
+        if let Ok(Input { requests, rows }) = read {
             // Templates find a column by its name in any case, so neither case nor order matters.
             let names = rows.columns.iter().map(|name| name.to_lowercase());
             let mut columns: Vec<_> = names
@@ -108,75 +173,13 @@ pub fn fingerprint_files(service: &mut Service) -> Result<(), TrialError> {
                 .collect();
             columns.sort();
             let (names, order): (Vec<_>, Vec<_>) = columns.into_iter().unzip();
-            let head = serde_json::to_string(&(requests, names));
             let rows = rows.used(u64::MAX).map(|(_, row)| {
                 serde_json::to_string(&order.iter().map(|column| &row[*column]).collect::<Vec<_>>())
             });
-            service.loads[index].set_contents([head].into_iter().chain(rows).flatten());
+            service.loads[index].set_contents(&requests, &names, rows.flatten());
         }
     }
     Ok(())
-}
-
-fn check_size(file: &Path, limit: u64) -> Result<(), TrialError> {
-    match std::fs::metadata(file) {
-        Ok(found) if !found.is_file() => Err(TrialError::input(
-            format!("{} is not a regular file", file.display()),
-            "save the content to a file: it is read for every trial, and copied to the run folder",
-        )),
-        Ok(found) if found.len() > limit => Err(TrialError::input(
-            format!("{} {}", file.display(), tally_tables::too_large(limit)),
-            "use a part of it",
-        )),
-        _ => Ok(()),
-    }
-}
-
-/// The request, with the content of its `body_file` as its body, and with that of its uploads.
-fn with_body(service: &Service, request: &Request, variables: &[String]) -> Result<Request, TrialError> {
-    let mut request = request.clone();
-    for part in &mut request.parts {
-        if let Some(named) = part.file.take() {
-            let bytes = tally_tables::read_bytes(&service.file(&named), MAX_BODY);
-            let help = "`file` is relative to the experiment file";
-            part.content = Some(
-                bytes
-                    .map_err(|problem| TrialError::input(problem.to_string(), help))?
-                    .into(),
-            );
-        }
-    }
-
-    let Some(named) = request.body_file.take() else {
-        return Ok(request);
-    };
-    let bytes = tally_tables::read_bytes(&service.file(&named), MAX_BODY).map_err(|problem| {
-        TrialError::input(
-            problem.to_string(),
-            "`body_file` is relative to the experiment file",
-        )
-    })?;
-    match body_text(&bytes) {
-        None => request.binary = Some(bytes.into()),
-        Some(text) => {
-            let body = Template::parse(text).and_then(|body| {
-                body.unknown_variables(variables)
-                    .into_iter()
-                    .next()
-                    .map_or(Ok(body), Err)
-            });
-            let body = body.map_err(|error| {
-                let line = text[..error.start].matches('\n').count() + 1;
-                let help = format!("{}; literal braces are written `{{{{ \"{{{{\" }}}}`", error.help);
-                TrialError::input(
-                    format!("{}: line {line}: {}", named.display(), error.message),
-                    help,
-                )
-            });
-            request.body = Some(body?);
-        }
-    }
-    Ok(request)
 }
 
 /// The environment of this process.

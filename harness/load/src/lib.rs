@@ -4,6 +4,7 @@
 
 pub mod address;
 mod agent;
+mod body_files;
 mod client;
 mod contract;
 pub mod driver;
@@ -42,7 +43,7 @@ pub use agent::{refuse_agents, work};
 pub use client::ServiceClient;
 pub use contract::{contract, startup_fault};
 pub use driver::serve_driver;
-pub use inputs::fingerprint_files;
+pub use inputs::{files_of_rows, fingerprint_files};
 pub use model::{Engine, run_models};
 pub use outcome::complete;
 pub use probe::Probe;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use tally_clients::{Endpoint, Options, Response};
 use tally_config::{Experiment, Service, Url};
-use tally_request::Scope;
+use tally_request::{Request, Scope};
 
 use crate::protocol::{self, PreparedRequest, grpc};
 use crate::requests::flawed;
@@ -26,6 +26,8 @@ pub struct Probe {
     /// The first that responded, with the others that get load.
     chosen: OnceLock<Endpoint>,
     request: PreparedRequest,
+    /// Sent if the service does not know the path of `request`.
+    below_base_path: Option<PreparedRequest>,
     /// At least the timeout of other requests, or a slow service would never be ready.
     timeout: Duration,
     /// The generator options for the first address.
@@ -64,13 +66,16 @@ impl Probe {
         if request.line() == grpc::HEALTH {
             scope.schema = Some(schema::health()?);
         }
-        let request = PreparedRequest::new(&request, service, &scope, &url.authority());
-        let request = request.map_err(|invalid| flawed("`ready` of [target]", invalid))?;
+        let prepare = |request: Request| {
+            let prepared = PreparedRequest::new(&request, service, &scope, &url.authority());
+            prepared.map_err(|invalid| flawed("`ready` of [target]", invalid))
+        };
 
         Ok(Self {
             endpoints,
             chosen: OnceLock::new(),
-            request,
+            request: prepare(request)?,
+            below_base_path: service.ready_below_base_path().map(prepare).transpose()?,
             timeout,
             options: sender::options(experiment, service, first, None),
             rejected_since: Mutex::default(),
@@ -171,9 +176,16 @@ impl Probe {
     }
 
     fn fetch(&self, endpoint: &Endpoint) -> Result<Response, String> {
-        self.request
-            .fetch(endpoint, "ready", self.timeout)
-            .map_err(|error| error.to_string())
+        let send = |request: &PreparedRequest| {
+            let response = request.fetch(endpoint, "ready", self.timeout);
+            response.map_err(|error| error.to_string())
+        };
+
+        let response = send(&self.request)?;
+        match &self.below_base_path {
+            Some(request) if (400..500).contains(&response.status()) => send(request),
+            _ => Ok(response),
+        }
     }
 
     /// Whether a response shows that the service is ready; if not, why.

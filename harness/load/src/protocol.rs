@@ -92,6 +92,8 @@ pub(crate) trait Protocol: Debug + Sync {
         {
             view.discarded = Some(size);
         }
+        view.is_stream = request.is_stream;
+        view.is_json_lines = response.is_json_lines();
         view.set_source(request, response.redirect_target());
         with(&view);
         Ok(())

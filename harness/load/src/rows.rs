@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use tally_config::{Data, RowOrder};
-use tally_request::{Cell, CellType, Random};
+use tally_request::{BoundRequest, Cell, CellType, ParseError, Random, Values};
 use tally_tables::{JsonType, Row, Table};
 
 use tally_trial::TrialError;
@@ -26,8 +26,15 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
-    /// Reads the table that `data` names, which lies at `file`, for `requests` requests.
-    pub(crate) fn read(data: &Data, file: &Path, requests: u64, seed: u64) -> Result<Self, TrialError> {
+    /// Reads the table that `data` names, which lies at `file`, for `requests` requests. `used` are the columns that they name;
+    /// an empty name stands for the whole row.
+    pub(crate) fn read(
+        data: &Data,
+        file: &Path,
+        used: &[&str],
+        requests: u64,
+        seed: u64,
+    ) -> Result<Self, TrialError> {
         let input_error = |mut problem: tally_tables::TableError| {
             let help = match std::mem::take(&mut problem.help) {
                 help if !help.is_empty() => help,
@@ -41,6 +48,27 @@ impl Rows {
         };
 
         let mut table = Table::open_with(file, &data.columns).map_err(input_error)?;
+        let mut given_columns = data.columns.clone();
+        if let Some(title) = table.doubtful_title().map(str::to_owned) {
+            let is_title = |name: &str| name.eq_ignore_ascii_case(&title);
+            let is_like_a_name = title.split_whitespace().count() <= 2 && !title.contains(char::is_numeric);
+            if used.iter().any(|name| is_title(name)) && !table.headers().iter().any(|name| is_title(name)) {
+                given_columns = vec![title];
+                table = Table::open_with(file, &given_columns).map_err(input_error)?;
+            } else if is_like_a_name && !used.is_empty() && used.iter().all(|name| name.is_empty()) {
+                let title = title.escape_debug();
+                return Err(TrialError::input(
+                    format!(
+                        "{}: line 1: `{title}` may be a title or the name of the only column",
+                        data.file.display()
+                    ),
+                    format!(
+                        "for a column, write `{{{{ row.{title} }}}}`; below a title, leave an empty line"
+                    ),
+                ));
+            }
+        }
+
         let columns = table.headers().to_vec();
         let mut rows = Vec::new();
         let mut bytes = 0;
@@ -61,7 +89,7 @@ impl Rows {
         }
 
         // A header that only repeats `columns` is not a row.
-        if !data.columns.is_empty()
+        if !given_columns.is_empty()
             && rows.first().is_some_and(|row| {
                 row.iter()
                     .zip(&columns)
@@ -143,6 +171,37 @@ impl Rows {
             RowOrder::Random => Random::new(self.seed, ordinal).word(),
         };
         &self.rows[(place % self.rows.len() as u64) as usize]
+    }
+}
+
+/// Checks that a request has a path, and a gRPC call a message, for every row that it may get.
+pub(crate) fn check_rows(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), ParseError> {
+    if !request.is_made() && !request.has_given_path() {
+        return Ok(());
+    }
+    // A model's key, value and expected value.
+    let variables = &["k-0", "1", "1"].map(Cell::from);
+    let check = |row| {
+        request.check(&Values {
+            id: "0-0",
+            row,
+            captured: "0",
+            variables,
+            ..Values::NONE
+        })
+    };
+    // The number of requests of a closed load is not known in advance.
+    let requests = if requests == 0 { u64::MAX } else { requests };
+    for (place, row) in rows.used(requests) {
+        check(row).map_err(|error| ParseError {
+            message: format!("{}, with row {} of its table", error.message, place + 1),
+            ..error
+        })?;
+    }
+    if rows.columns.is_empty() {
+        check(&[])
+    } else {
+        Ok(())
     }
 }
 

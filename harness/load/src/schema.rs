@@ -23,7 +23,8 @@ const IMPORTS: &str = "name the folder that it begins in with `import_paths` (--
                        `buf build -o orders.binpb`";
 
 fn is_source(file: &Path) -> bool {
-    file.extension().is_some_and(|ending| ending == "proto")
+    file.extension()
+        .is_some_and(|ending| ending.eq_ignore_ascii_case("proto"))
 }
 
 /// The path of the compiled descriptors, imports included, beside a source file's copy in a stored run.

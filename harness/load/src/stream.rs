@@ -1,4 +1,4 @@
-//! What a response of server-sent events adds to the outcome of its request.
+//! What a streamed response adds to the outcome of its request.
 //!
 //! A server that shuts down, or a proxy whose upstream died, may end a stream as if it were complete. Only the file can say where
 //! it should have ended.
@@ -35,12 +35,17 @@ pub(crate) fn doubt(
 ) -> Option<String> {
     match (&load.stream, sent.events) {
         (Some(_), None) if (200..300).contains(&response.status()) => {
+            let is_stream = response.is_json_lines()
+                || response
+                    .header("content-type")
+                    .is_some_and(|kind| kind.to_ascii_lowercase().starts_with("text/event-stream"));
             Some(match response.header("content-encoding") {
-                Some(_) => {
-                    "the events of a compressed response cannot be timed; do not send `accept-encoding`"
-                        .to_owned()
-                }
-                None => "`stream` needs a response of the type `text/event-stream`".to_owned(),
+                Some(coding) if is_stream => format!(
+                    "events that are encoded as `{}` cannot be timed; name only gzip, deflate or br in `accept-encoding`",
+                    crate::transcript::excerpt(coding)
+                ),
+                _ => "`stream` needs a response of the type `text/event-stream` or `application/x-ndjson`"
+                    .to_owned(),
             })
         }
         (None, Some(_))

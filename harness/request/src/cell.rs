@@ -1,5 +1,7 @@
 //! A value from a data table.
 
+use std::borrow::Cow;
+
 use serde::{Deserialize, Serialize};
 
 use crate::json::{Json, Kind};
@@ -21,6 +23,8 @@ pub enum CellType {
     Null,
     /// A variable that has no value, because its step was skipped or failed.
     Unset,
+    /// A digest, or decoded bytes that are not UTF-8. Its text is hexadecimal, and filters take the bytes.
+    Bytes,
 }
 
 impl Cell {
@@ -43,6 +47,19 @@ impl Cell {
         }
     }
 
+    /// A cell of the type [`CellType::Bytes`].
+    pub(crate) fn of_bytes(bytes: &[u8]) -> Self {
+        Self::new(hex::encode(bytes), CellType::Bytes)
+    }
+
+    /// The bytes that it stands for; those of its text, unless it has the type [`CellType::Bytes`].
+    pub(crate) fn bytes(&self) -> Cow<'_, [u8]> {
+        match self.1 {
+            CellType::Bytes => hex::decode(self.text()).unwrap_or_default().into(),
+            _ => self.text().as_bytes().into(),
+        }
+    }
+
     /// Its value as JSON.
     pub(crate) fn to_json(&self) -> String {
         let is_word = |text| matches!(text, "true" | "false" | "null") || crate::number::is_number(text);
@@ -50,7 +67,9 @@ impl Cell {
             CellType::Null | CellType::Unset => "null".to_owned(),
             CellType::Json => self.text().to_owned(),
             CellType::Untyped if is_word(self.text()) => self.text().to_owned(),
-            CellType::Untyped | CellType::String => serde_json::Value::from(self.text()).to_string(),
+            CellType::Untyped | CellType::String | CellType::Bytes => {
+                serde_json::Value::from(self.text()).to_string()
+            }
         }
     }
 

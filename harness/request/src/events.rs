@@ -1,4 +1,4 @@
-//! A stream of server-sent events as JSON, so that checks and captures can read it (HTML Standard, section 9.2.6).
+//! A stream as a JSON list, so that checks and captures can read it: server-sent events (HTML Standard, section 9.2.6) or JSON Lines.
 
 use serde_json::Value;
 
@@ -24,12 +24,28 @@ pub(crate) fn to_json(stream: &str) -> String {
                 data.clear();
             }
             "event" => name = value,
-            "id" => id = Some(value),
+            "id" if !value.contains('\0') => id = Some(value),
             "data" => data.push(value),
             _ => {}
         }
     }
     format!("[{}]", events.join(","))
+}
+
+/// A list of the documents of JSON Lines; none if a line is not JSON. The client may have left in the middle of the last.
+pub(crate) fn lines_to_json(stream: &str) -> Option<String> {
+    let mut documents = Vec::new();
+    for line in stream
+        .split_inclusive('\n')
+        .filter(|line| !line.trim().is_empty())
+    {
+        match Json::parse(line) {
+            Some(document) => documents.push(document.text()),
+            None if line.ends_with('\n') => return None,
+            None => {}
+        }
+    }
+    Some(format!("[{}]", documents.join(",")))
 }
 
 fn event(name: &str, id: Option<&str>, data: String) -> String {
@@ -45,6 +61,21 @@ fn event(name: &str, id: Option<&str>, data: String) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_id_with_a_nul_is_ignored() {
+        assert_eq!(
+            to_json("id: 1\n\nid: 2\0\ndata: 3\n\n"),
+            r#"[{"event":"message","id":"1","data":3}]"#
+        );
+    }
+
+    #[test]
+    fn only_the_last_line_may_be_cut() {
+        assert_eq!(lines_to_json("{}\r\n\n[1]").as_deref(), Some("[{},[1]]"));
+        assert_eq!(lines_to_json("{}\n[1").as_deref(), Some("[{}]"));
+        assert_eq!(lines_to_json("[1\n{}\n"), None);
+    }
 
     #[test]
     fn only_complete_events_with_data_are_listed() {

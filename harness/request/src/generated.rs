@@ -1,13 +1,15 @@
-//! Generated values: `{{ uuid }}`, `{{ random(1, 6) }}`, `{{ choice('s', 'm') }}`, `{{ text(12) }}` and `{{ now }}`.
+//! Generated values: `{{ uuid }}`, `{{ random(1, 6) }}`, `{{ choice('s', 'm') }}`, `{{ text(12) }}` and `{{ now + 5m }}`.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Span, SpanRelativeTo, Timestamp};
 
 /// The most characters of `text(...)`.
 const MAX_TEXT: i64 = 16 << 20;
+/// How far a time may be from now: a hundred years.
+const MAX_TIME_OFFSET: SignedDuration = SignedDuration::from_hours(100 * 366 * 24);
 
 /// SplitMix64 (Steele, Lea, Flood, OOPSLA 2014). Its state is one word, so every request and every user can have a stream.
 #[derive(Clone, Debug)]
@@ -88,27 +90,29 @@ pub enum Generator {
     Characters(i64, Vec<char>),
     /// A number in this inclusive range, whose ends are in units of its last decimal, and its number of decimals.
     Decimal(i64, i64, usize),
+    /// The present time plus this offset.
+    Time(TimeFormat, SignedDuration),
+}
+
+/// How a time is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TimeFormat {
     /// The date in UTC.
     Date,
-    /// The time in RFC 3339 format.
-    Now,
+    /// RFC 3339.
+    Timestamp,
     /// Unix time, in units of this many milliseconds.
-    UnixTime(i64),
+    Unix(i64),
 }
 
 impl Generator {
     /// None if `word` names no generator. The error says how to write it.
     pub(crate) fn parse(word: &str) -> Option<Result<Self, &'static str>> {
         let Some((function, rest)) = word.split_once('(') else {
-            return match word {
-                "uuid" => Some(Ok(Self::Uuid)),
-                "now" => Some(Ok(Self::Now)),
-                "now.date" => Some(Ok(Self::Date)),
-                "now.s" => Some(Ok(Self::UnixTime(1_000))),
-                "now.ms" => Some(Ok(Self::UnixTime(1))),
-                _ => word
-                    .starts_with("now.")
-                    .then_some(Err("write `now`, `now.date`, `now.s` or `now.ms`")),
+            return if word == "uuid" {
+                Some(Ok(Self::Uuid))
+            } else {
+                parse_time(word)
             };
         };
         let arguments = rest.strip_suffix(')').and_then(arguments).unwrap_or_default();
@@ -135,7 +139,7 @@ impl Generator {
 
     /// Whether it reads the clock, so that a request with it cannot be prepared ahead.
     pub const fn is_time(&self) -> bool {
-        matches!(self, Self::Now | Self::Date | Self::UnixTime(_))
+        matches!(self, Self::Time(..))
     }
 
     pub(crate) fn write(&self, mut random: Random, out: &mut String) {
@@ -164,11 +168,44 @@ impl Generator {
                 let (whole, fraction) = digits.split_at(digits.len() - places);
                 write!(out, "{}{whole}.{fraction}", if number < 0 { "-" } else { "" })
             }
-            Self::Date => write!(out, "{}", Timestamp::now().strftime("%F")),
-            Self::Now => write!(out, "{:.3}", Timestamp::now()),
-            Self::UnixTime(unit) => write!(out, "{}", Timestamp::now().as_millisecond() / unit),
+            Self::Time(format, offset) => {
+                let time = Timestamp::now() + *offset;
+                match format {
+                    TimeFormat::Date => write!(out, "{}", time.strftime("%F")),
+                    TimeFormat::Timestamp => write!(out, "{time:.3}"),
+                    TimeFormat::Unix(unit) => write!(out, "{}", time.as_millisecond() / unit),
+                }
+            }
         };
     }
+}
+
+/// `now.s` or `now.s + 5m`; none if `word` is no time.
+fn parse_time(word: &str) -> Option<Result<Generator, &'static str>> {
+    let (name, offset) = word.split_at(word.find(['+', '-']).unwrap_or(word.len()));
+    let format = match name.trim_end() {
+        "now" => TimeFormat::Timestamp,
+        "now.date" => TimeFormat::Date,
+        "now.s" => TimeFormat::Unix(1_000),
+        "now.ms" => TimeFormat::Unix(1),
+        other if other.starts_with("now.") => {
+            return Some(Err("write `now`, `now.date`, `now.s` or `now.ms`"));
+        }
+        _ => return None,
+    };
+    if offset.is_empty() {
+        return Some(Ok(Generator::Time(format, SignedDuration::ZERO)));
+    }
+
+    let span = offset.replace(' ', "").parse::<Span>();
+    Some(
+        match span.and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours())) {
+            Ok(offset) if offset.abs() <= MAX_TIME_OFFSET => Ok(Generator::Time(format, offset)),
+            _ => Err(
+                "add or subtract a duration in ms, s, m, h or d, of at most 100 years: `now + 5m`, `now.date - 7d`",
+            ),
+        },
+    )
 }
 
 /// `random(0.5, 9.99)`, with as many decimals as the more precise end.
@@ -269,6 +306,26 @@ mod tests {
     }
 
     #[test]
+    fn a_time_may_be_relative_to_now() {
+        let seconds = |template| -> i64 {
+            let text = drawn(template, 1).pop_first().unwrap();
+            text.trim_matches('"').parse().unwrap()
+        };
+        for (template, offset) in [
+            ("{{ now.s + 5m }}", 300),
+            ("{{ now.ms-1h30m | div(1000) }}", -5_400),
+            ("{{ now + 7d | date('%s') }}", 7 * 86_400),
+        ] {
+            let before = Timestamp::now().as_second();
+            let time = seconds(template) - offset;
+            assert!(
+                (before..=Timestamp::now().as_second()).contains(&time),
+                "{template}"
+            );
+        }
+    }
+
+    #[test]
     fn the_seed_decides_the_values() {
         assert_eq!(drawn("{{ uuid }}", 1), drawn("{{ uuid }}", 1));
         assert!(drawn("{{ uuid }}", 1).is_disjoint(&drawn("{{ uuid }}", 2)));
@@ -285,6 +342,9 @@ mod tests {
             "choice()",
             "choice(a)",
             "now.h",
+            "now + 5",
+            "now - 1mo",
+            "now.s + 40000d",
             "uuid()",
         ] {
             assert!(Generator::parse(word).unwrap().is_err(), "{word}");

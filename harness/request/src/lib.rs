@@ -31,11 +31,13 @@ pub use command::{Syntax, separate_lines};
 pub use cookies::CookieJar;
 pub use decode::url_decode;
 pub use error::ParseError;
-pub use generated::{Draws, Generator, Random};
+pub use generated::{Draws, Generator, Random, TimeFormat};
 pub use location::split_url;
 pub use number::canonical;
 pub use path::Path;
-pub use request::{Binary, BoundRequest, MAX_BODY, Method, Part, Request, body_text};
+pub use request::{
+    Binary, BoundRequest, MAX_BODY, Method, Part, Request, RowFiles, body_text, has_placeholder, media_type,
+};
 pub use response::{HasUrl, Headers, ResponseView};
 pub use schema::{Call, Files, Schema, SchemaError};
 pub use scope::{Name, Scope, Values};

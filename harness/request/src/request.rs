@@ -3,6 +3,7 @@
 mod body;
 mod bound;
 mod multipart;
+mod row_files;
 
 use std::path::PathBuf;
 
@@ -19,6 +20,7 @@ pub use bound::BoundRequest;
 use bound::Message;
 use multipart::Multipart;
 pub use multipart::Part;
+pub use row_files::{RowFiles, has_placeholder, media_type};
 
 /// In place of a method: a call of a gRPC method, as in `GRPC shop.Orders/Create`.
 const GRPC: &str = "GRPC";
@@ -64,7 +66,7 @@ pub struct Request {
     /// Set if the request is not HTTP but commands, which are in `body`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub syntax: Option<Syntax>,
-    /// Path and query, starting with `/` or `{{ captured }}`; for a gRPC call, service and method.
+    /// Path and query, starting with `/` or with a value such as `{{ captured }}`; for a gRPC call, service and method.
     pub path: Template,
     /// Names and values, in their order.
     pub headers: Vec<(String, Template)>,
@@ -80,6 +82,9 @@ pub struct Request {
     /// A body that is not text, in place of `body`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub binary: Option<Binary>,
+    /// The bodies that `body_file` names with the values of a row, in place of `body`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub row_files: Option<RowFiles>,
     /// Whether it was written as a whole URL, so that its path is not relative to the target's. Set only while a file is read.
     #[serde(skip)]
     pub is_absolute: bool,
@@ -100,6 +105,7 @@ impl Request {
             parts: Vec::new(),
             body_file: None,
             binary: None,
+            row_files: None,
             is_absolute: false,
         }
     }
@@ -133,13 +139,13 @@ impl Request {
             return Self::parse_call(method, path, start);
         }
 
-        let is_captured = || Template::parse(path).is_ok_and(|path| path.starts_with_captured());
-        if !path.starts_with('/') && !is_captured() {
+        let is_value = || Template::parse(path).is_ok_and(|path| path.starts_with_url());
+        if !path.starts_with('/') && !is_value() {
             return Err(ParseError::new(
                 start.min(line.len()),
                 line.len(),
                 "a request has a path that begins with `/`",
-                "write `POST /orders`; the host stands in `[target]`",
+                "write `POST /orders`, or `GET {{ row.path }}` for the paths of a table; the host stands in `[target]`",
             ));
         }
 
@@ -227,6 +233,21 @@ impl Request {
         headers.chain(&self.body).chain([&self.path]).chain(parts)
     }
 
+    /// A copy without the files that are sent unchanged, which have neither placeholders nor credentials that Tally would find.
+    pub fn without_binary_files(&self) -> Self {
+        let parts = self.parts.iter().map(|part| Part {
+            content: None,
+            row_files: None,
+            ..part.clone()
+        });
+        Self {
+            parts: parts.collect(),
+            binary: None,
+            row_files: None,
+            ..self.clone()
+        }
+    }
+
     /// Whether it is a gRPC call.
     pub fn is_call(&self) -> bool {
         self.method.name() == GRPC
@@ -304,15 +325,13 @@ impl Request {
         let within = self.body_is(header("Content-Type").as_deref().filter(|kind| !kind.is_empty()));
         let authorities = [authority.to_owned()].into_iter().chain(header("Host")).collect();
         let has_length = has("Content-Length");
+        let starts_with_value = |body: &Template| body.text().trim_start().starts_with("{{");
         let may_be_json = !has("Content-Type")
-            && self
-                .body
-                .as_ref()
-                .is_some_and(|body| body.text().trim_start().starts_with("{{"));
+            && (self.row_files.is_some() || self.body.as_ref().is_some_and(starts_with_value));
 
         let call = self.call(scope)?;
         let is_call = call.is_some();
-        if is_call && (self.binary.is_some() || !self.parts.is_empty()) {
+        if is_call && (self.binary.is_some() || self.row_files.is_some() || !self.parts.is_empty()) {
             return Err(ParseError::new(
                 0,
                 0,
@@ -347,13 +366,12 @@ impl Request {
 
         let path = path.bind(scope, Within::Url)?;
         let reference = path.after_captured(false);
-        if reference.is_none() && self.path.starts_with_captured() {
-            let message = "a captured URL takes no filter that encodes it";
+        if reference.is_none() && self.path.starts_with_url() {
             return Err(ParseError::new(
                 0,
                 self.path.text().len(),
-                message,
-                "write `GET {{ captured }}`",
+                "a value that is the whole path or URL takes no filter that encodes it, and cannot be several columns",
+                "write `GET {{ captured }}` or `GET {{ row.path }}`",
             ));
         }
 
@@ -370,6 +388,11 @@ impl Request {
             bases: Vec::new(),
             captures_url: false,
             binary: self.binary.clone(),
+            row_files: self
+                .row_files
+                .as_ref()
+                .map(|files| files.bind(scope))
+                .transpose()?,
             multipart: Multipart::bind(&self.parts, scope)?,
             head,
             headers,
@@ -379,6 +402,7 @@ impl Request {
             has_length,
             may_be_json,
             is_secure: false,
+            is_stream: false,
         })
     }
 
@@ -616,6 +640,60 @@ mod tests {
                 request.check(&values).is_ok(),
                 expected.is_some(),
                 "{line} {captured}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_path_that_the_user_gives_is_sent_as_it_is() {
+        let scope = Scope {
+            columns: vec!["path".to_owned()],
+            environment: [("PREFIX".to_owned(), "/a/b".to_owned())].into(),
+            ..Scope::default()
+        };
+        for (line, cell, expected) in [
+            (
+                "GET {{ row.path }}",
+                "/search?q=a%20b&page=2",
+                Some("GET /search?q=a%20b&page=2"),
+            ),
+            ("{{ row }}", "//a/../b c#top", Some("GET //a/../b%20c")),
+            (
+                "GET {{ row.path }}/{{ n }}",
+                "http://shop:8080/a",
+                Some("GET /a/0"),
+            ),
+            (
+                "GET {{ env.PREFIX }}/{{ row.path }}",
+                "c/d",
+                Some("GET /a/b/c%2Fd"),
+            ),
+            ("GET {{ choice('/a/b') }}", "", Some("GET /a/b")),
+            ("GET {{ row.path }}", "http://other/a", None),
+            ("GET {{ row.path }}", "items/1", None),
+            ("GET {{ row.path }}", "", None),
+        ] {
+            let request = Request::parse(line)
+                .unwrap()
+                .bind(&scope, "shop:8080", &[])
+                .unwrap();
+            let values = Values {
+                row: &[cell.into()],
+                ..Values::NONE
+            };
+            let mut out = Vec::new();
+            request.write(&values, &mut out);
+
+            let sent = String::from_utf8(out).unwrap();
+            assert_eq!(
+                sent.split_once(" HTTP/").map(|(line, _)| line),
+                expected,
+                "{line} {cell}"
+            );
+            assert_eq!(
+                request.check(&values).is_ok(),
+                expected.is_some(),
+                "{line} {cell}"
             );
         }
     }

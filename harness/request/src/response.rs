@@ -33,6 +33,10 @@ pub struct ResponseView<'a> {
     json: OnceCell<Result<Cow<'a, str>, Unreadable>>,
     /// The size of a body that was counted but not kept.
     pub discarded: Option<usize>,
+    /// Whether the experiment says that it is a stream. JSON Lines are then a list, even if there is only one.
+    pub is_stream: bool,
+    /// Whether its media type is that of JSON Lines.
+    pub is_json_lines: bool,
     tree: OnceCell<Result<Value, Unreadable>>,
     unquoted: OnceCell<Option<Box<Self>>>,
     /// Its request, and the target that redirects led to.
@@ -109,6 +113,8 @@ impl<'a> ResponseView<'a> {
             unquoted: OnceCell::new(),
             source: None,
             discarded: None,
+            is_stream: false,
+            is_json_lines: false,
         }
     }
 
@@ -213,7 +219,17 @@ impl<'a> ResponseView<'a> {
         }
         // RFC 8259, section 8.1, lets a parser ignore a byte order mark.
         let text = String::from_utf8_lossy(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes));
+        if self.is_stream && self.is_json_lines {
+            let list = crate::events::lines_to_json(&text);
+            return list.map(Cow::Owned).ok_or(Unreadable::NotJson);
+        }
+
         match (Json::parse(&text).is_some(), text) {
+            (false, text) if self.is_json_lines && crate::events::lines_to_json(&text).is_some() => {
+                Err(Unreadable::Undecided(
+                    "the body is JSON Lines, which are read as a list only with `stream`".to_owned(),
+                ))
+            }
             (false, text) if self.is_event_stream() => Ok(crate::events::to_json(&text).into()),
             (false, _) => Err(Unreadable::NotJson),
             (true, Cow::Borrowed(text)) => Ok(text.into()),

@@ -32,6 +32,8 @@ pub enum Name {
     Cookie(String),
     /// A value that is generated wherever it appears.
     Generated(Generator),
+    /// A text in quotes, to which filters are applied.
+    Quoted(String),
 }
 
 /// What a trial knows before its first request.
@@ -235,6 +237,7 @@ impl Name {
         match &self.among(&scope.variables) {
             Self::Id => Ok(Bound::Id),
             Self::Number => Ok(Bound::Number),
+            Self::Quoted(text) => Ok(Bound::Text(text.clone())),
             Self::Variable(name) => {
                 let index = scope.variables.iter().position(|known| known == name);
                 index
@@ -277,11 +280,13 @@ impl Name {
                 });
 
                 let known: Vec<&str> = scope.columns.iter().map(String::as_str).collect();
-                let help = || match suggest(column, &known, "name a file with `data = \"users.csv\"`") {
-                    list if list.starts_with("there is") => {
-                        list + "; if the file has no header, name its `columns` in the load"
+                let help = || {
+                    let help = suggest(column, &known, "name a file with `data = \"users.csv\"`");
+                    if known.is_empty() || closest(column, known.iter().copied()).is_some() {
+                        help
+                    } else {
+                        help + "; if the file has no header, name its `columns` in the load"
                     }
-                    help => help,
                 };
                 place.map_or_else(
                     || invalid(format!("there is no column `{}`", column.escape_debug()), help()),

@@ -3,7 +3,10 @@
 //! Values are escaped for their context: a quote in a row cannot end a JSON string, and a space cannot end a URL. `raw` turns
 //! escaping off, except for what would break the request line or start another header.
 
+mod binary;
 mod filter;
+
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -53,7 +56,8 @@ impl Within {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Part {
-    Literal(String),
+    /// Shared with the bound templates: it may be a large file that many steps send.
+    Literal(Arc<String>),
     Value {
         name: Name,
         filters: Vec<Filter>,
@@ -62,12 +66,18 @@ enum Part {
     },
 }
 
-/// A parsed template.
+impl Part {
+    fn literal(text: &str) -> Self {
+        Self::Literal(Arc::new(text.to_owned()))
+    }
+}
+
+/// A parsed template. Clones share its text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "Stored", into = "Stored")]
 pub struct Template {
-    text: String,
-    parts: Vec<Part>,
+    text: Arc<str>,
+    parts: Arc<[Part]>,
     is_structured: bool,
 }
 
@@ -92,7 +102,9 @@ impl TryFrom<Stored> for Template {
 impl From<Template> for Stored {
     fn from(template: Template) -> Self {
         if template.is_structured {
-            Self::Structured { json: template.text }
+            Self::Structured {
+                json: template.text.to_string(),
+            }
         } else {
             Self::Text(template.into())
         }
@@ -123,7 +135,7 @@ impl Template {
             }
 
             if open > at {
-                parts.push(Part::Literal(text[at..open].to_owned()));
+                parts.push(Part::literal(&text[at..open]));
             }
 
             let inner = open + 2;
@@ -137,7 +149,7 @@ impl Template {
             };
             let inside = &text[inner..inner + length];
             parts.push(match quoted(inside.trim()) {
-                Some(literal) => Part::Literal(literal.to_owned()),
+                Some(literal) => Part::literal(literal),
                 None => value(inside, inner)?,
             });
             at = inner + length + 2;
@@ -156,11 +168,11 @@ impl Template {
         }
 
         if at < text.len() {
-            parts.push(Part::Literal(text[at..].to_owned()));
+            parts.push(Part::literal(&text[at..]));
         }
         Ok(Self {
-            text: text.to_owned(),
-            parts,
+            text: text.into(),
+            parts: parts.into(),
             is_structured: false,
         })
     }
@@ -184,8 +196,8 @@ impl Template {
     /// A text without values, whatever braces it has.
     pub fn literal(text: &str) -> Self {
         Self {
-            text: text.to_owned(),
-            parts: vec![Part::Literal(text.to_owned())],
+            text: text.into(),
+            parts: [Part::literal(text)].into(),
             is_structured: false,
         }
     }
@@ -252,15 +264,23 @@ impl Template {
         Self::parse(&fields.iter().map(field).collect::<Vec<_>>().join("&"))
     }
 
-    /// Whether it begins with `{{ captured }}` or a variable.
-    pub(crate) fn starts_with_captured(&self) -> bool {
-        matches!(
-            self.parts.first(),
-            Some(Part::Value {
-                name: Name::Captured | Name::Variable(_),
-                ..
-            })
-        )
+    /// Whether it begins with a value that can be a whole path or URL.
+    pub(crate) fn starts_with_url(&self) -> bool {
+        match self.parts.first() {
+            Some(Part::Value { name, .. }) => match name {
+                Name::Captured | Name::Variable(_) | Name::Row(_) | Name::Environment(_) => true,
+                Name::Generated(Generator::Choice(paths)) => paths.iter().all(|path| path.starts_with('/')),
+                _ => false,
+            },
+            _ => false,
+        }
+    }
+
+    /// Whether it is one placeholder, with at most white space around it.
+    fn is_one_value(&self) -> bool {
+        let is_blank = |part: &&Part| matches!(part, Part::Literal(text) if text.trim().is_empty());
+        let mut others = self.parts.iter().filter(|part| !is_blank(part));
+        matches!((others.next(), others.next()), (Some(Part::Value { .. }), None))
     }
 
     /// Whether its own text, apart from values, has a character that no header may have.
@@ -274,61 +294,75 @@ impl Template {
     /// # Errors
     /// If it contains an unknown name.
     pub fn bind(&self, scope: &Scope, within: Within) -> Result<BoundTemplate, ParseError> {
-        let mut pieces: Vec<Piece> = Vec::new();
+        let mut bound = BoundTemplate::of(Vec::new());
         let mut context = Context::default();
-        let literal = |text: &str, pieces: &mut Vec<Piece>| match pieces.last_mut() {
-            Some(Piece::Literal(before)) => before.push_str(text),
-            _ => pieces.push(Piece::Literal(text.to_owned())),
-        };
+        let is_one_value = self.is_one_value();
 
-        for part in &self.parts {
-            match part {
-                Part::Literal(text) => {
-                    context.advance(text, within);
-                    if within != Within::Url {
-                        literal(text, &mut pieces);
-                    } else if let Some((before, _fragment)) = text.split_once('#') {
-                        literal(&encode_illegal(before), &mut pieces);
-                        break;
-                    } else {
-                        literal(&encode_illegal(text), &mut pieces);
-                    }
-                }
+        for (index, part) in self.parts.iter().enumerate() {
+            let (name, filters, start, end) = match part {
                 Part::Value {
                     name,
                     filters,
                     start,
                     end,
-                } => {
-                    let value = match name.bind(scope, *start, *end) {
-                        Err(_) if matches!(name, Name::Environment(_)) && has_default(filters) => {
-                            Bound::Text(String::new())
-                        }
-                        bound => bound?,
-                    };
-                    let place = Slot {
-                        value,
-                        filters: filters
-                            .iter()
-                            .map(|filter| filter.bind(scope))
-                            .collect::<Result<_, _>>()?,
-                        within,
-                        quoted: context.quoted,
-                    };
-
-                    if matches!(place.value, Bound::Text(_))
-                        && place.filters.iter().all(BoundFilter::is_fixed)
-                    {
-                        let mut text = String::new();
-                        place.write(&Values::NONE, &mut text);
-                        literal(&text, &mut pieces);
-                    } else {
-                        pieces.push(Piece::Slot(place));
+                } => (name, filters, *start, *end),
+                Part::Literal(text) if within == Within::Url => {
+                    let before_fragment = text.split('#').next().unwrap_or_default();
+                    bound.push_literal(Arc::new(encode_illegal(before_fragment).into_owned()));
+                    if text.contains('#') {
+                        break;
                     }
+                    continue;
                 }
+                Part::Literal(text) => {
+                    context.advance(text, within);
+                    bound.push_literal(Arc::clone(text));
+                    continue;
+                }
+            };
+
+            // Such a value is not escaped like one within a path, so it stays a piece of its own.
+            let is_whole_url = within == Within::Url && index == 0 && self.starts_with_url();
+            let is_unset = matches!(name, Name::Environment(name) if !scope.environment.contains_key(name));
+            let value = if is_unset && has_default(filters) && !scope.any_environment {
+                Bound::Text(String::new())
+            } else if is_unset && is_whole_url && scope.any_environment {
+                Bound::Text("/".to_owned())
+            } else {
+                name.bind(scope, start, end)?
+            };
+            let slot = Slot {
+                value,
+                filters: filters
+                    .iter()
+                    .map(|filter| filter.bind(scope))
+                    .collect::<Result<_, _>>()?,
+                within,
+                quoted: context.quoted,
+                is_whole: is_one_value,
+            };
+            if is_whole_url || !slot.is_fixed() {
+                bound.pieces.push(Piece::Slot(slot));
+                continue;
             }
+
+            if !is_unset && slot.fails_to_decode() {
+                return Err(ParseError::new(
+                    start,
+                    end,
+                    format!("`{}` cannot be decoded", &self.text[start..end]),
+                    "give it a value in the encoding that the filter names, without a prefix such as `whsec_`",
+                ));
+            }
+            let kind = slot.cell(&Values::NONE).kind();
+            if self.parts.len() == 1 && matches!(kind, CellType::Bytes | CellType::String) {
+                bound.fixed_type = kind;
+            }
+            let mut text = String::new();
+            slot.write(&Values::NONE, &mut text);
+            bound.push_literal(Arc::new(text));
         }
-        Ok(BoundTemplate { pieces })
+        Ok(bound)
     }
 }
 
@@ -344,8 +378,8 @@ impl From<Template> for String {
     fn from(template: Template) -> Self {
         // The text of a literal template must not gain values when it is parsed again.
         match &template.parts[..] {
-            [Part::Literal(text)] if *text == template.text => text.replace("{{", "{{ \"{{\" }}"),
-            _ => template.text,
+            [Part::Literal(text)] if **text == *template.text => text.replace("{{", "{{ \"{{\" }}"),
+            _ => template.text.to_string(),
         }
     }
 }
@@ -383,11 +417,14 @@ impl Context {
     }
 }
 
-/// The text of `{{ "{{" }}`, the syntax for literal braces.
+/// The text between the quotes of `"{{"`, which is the syntax for literal braces, or of `'{"a": 1}'`.
 fn quoted(inside: &str) -> Option<&str> {
-    let text = inside.strip_prefix(['"', '\''])?;
-    let text = text.strip_suffix(inside.chars().next()?)?;
-    (!text.contains(['"', '\''])).then_some(text)
+    let quote = inside
+        .chars()
+        .next()
+        .filter(|first| matches!(first, '"' | '\''))?;
+    let text = inside[1..].strip_suffix(quote)?;
+    (!text.contains(quote)).then_some(text)
 }
 
 /// What stands between the braces, at `start` of the text.
@@ -413,7 +450,10 @@ fn value(inner: &str, start: usize) -> Result<Part, ParseError> {
         ));
     }
     let (word, path) = Name::split_field(word);
-    let name = Name::parse(word, place)?;
+    let name = match quoted(word) {
+        Some(text) => Name::Quoted(text.to_owned()),
+        None => Name::parse(word, place)?,
+    };
     let mut filters = Vec::from_iter(path.map(Filter::field));
     for (place, word) in &words[1..] {
         filters.push(Filter::parse(word, *place)?);
@@ -461,7 +501,7 @@ fn value(inner: &str, start: usize) -> Result<Part, ParseError> {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Piece {
-    Literal(String),
+    Literal(Arc<String>),
     Slot(Slot),
 }
 
@@ -472,15 +512,33 @@ struct Slot {
     within: Within,
     /// Inside a JSON string or a CDATA section.
     quoted: bool,
+    /// Its template has nothing else.
+    is_whole: bool,
 }
 
 /// A template with everything resolved except the per-request values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BoundTemplate {
     pieces: Vec<Piece>,
+    /// The type of its value, unless that is a slot's.
+    fixed_type: CellType,
 }
 
 impl BoundTemplate {
+    const fn of(pieces: Vec<Piece>) -> Self {
+        Self {
+            pieces,
+            fixed_type: CellType::Untyped,
+        }
+    }
+
+    fn push_literal(&mut self, text: Arc<String>) {
+        match self.pieces.last_mut() {
+            Some(Piece::Literal(before)) => Arc::make_mut(before).push_str(&text),
+            _ => self.pieces.push(Piece::Literal(text)),
+        }
+    }
+
     /// Appends the text for a request.
     pub fn write(&self, values: &Values<'_>, out: &mut String) {
         for piece in &self.pieces {
@@ -498,16 +556,16 @@ impl BoundTemplate {
         }
         let mut text = String::new();
         self.write(values, &mut text);
-        Cell::new(text, CellType::Untyped)
+        Cell::new(text, self.fixed_type)
     }
 
-    /// If a URL template begins with a captured value, that and the rest. A slash before the value is ignored if the value is
-    /// known to be a URL.
+    /// If a URL template begins with a value that is a path or a URL itself, that and the rest. A slash before a captured value is
+    /// ignored if the value is known to be a URL.
     pub(crate) fn after_captured(&self, is_url: bool) -> Option<(Self, Self)> {
         let (slot, rest) = match &self.pieces[..] {
             [Piece::Slot(slot), rest @ ..] => (slot, rest),
             [Piece::Literal(slash), Piece::Slot(slot), rest @ ..]
-                if slash == "/" && is_url && slot.value == Bound::Captured =>
+                if **slash == "/" && is_url && slot.value == Bound::Captured =>
             {
                 (slot, rest)
             }
@@ -516,23 +574,26 @@ impl BoundTemplate {
         let is_plain = slot.filters.iter().all(|filter| {
             !matches!(
                 filter.operation,
-                Operation::Base64 | Operation::Url | Operation::Json
+                Operation::Encode(_) | Operation::Url | Operation::Json
             )
         });
-        let is_captured = matches!(slot.value, Bound::Captured | Bound::Variable(_));
-        (is_captured && is_plain).then(|| {
-            (
-                Self {
-                    pieces: vec![Piece::Slot(Slot {
-                        within: Within::Text,
-                        ..slot.clone()
-                    })],
-                },
-                Self {
-                    pieces: rest.to_vec(),
-                },
-            )
-        })
+        let value = Slot {
+            within: Within::Text,
+            ..slot.clone()
+        };
+        (is_plain && !matches!(slot.value, Bound::Row(_)))
+            .then(|| (Self::of(vec![Piece::Slot(value)]), Self::of(rest.to_vec())))
+    }
+
+    /// Whether it begins with a value that the user gave, and that no response can change.
+    pub(crate) fn starts_with_given_value(&self) -> bool {
+        matches!(
+            self.pieces.first(),
+            Some(Piece::Slot(Slot {
+                value: Bound::Column(_) | Bound::Text(_) | Bound::Generated(..),
+                ..
+            }))
+        )
     }
 
     /// Whether a URL template percent-encodes `{{ captured }}` into a segment of its path.
@@ -545,7 +606,7 @@ impl BoundTemplate {
     /// The text for a request as one argument of a command; none if it is a null cell.
     pub fn argument<'a>(&'a self, values: &Values<'_>, buffer: &'a mut String) -> Option<&'a str> {
         match &self.pieces[..] {
-            [Piece::Literal(text)] => Some(text),
+            [Piece::Literal(text)] => Some(text.as_str()),
             [Piece::Slot(slot)] if slot.value.kind(values) == CellType::Null => None,
             _ => {
                 buffer.clear();
@@ -559,13 +620,27 @@ impl BoundTemplate {
     pub fn fixed(&self) -> Option<&str> {
         match &self.pieces[..] {
             [] => Some(""),
-            [Piece::Literal(text)] => Some(text),
+            [Piece::Literal(text)] => Some(text.as_str()),
             _ => None,
         }
     }
 }
 
 impl Slot {
+    /// Whether it has the same value for all requests.
+    fn is_fixed(&self) -> bool {
+        matches!(self.value, Bound::Text(_)) && self.filters.iter().all(BoundFilter::is_fixed)
+    }
+
+    /// Whether a filter of a fixed slot gets a text that it cannot decode.
+    fn fails_to_decode(&self) -> bool {
+        let mut value = self.value.cell(&Values::NONE);
+        self.filters.iter().any(|filter| {
+            value = filter.apply(&value, &Values::NONE);
+            matches!(filter.operation, Operation::Decode(_)) && value.kind() == CellType::Null
+        })
+    }
+
     /// Its value after the filters, without escaping.
     fn cell(&self, values: &Values<'_>) -> Cell {
         self.filters
@@ -592,7 +667,9 @@ impl Slot {
                 &owned
             }
         };
-        let (text, done) = (cell.text(), self.filters.iter().any(BoundFilter::escapes));
+        let text = cell.text();
+        let mut after_hash = self.filters.iter().rev().take_while(|filter| !filter.is_hash());
+        let done = after_hash.any(BoundFilter::escapes);
         match self.within {
             Within::Header => out.extend(text.chars().map(|c| if breaks_header(c) { ' ' } else { c })),
             Within::Url if done => out.push_str(&encode_illegal(text)),
@@ -602,6 +679,8 @@ impl Slot {
             Within::Xml if self.quoted => out.push_str(&text.replace("]]>", "]]]]><![CDATA[>")),
             Within::Xml => escape_xml(text, out),
             Within::Json if self.quoted => out.push_str(&escaped(text)),
+            // The value is the body itself, and not a string in it.
+            Within::Json if self.is_whole && text.trim_start().starts_with(['{', '[']) => out.push_str(text),
             Within::Json => out.push_str(&cell.to_json()),
         }
     }

@@ -245,6 +245,19 @@ mod tests {
     }
 
     #[test]
+    fn the_key_of_a_signature_is_a_secret_and_its_message_is_not() {
+        let experiment = json!({
+            "set": [["k", "literal-key-1"], ["event", "order-created-1"], ["derived", "{{ event | hmac_sha256(k) }}"]],
+            "headers": [["x-signature", "{{ event | hmac_sha256(derived) }}"], ["b", "{{ id | hmac_sha1(row.c) }}"]],
+        });
+        assert_eq!(found(&experiment, &[]), ["TALLY_K=literal-key-1"]);
+        assert_eq!(
+            Vec::from_iter(credential_sources(&experiment)),
+            ["derived", "k", "row.c"]
+        );
+    }
+
+    #[test]
     fn typed_credentials_are_found_by_their_names() {
         let experiment = json!({
             "headers": [["Authorization", "Bearer abc12345"], ["X-Api-Key", "k3y-123"], ["Accept", "application/json"],

@@ -129,12 +129,14 @@ pub(crate) fn encodings(text: &str) -> Vec<(&'static str, String)> {
     let apostrophes = ["&apos;", "&#39;", "&#x27;"].map(|entity| quoted.replace('\'', entity));
     all.extend(std::iter::once(xml).chain(apostrophes).map(|form| ("xml", form)));
     let fragments = (0..3).map(|offset| base64_within(text, offset));
-    for form in std::iter::once(STANDARD.encode(text)).chain(fragments) {
+    let whole = [STANDARD.encode(text), STANDARD_NO_PAD.encode(text)];
+    for form in whole.into_iter().chain(fragments) {
         if form.len() >= MIN_PART {
             let url_safe = form.replace('+', "-").replace('/', "_");
             all.extend([("base64", form), ("base64", url_safe)]);
         }
     }
+    all.push(("hex", hex::encode(text)));
     all
 }
 

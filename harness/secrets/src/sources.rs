@@ -28,6 +28,10 @@ impl<'a> Sources<'a> {
                 .map(|(_, place)| &text[place])
                 .filter(|value| value.contains("{{"));
             open.extend(values.map(|value| ("password", value)));
+
+            for name in signing_keys(text).filter(|name| found.names.insert(*name)) {
+                open.extend(values_of(name, &assigned));
+            }
         }
         while let Some((owner, text)) = open.pop() {
             for part in secret_parts(text) {
@@ -57,10 +61,23 @@ fn filled(text: &str) -> String {
     filled + rest
 }
 
+/// The names that the placeholders of `text` begin with. The message of an HMAC is left out: only its key is a secret.
 fn placeholders(text: &str) -> impl Iterator<Item = &str> {
-    text.split("{{")
+    let insides = text
+        .split("{{")
         .skip(1)
-        .filter_map(|rest| Some(rest.split(['|', '}']).next()?.trim()))
+        .filter_map(|rest| rest.split("}}").next());
+    insides
+        .filter(|inside| signing_keys(inside).next().is_none())
+        .filter_map(|inside| Some(inside.split('|').next()?.trim()))
+}
+
+/// The arguments of filters such as `hmac_sha256(key)`.
+fn signing_keys(text: &str) -> impl Iterator<Item = &str> {
+    text.split('|').skip(1).filter_map(|filter| {
+        let (_, arguments) = filter.trim_start().strip_prefix("hmac_")?.split_once('(')?;
+        Some(arguments.split_once(')')?.0.trim())
+    })
 }
 
 /// A literal as a whole. Of a template, the password of `USER:PASSWORD`, or the value of each cookie.

@@ -58,7 +58,7 @@ pub(crate) struct HistoryFlags {
 fn page(text: &str) -> Result<PathBuf, &'static str> {
     let path = PathBuf::from(text);
     path.extension()
-        .is_some_and(|extension| extension == "html")
+        .is_some_and(|extension| extension.eq_ignore_ascii_case("html"))
         .then_some(path)
         .ok_or("the name must end in .html")
 }

@@ -23,6 +23,17 @@ impl Service {
             .trim_end_matches('/')
     }
 
+    /// `ready` with the base path before its own, if that is another request. Health checks are served on either side of it.
+    pub fn ready_below_base_path(&self) -> Option<Request> {
+        let (ready, base) = (self.ready.as_ref()?, self.base_path());
+        if !is_relative(ready) || begins_with(ready, base) {
+            return None;
+        }
+        let mut below = ready.clone();
+        below.path = Template::parse(&format!("{base}{}", ready.path.text())).ok()?;
+        Some(below)
+    }
+
     /// If a load repeats the base path, the file spells its paths out, and they stay as they are.
     pub(crate) fn apply_base_path(&mut self) {
         let base = self.base_path().to_owned();

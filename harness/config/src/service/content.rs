@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use tally_request::{Part, Request, Template};
+use tally_request::{Part, Request, Template, has_placeholder, media_type};
 
 use super::structured::Structured;
 use crate::diagnose::Diagnostics;
@@ -20,7 +20,7 @@ keys! {
         headers: Vec<(String, Template)> = Kind::Headers;
         /// The request body. A table or a list is sent as JSON.
         body: Option<Structured>;
-        /// A file with the request body, instead of `body`. A text file may contain placeholders; a binary file is sent unchanged.
+        /// A file with the request body, instead of `body`. A text file may contain placeholders; a binary file is sent unchanged, and so is one that the row chooses: `orders/{{ row.file }}`.
         body_file: Option<PathBuf>;
         /// The fields of a URL-encoded form, instead of `body`: `{ user = "{{ row.user }}" }`. A list repeats a field.
         form: Vec<FormField> = Kind::Headers;
@@ -33,7 +33,7 @@ keys! {
         name: String;
         /// Its text.
         value: Option<Template>;
-        /// A file to upload unchanged, instead of `value`.
+        /// A file to upload unchanged, instead of `value`. The row may choose it: `photos/{{ row.file }}`.
         file: Option<PathBuf>;
         /// The file name that the server sees. Default: that of `file`.
         filename: Option<Template>;
@@ -151,7 +151,8 @@ fn part(table: &Table<PartKeys>, diagnostics: &mut Diagnostics) -> Part {
             diagnostics,
         );
     }
-    let file = keys.file.as_deref();
+    // The name and the type of a file that the row chooses are known only when it is sent.
+    let file = keys.file.as_deref().filter(|file| !has_placeholder(file));
     let own_name = file
         .and_then(Path::file_name)
         .map(|name| Template::literal(&name.to_string_lossy()));
@@ -160,23 +161,8 @@ fn part(table: &Table<PartKeys>, diagnostics: &mut Diagnostics) -> Part {
         value: keys.value.clone(),
         file: keys.file.clone(),
         content: None,
+        row_files: None,
         filename: keys.filename.clone().or(own_name),
         content_type: keys.content_type.clone().or_else(|| file.map(media_type)),
-    }
-}
-
-fn media_type(file: &Path) -> String {
-    match &*file
-        .extension()
-        .unwrap_or_default()
-        .to_string_lossy()
-        .to_lowercase()
-    {
-        "jpg" => "image/jpeg".to_owned(),
-        "txt" => "text/plain".to_owned(),
-        kind @ ("jpeg" | "png" | "gif" | "webp") => format!("image/{kind}"),
-        kind @ ("csv" | "html") => format!("text/{kind}"),
-        kind @ ("json" | "pdf" | "xml" | "zip") => format!("application/{kind}"),
-        _ => "application/octet-stream".to_owned(),
     }
 }

@@ -87,11 +87,20 @@ pub(crate) fn expand(written: &str, environment: &dyn Fn(&str) -> Option<String>
         let template = Template::parse(part).map_err(|error| (error.message, error.help))?;
         let mut scope = Scope::default();
         for name in template.names() {
-            let Name::Environment(name) = name else {
-                return problem(
-                    "`url` is the same for all requests",
-                    "its only placeholder is `{{ env.VARIABLE }}`",
-                );
+            let name = match name {
+                Name::Environment(name) => name,
+                Name::Port(_) => {
+                    return problem(
+                        "`url` cannot name a port that Tally assigns",
+                        "to send the load to a [[program]], replace `url` with `program = \"NAME\"` in [target], and add `port = \"NAME\"` if it has several; to keep `url`, give the program a fixed port: `ports = { http = 8080 }`",
+                    );
+                }
+                _ => {
+                    return problem(
+                        "`url` is the same for all requests",
+                        "its only placeholder is `{{ env.VARIABLE }}`",
+                    );
+                }
             };
             let value = environment(name).map(|value| (name.clone(), value));
             scope.environment.extend(value);

@@ -64,7 +64,7 @@ impl RequestSpec {
         self.scenario.iter().flat_map(Scenario::samples)
     }
 
-    /// The files with request bodies.
+    /// The files with request bodies. A name may have placeholders.
     pub fn body_files(&self) -> impl Iterator<Item = &Path> {
         self.requests.iter().flat_map(|request| {
             let parts = request.parts.iter().filter_map(|part| part.file.as_deref());
@@ -94,10 +94,19 @@ impl RequestSpec {
     }
 
     /// Records what its files contain. The fingerprint then covers their contents instead of their paths.
-    pub fn set_contents(&mut self, parts: impl Iterator<Item = String>) {
+    pub fn set_contents(
+        &mut self,
+        requests: &[Request],
+        columns: &[String],
+        rows: impl Iterator<Item = String>,
+    ) {
         let mut hash = Fingerprint::default();
-        for part in parts {
-            hash.add_fact("part", &part);
+        // As one text, the requests would have a copy of a file for each step that sends it.
+        hash.add_written_fact("part", |out| {
+            let _cannot_fail = serde_json::to_writer(out, &(requests, columns));
+        });
+        for row in rows {
+            hash.add_fact("part", &row);
         }
         self.contents = Some(hash.finish());
     }

@@ -5,14 +5,15 @@ use std::sync::atomic::AtomicU32;
 
 use tally_config::{Experiment, Plan, Register, RequestSpec, Service, Url};
 use tally_core::{DiskFault, Moment, Primitive};
-use tally_request::{BoundRequest, Draws, Name, ParseError, Request, Scope, Template, Values, Within};
+use tally_request::{Draws, Name, ParseError, Request, Scope, Template, Within};
 use tally_trial::TrialError;
 use tally_workloads::{Pattern, Stream};
 
 use super::{Bound, BoundLoad, BoundLoads, ReadBackCheck, flawed, holds, origins, preconditions, steps};
+use crate::body_files::searchable;
 use crate::inputs::{self, Input};
 use crate::protocol::PreparedRequest;
-use crate::rows::Rows;
+use crate::rows::check_rows;
 
 impl BoundLoads {
     /// Binds the loads to the service at `url`, without ports or environment variables. `tag` is the prefix of `{{ id }}`.
@@ -172,7 +173,7 @@ impl BoundLoad {
             .iter()
             .chain(read_backs.iter().map(|check| &check.request))
         {
-            let fits = messages(&request.bound, &rows, planned.requests);
+            let fits = check_rows(&request.bound, &rows, planned.requests);
             fits.map_err(|error| flawed(&place("a request"), error))?;
         }
 
@@ -208,7 +209,7 @@ impl BoundLoad {
             capture,
             secret_columns: steps::secret_columns(
                 &rows.columns,
-                &(&templates, &service.headers, &service.checks),
+                &(searchable(&templates), &service.headers, &service.checks),
             ),
             rows,
             ..Self::default()
@@ -245,37 +246,6 @@ fn reads_clock(requests: &[Request], service: &Service) -> bool {
     templates
         .flat_map(Template::names)
         .any(|name| matches!(name, Name::Generated(generator) if generator.is_time()))
-}
-
-/// Checks that a gRPC call's message can be encoded for every row that it may get.
-fn messages(request: &BoundRequest, rows: &Rows, requests: u64) -> Result<(), ParseError> {
-    if !request.is_made() {
-        return Ok(());
-    }
-    // A model's key, value and expected value.
-    let variables = &["k-0", "1", "1"].map(tally_request::Cell::from);
-    let check = |row| {
-        request.check(&Values {
-            id: "0-0",
-            row,
-            captured: "0",
-            variables,
-            ..Values::NONE
-        })
-    };
-    // The number of requests of a closed load is not known in advance.
-    let requests = if requests == 0 { u64::MAX } else { requests };
-    for (place, row) in rows.used(requests) {
-        check(row).map_err(|error| ParseError {
-            message: format!("{}, with row {} of its table", error.message, place + 1),
-            ..error
-        })?;
-    }
-    if rows.columns.is_empty() {
-        check(&[])
-    } else {
-        Ok(())
-    }
 }
 
 /// `scope` with the placeholders of the load's model, if it has one.

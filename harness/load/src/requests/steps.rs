@@ -17,9 +17,10 @@ use super::origins;
 use super::program::Program;
 use super::variables::{Assignment, assignments, indices, variable};
 use super::{BoundLoad, ReadBackCheck, RequestPosition, flawed, holds};
+use crate::body_files::searchable;
 use crate::inputs::Input;
 use crate::protocol::PreparedRequest;
-use crate::rows::Rows;
+use crate::rows::{Rows, check_rows};
 
 #[derive(Debug)]
 pub(crate) struct BoundStep {
@@ -63,10 +64,11 @@ impl BoundStep {
                 .headers
                 .push(("Accept".to_owned(), Template::literal("text/event-stream")));
         }
-        let prepared = match origin {
+        let mut prepared = match origin {
             Some((_, url)) => PreparedRequest::to_origin(&request, scope, url)?,
             None => PreparedRequest::new(&request, service, scope, authority)?,
         };
+        prepared.bound.is_stream = step.stream.is_some();
 
         let checks = checks_of(name, spec, index, service).map(|check| (&check.name, &check.that));
         let checks = checks.chain(step.check.iter().map(|check| (&full_name, check)));
@@ -180,6 +182,14 @@ pub(super) fn bind(
     };
     let scenario = BoundScenario::bind(name, spec, &input.requests, service, &scope, authority)?;
 
+    for (step, bound) in spec.steps.iter().zip(&scenario.steps) {
+        let request = &bound.request().bound;
+        if request.has_given_path() {
+            let checked = check_rows(request, &input.rows, 0);
+            checked.map_err(|error| flawed(&format!("the step `{name}.{}`", step.name), error))?;
+        }
+    }
+
     let index_of = |name: &Name| {
         scope
             .variables
@@ -265,7 +275,7 @@ impl BoundScenario {
             steps.push(bound);
         }
 
-        let part = serde_json::json!([spec, requests, service.headers, service.checks]);
+        let part = serde_json::json!([spec, searchable(requests), service.headers, service.checks]);
         let secrets = secret_variables(spec, requests, &part, scope);
         let writes = steps
             .iter()

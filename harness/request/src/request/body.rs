@@ -22,6 +22,13 @@ pub fn body_text(bytes: &[u8]) -> Option<&str> {
         .filter(|_| !bytes.iter().any(is_binary))
 }
 
+impl Binary {
+    /// Its content.
+    pub fn bytes(&self) -> &[u8] {
+        &self.0
+    }
+}
+
 impl From<Vec<u8>> for Binary {
     fn from(bytes: Vec<u8>) -> Self {
         Self(bytes.into())

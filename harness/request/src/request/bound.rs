@@ -1,10 +1,11 @@
 //! A request that is ready to be written again and again.
 
 use super::multipart::Multipart;
+use super::row_files::BoundRowFiles;
 use super::{Binary, Method};
 use crate::check::BoundCheck;
 use crate::error::ParseError;
-use crate::location::resolve;
+use crate::location::{encode_illegal, resolve};
 use crate::schema::Call;
 use crate::scope::Values;
 use crate::template::BoundTemplate;
@@ -28,6 +29,7 @@ pub struct BoundRequest {
     pub(super) headers: Vec<(String, BoundTemplate)>,
     pub(super) body: Option<BoundTemplate>,
     pub(super) binary: Option<Binary>,
+    pub(super) row_files: Option<BoundRowFiles>,
     pub(super) multipart: Option<Multipart>,
     pub(super) call: Option<Call>,
     /// For a gRPC call: the protobuf message that the body describes.
@@ -37,6 +39,8 @@ pub struct BoundRequest {
     pub(super) may_be_json: bool,
     /// Whether it is sent over TLS.
     pub is_secure: bool,
+    /// Whether the experiment says that its response is a stream.
+    pub is_stream: bool,
 }
 
 /// The message of a call.
@@ -114,6 +118,11 @@ impl BoundRequest {
         matches!(self.message, Some(Message::Made))
     }
 
+    /// Whether its path is a value that the user gave, such as a cell, so that some rows may have none that can be sent.
+    pub fn has_given_path(&self) -> bool {
+        self.path.starts_with_given_value()
+    }
+
     /// Makes this the read-back of a load with these `requests` and this `capture`.
     pub fn reads_back<'a>(
         &mut self,
@@ -130,6 +139,12 @@ impl BoundRequest {
 
     /// Appends the request target.
     fn write_target(&self, values: &Values<'_>, out: &mut String) -> Result<(), ParseError> {
+        if let Some((value, rest)) = &self.reference
+            && self.has_given_path()
+        {
+            return self.write_given_path(value, rest, values, out);
+        }
+
         let mut url = String::new();
         let captured = self.reference.as_ref().map_or(values.captured, |(value, _)| {
             value.write(values, &mut url);
@@ -164,6 +179,38 @@ impl BoundRequest {
         let bases = self.bases.iter().map(|base| text("", base));
         let target = resolve(&text(captured, rest), &self.authorities, bases);
         out.push_str(&target.map_err(|why| unusable(&why))?);
+        Ok(())
+    }
+
+    /// A path is not normalized: in an access log, `//a` names no host, and `/a/../b` is what the client sent.
+    fn write_given_path(
+        &self,
+        value: &BoundTemplate,
+        rest: &BoundTemplate,
+        values: &Values<'_>,
+        out: &mut String,
+    ) -> Result<(), ParseError> {
+        let mut given = String::new();
+        value.write(values, &mut given);
+        let given = given.split('#').next().unwrap_or_default();
+        let mut target = encode_illegal(given).into_owned();
+        rest.write(values, &mut target);
+
+        let resolved = if target.starts_with('/') {
+            Ok(target)
+        } else if given.contains("://") {
+            resolve(&target, &self.authorities, std::iter::empty())
+        } else {
+            Err("does not begin with `/`".to_owned())
+        };
+        out.push_str(&resolved.map_err(|why| {
+            ParseError::new(
+                0,
+                0,
+                format!("the path `{}` {why}", given.escape_debug()),
+                "give a path such as `/items/1`, or a URL of the target; for a path without its first slash, write `/{{ row.path | raw }}`",
+            )
+        })?);
         Ok(())
     }
 
@@ -211,6 +258,7 @@ impl BoundRequest {
             .map(|multipart| multipart.render(values, &mut text));
         let content = match (&self.binary, &self.body) {
             _ if parts.is_some() => parts.as_deref(),
+            _ if let Some(files) = &self.row_files => files.choose(values).map(|(_, content)| content),
             (Some(binary), _) => Some(&*binary.0),
             (None, Some(body)) if body.fixed().is_some() => body.fixed().map(str::as_bytes),
             (None, Some(body)) => {

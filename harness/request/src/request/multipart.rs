@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::Binary;
+use super::row_files::{BoundRowFiles, RowFiles, media_type};
 use crate::error::ParseError;
 use crate::scope::{Scope, Values};
 use crate::template::{BoundTemplate, Template, Within};
@@ -16,10 +17,13 @@ pub struct Part {
     pub name: String,
     /// Its content, unless that is a file.
     pub value: Option<Template>,
-    /// The file with its content. Whoever reads it sets `content`.
+    /// The file with its content. Whoever reads it sets `content` or `row_files`.
     pub file: Option<PathBuf>,
     /// The bytes of `file`.
     pub content: Option<Binary>,
+    /// The files that `file` names with the values of a row.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub row_files: Option<RowFiles>,
     /// The file name that the server sees.
     pub filename: Option<Template>,
     /// Its media type.
@@ -38,6 +42,7 @@ struct BoundPart {
     part: Part,
     value: Option<BoundTemplate>,
     filename: Option<BoundTemplate>,
+    row_files: Option<BoundRowFiles>,
 }
 
 impl Multipart {
@@ -52,12 +57,24 @@ impl Multipart {
             Ok(BoundPart {
                 value: bind(part.value.as_ref())?,
                 filename: bind(part.filename.as_ref())?,
-                part: part.clone(),
+                row_files: part
+                    .row_files
+                    .as_ref()
+                    .map(|files| files.bind(scope))
+                    .transpose()?,
+                part: Part {
+                    row_files: None,
+                    ..part.clone()
+                },
             })
         });
-        let files = || parts.iter().filter_map(|part| part.content.as_ref());
+        let files = || {
+            let of_rows = parts.iter().flat_map(|part| &part.row_files);
+            let fixed = parts.iter().flat_map(|part| &part.content);
+            fixed.chain(of_rows.flat_map(|files| files.contents.values()))
+        };
         let mut boundary = "tally-7f3a9c51e8d24b60".to_owned();
-        while files().any(|file| String::from_utf8_lossy(&file.0).contains(&boundary)) {
+        while files().any(|file| memchr::memmem::find(&file.0, boundary.as_bytes()).is_some()) {
             boundary.push('x');
         }
         let parts: Vec<BoundPart> = bound.collect::<Result<_, ParseError>>()?;
@@ -74,20 +91,31 @@ impl Multipart {
         }
         head.extend(["Content-Type: multipart/form-data; boundary=", &boundary, "\r\n"]);
         let mut body = Vec::new();
-        for (BoundPart { part, filename, .. }, value) in self.parts.iter().zip(&texts) {
+        for (bound, value) in self.parts.iter().zip(&texts) {
+            let part = &bound.part;
+            let chosen = bound.row_files.as_ref().and_then(|files| files.choose(values));
+            let filename = match text(bound.filename.as_ref()) {
+                Some(given) => Some(escaped(given.text())),
+                None => chosen.and_then(|(file, _)| Some(escaped(&file.file_name()?.to_string_lossy()))),
+            };
+            let content_type = part.content_type.clone().or_else(|| Some(media_type(chosen?.0)));
+            let content = chosen
+                .map(|(_, content)| content)
+                .or(part.content.as_ref().map(|file| &*file.0));
+
             let mut start = format!(
                 "--{boundary}\r\nContent-Disposition: form-data; name=\"{}\"",
                 escaped(&part.name)
             );
-            if let Some(filename) = text(filename.as_ref()) {
-                start.extend(["; filename=\"", &escaped(filename.text()), "\""]);
+            if let Some(filename) = filename {
+                start.extend(["; filename=\"", &filename, "\""]);
             }
-            if let Some(kind) = &part.content_type {
+            if let Some(kind) = content_type {
                 start.extend(["\r\nContent-Type: ", &kind.replace(['\r', '\n'], " ")]);
             }
             start.extend(["\r\n\r\n", value.as_ref().map_or("", |cell| cell.text())]);
             body.extend_from_slice(start.as_bytes());
-            body.extend_from_slice(part.content.as_ref().map_or(&[][..], |file| &file.0));
+            body.extend_from_slice(content.unwrap_or_default());
             body.extend_from_slice(b"\r\n");
         }
         body.extend_from_slice(format!("--{boundary}--\r\n").as_bytes());
@@ -112,6 +140,7 @@ mod tests {
             value: Template::parse("{{ id }}").ok(),
             file: None,
             content: None,
+            row_files: None,
             filename: None,
             content_type: None,
         };

@@ -1,8 +1,6 @@
 //! The filters of a placeholder: `{{ id | base64 }}`, `{{ page | plus(1) }}`, `{{ items | pick }}`.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD;
-
+use super::binary::{Algorithm, Encoding};
 use crate::cell::{Cell, CellType};
 use crate::decode::{html_decode, url_decode};
 use crate::error::{ParseError, suggest};
@@ -16,7 +14,11 @@ const MAX_APPENDED: usize = 100;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
-    Base64,
+    Encode(Encoding),
+    Decode(Encoding),
+    Digest(Algorithm),
+    /// Its argument is the key.
+    Hmac(Algorithm),
     Url,
     Json,
     Raw,
@@ -37,12 +39,22 @@ pub(super) enum Operation {
     Field,
 }
 
-const NAMES: [(&str, Operation); 16] = [
+const NAMES: [(&str, Operation); 26] = [
     ("div", Operation::Div),
     ("default", Operation::Default),
     ("slice", Operation::Slice(0, 0)),
     ("date", Operation::Date),
-    ("base64", Operation::Base64),
+    ("base64", Operation::Encode(Encoding::Base64)),
+    ("base64url", Operation::Encode(Encoding::Base64Url)),
+    ("hex", Operation::Encode(Encoding::Hex)),
+    ("base64decode", Operation::Decode(Encoding::Base64)),
+    ("hexdecode", Operation::Decode(Encoding::Hex)),
+    ("sha1", Operation::Digest(Algorithm::Sha1)),
+    ("sha256", Operation::Digest(Algorithm::Sha256)),
+    ("sha512", Operation::Digest(Algorithm::Sha512)),
+    ("hmac_sha1", Operation::Hmac(Algorithm::Sha1)),
+    ("hmac_sha256", Operation::Hmac(Algorithm::Sha256)),
+    ("hmac_sha512", Operation::Hmac(Algorithm::Sha512)),
     ("url", Operation::Url),
     ("json", Operation::Json),
     ("raw", Operation::Raw),
@@ -85,7 +97,7 @@ impl Filter {
 
     /// Reads the `word` at `start` of a template.
     pub(super) fn parse(word: &str, start: usize) -> Result<Self, ParseError> {
-        use Operation::{Append, Div, Mod, Plus, Times, Without};
+        use Operation::{Append, Div, Hmac, Mod, Plus, Times, Without};
         let invalid = |what: &str, help: String| {
             ParseError::new(
                 start,
@@ -121,13 +133,24 @@ impl Filter {
                 })?;
             }
             Operation::Date => {
-                let format = super::quoted(argument).filter(|format| date(0, format).is_some());
+                let format = super::quoted(argument).filter(|format| date("0", format).is_some());
                 argument = format.ok_or_else(|| {
                     invalid("needs a format of strftime", "write `date('%Y-%m-%d')`".into())
                 })?;
             }
             Plus | Times | Div | Mod | Append | Without if argument.parse::<i64>().is_ok() => {}
-            Plus | Times | Div | Mod | Append | Without => {
+            // The message does not quote the filter, which may have the key in it.
+            Hmac(_) if !argument.starts_with(char::is_alphabetic) => {
+                return Err(ParseError::new(
+                    start,
+                    start + head.len(),
+                    format!("`{head}` needs the name of its key"),
+                    format!(
+                        "write `{head}(env.KEY)`, or name a variable or a column; a key that is written here would be stored with the run"
+                    ),
+                ));
+            }
+            Plus | Times | Div | Mod | Append | Without | Hmac(_) => {
                 if !argument.starts_with(char::is_alphabetic) {
                     return Err(invalid(
                         "needs an integer or a variable",
@@ -179,6 +202,11 @@ impl BoundFilter {
         matches!(self.operation, Operation::Url | Operation::Json | Operation::Raw)
     }
 
+    /// Whether its result has nothing left of the text of its value.
+    pub(super) const fn is_hash(&self) -> bool {
+        matches!(self.operation, Operation::Digest(_) | Operation::Hmac(_))
+    }
+
     /// The filtered value; null if the filter does not apply to it.
     pub(super) fn apply(&self, value: &Cell, values: &Values<'_>) -> Cell {
         let text = value.text();
@@ -196,17 +224,18 @@ impl BoundFilter {
             Cell::new(format!("[{}]", items.join(",")), CellType::Json)
         };
         let result = match self.operation {
-            Operation::Base64 => plain(STANDARD.encode(text)),
+            Operation::Digest(_) | Operation::Hmac(_) if value.kind() == CellType::Null => None,
+            Operation::Digest(algorithm) => Some(algorithm.digest(value)),
+            Operation::Hmac(algorithm) => Some(algorithm.hmac(&argument, value)),
+            Operation::Encode(encoding) => Some(encoding.encode(value)),
+            Operation::Decode(encoding) => encoding.decode(text),
             Operation::Url => plain(encode_value(text).into_owned()),
             Operation::Json => plain(super::escaped(text)),
             Operation::Raw => plain(text.to_owned()),
             Operation::UrlDecode => plain(url_decode(text)),
             Operation::HtmlDecode => plain(html_decode(text)),
             Operation::Slice(from, to) => plain(slice(text, from, to)),
-            Operation::Date => text
-                .parse()
-                .ok()
-                .and_then(|seconds| plain(date(seconds, argument.text())?)),
+            Operation::Date => date(text, argument.text()).and_then(plain),
             Operation::Plus => calculate(i128::checked_add),
             Operation::Times => calculate(i128::checked_mul),
             Operation::Div => calculate(i128::checked_div_euclid),
@@ -246,7 +275,11 @@ fn slice(text: &str, from: i64, to: i64) -> String {
     text.chars().take(to as usize).skip(from as usize).collect()
 }
 
-/// Formats Unix seconds in UTC.
-fn date(seconds: i64, format: &str) -> Option<String> {
-    jiff::fmt::strtime::format(format, jiff::Timestamp::from_second(seconds).ok()?).ok()
+/// Formats Unix seconds, or a time of RFC 3339, in UTC.
+fn date(time: &str, format: &str) -> Option<String> {
+    let time = match time.parse() {
+        Ok(seconds) => jiff::Timestamp::from_second(seconds),
+        Err(_) => time.parse(),
+    };
+    jiff::fmt::strtime::format(format, time.ok()?).ok()
 }

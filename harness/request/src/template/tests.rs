@@ -76,6 +76,9 @@ fn values_stay_values() {
             "<![CDATA[&]]]]><![CDATA[>]]>&amp;]]&gt;",
         ),
         ("[{{ row.user }}]", Within::Json, "1e400", "[1e400]"),
+        ("[{{ row.user }}]", Within::Json, "[1]", "[\"[1]\"]"),
+        ("{{ row.user }}\n", Within::Json, "{\"a\": [1]}", "{\"a\": [1]}\n"),
+        ("{{ row.user }}", Within::Json, "ann", "\"ann\""),
         (
             "{{ \"{{\" }}name}} {{ '{' }}{{ n }}",
             Within::Text,

@@ -152,7 +152,8 @@ fn create(
             let copied = service
                 .files()
                 .filter(|file| !launcher.may_hold_secrets(service, file));
-            run.keep(COPIES, copied.map(|file| service.file(file)))?;
+            let copied = copied.map(|file| service.file(file));
+            run.keep(COPIES, copied.chain(tally_load::files_of_rows(service)))?;
         }
         Ok(run)
     });

@@ -1,4 +1,4 @@
-//! `stream`: where a response of server-sent events ends.
+//! `stream`: where a response of server-sent events or JSON Lines ends.
 
 use std::time::Duration;
 

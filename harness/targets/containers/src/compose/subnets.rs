@@ -205,9 +205,10 @@ fn configuration_files(source: &Path) -> Vec<PathBuf> {
     let paths = entries.flatten().take(MAX_ENTRIES).map(|entry| entry.path());
     paths
         .filter(|path| {
-            CONFIGURATION
-                .iter()
-                .any(|known| path.extension().is_some_and(|found| found == *known))
+            CONFIGURATION.iter().any(|known| {
+                path.extension()
+                    .is_some_and(|found| found.eq_ignore_ascii_case(known))
+            })
         })
         .collect()
 }

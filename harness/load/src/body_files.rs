@@ -1,0 +1,217 @@
+//! Reads the files that requests send. Each is held once, however many steps or rows name it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use tally_config::Service;
+use tally_request::{
+    Binary, MAX_BODY, Name, ParseError, Request, RowFiles, Scope, Template, Values, Within, body_text,
+    has_placeholder,
+};
+use tally_trial::TrialError;
+
+use crate::rows::Rows;
+
+/// The most bytes of all such files of an experiment.
+const MAX_TOTAL_BYTES: usize = 1 << 30;
+
+/// The files that were read so far, by the names that the experiment gives them.
+pub(crate) struct BodyFiles<'a> {
+    service: &'a Service,
+    contents: BTreeMap<PathBuf, Binary>,
+    /// Those that are a `body_file`; none for one that is not text.
+    templates: BTreeMap<PathBuf, Option<Template>>,
+    remaining_bytes: usize,
+}
+
+impl<'a> BodyFiles<'a> {
+    pub(crate) const fn new(service: &'a Service) -> Self {
+        Self {
+            service,
+            contents: BTreeMap::new(),
+            templates: BTreeMap::new(),
+            remaining_bytes: MAX_TOTAL_BYTES,
+        }
+    }
+
+    /// The request with the content of its `body_file` and its uploads, except for those that a row chooses.
+    pub(crate) fn read_fixed(
+        &mut self,
+        request: &Request,
+        variables: &[String],
+    ) -> Result<Request, TrialError> {
+        let mut request = request.clone();
+        for part in &mut request.parts {
+            if let Some(named) = part.file.take_if(|file| !has_placeholder(file)) {
+                part.content = Some(self.content(&named, "file")?);
+            }
+        }
+
+        let Some(named) = request.body_file.take_if(|file| !has_placeholder(file)) else {
+            return Ok(request);
+        };
+        let content = self.content(&named, "body_file")?;
+        if !self.templates.contains_key(&named) {
+            let parse = |text| Template::parse(text).map_err(|error| template_error(&named, text, &error));
+            let template = body_text(content.bytes()).map(parse).transpose()?;
+            self.templates.insert(named.clone(), template);
+        }
+        match &self.templates[&named] {
+            None => request.binary = Some(content),
+            Some(body) => {
+                if let Some(error) = body.unknown_variables(variables).first() {
+                    return Err(template_error(&named, body.text(), error));
+                }
+                request.body = Some(body.clone());
+            }
+        }
+        Ok(request)
+    }
+
+    /// Adds the files that `rows` choose for `request`.
+    pub(crate) fn read_for_rows(&mut self, request: &mut Request, rows: &Rows) -> Result<(), TrialError> {
+        for part in &mut request.parts {
+            if let Some(named) = part.file.take() {
+                part.row_files = Some(self.row_files(&named, "file", rows)?);
+            }
+        }
+        if let Some(named) = request.body_file.take() {
+            request.row_files = Some(self.row_files(&named, "body_file", rows)?);
+        }
+        Ok(())
+    }
+
+    fn row_files(&mut self, named: &Path, key: &str, rows: &Rows) -> Result<RowFiles, TrialError> {
+        let place = format!("`{key} = \"{}\"`", named.display());
+        let invalid =
+            |error: ParseError| TrialError::input(format!("{place}: {}", error.message), error.help);
+        let name = Template::parse(&named.to_string_lossy()).map_err(invalid)?;
+        if !name.names().all(|name| matches!(name, Name::Row(_))) {
+            return Err(TrialError::input(
+                format!("{place} has a placeholder that is no column"),
+                "files are read before the load starts: list them in the table of `data`, and write `{{ row.file }}`",
+            ));
+        }
+        let scope = Scope {
+            columns: rows.columns.clone(),
+            ..Scope::default()
+        };
+        let bound = name.bind(&scope, Within::Text).map_err(invalid)?;
+
+        let mut contents = BTreeMap::new();
+        for (_, row) in rows.used(u64::MAX) {
+            let mut file = String::new();
+            bound.write(&Values { row, ..Values::NONE }, &mut file);
+            let content = self.content(Path::new(&file), key)?;
+            contents.insert(file, content);
+        }
+        Ok(RowFiles { name, contents })
+    }
+
+    fn content(&mut self, named: &Path, key: &str) -> Result<Binary, TrialError> {
+        if let Some(content) = self.contents.get(named) {
+            return Ok(content.clone());
+        }
+
+        let file = self.service.file(named);
+        check_size(&file, MAX_BODY)?;
+        let bytes = tally_tables::read_bytes(&file, MAX_BODY).map_err(|problem| {
+            TrialError::input(
+                problem.to_string(),
+                format!("`{key}` is relative to the experiment file"),
+            )
+        })?;
+        self.remaining_bytes = self.remaining_bytes.checked_sub(bytes.len()).ok_or_else(|| {
+            TrialError::input(
+                format!(
+                    "with {}, the files to send are larger than 1 GiB in all",
+                    named.display()
+                ),
+                "send fewer different files: all are held in memory",
+            )
+        })?;
+
+        let content = Binary::from(bytes);
+        self.contents.insert(named.to_owned(), content.clone());
+        Ok(content)
+    }
+}
+
+/// Refuses a file that is over its limit, or that cannot be read twice.
+pub(crate) fn check_size(file: &Path, limit: u64) -> Result<(), TrialError> {
+    match std::fs::metadata(file) {
+        Ok(found) if !found.is_file() => Err(TrialError::input(
+            format!("{} is not a regular file", file.display()),
+            "save the content to a file: it is read for every trial, and copied to the run folder",
+        )),
+        Ok(found) if found.len() > limit => Err(TrialError::input(
+            format!("{} {}", file.display(), tally_tables::too_large(limit)),
+            "use a part of it",
+        )),
+        _ => Ok(()),
+    }
+}
+
+fn template_error(named: &Path, text: &str, error: &ParseError) -> TrialError {
+    let line = text[..error.start].matches('\n').count() + 1;
+    TrialError::input(
+        format!("{}: line {line}: {}", named.display(), error.message),
+        format!("{}; literal braces are written `{{{{ \"{{{{\" }}}}`", error.help),
+    )
+}
+
+/// `requests` as far as they are searched for variables and credentials: without binary files, and with each text file once.
+pub(crate) fn searchable<'a>(requests: impl IntoIterator<Item = &'a Request>) -> Vec<Request> {
+    let mut seen = BTreeSet::new();
+    let mut searchable = Vec::new();
+    for request in requests {
+        let mut copy = request.without_binary_files();
+        // The templates of one file share their text.
+        if request
+            .body
+            .as_ref()
+            .is_some_and(|body| !seen.insert(body.text().as_ptr()))
+        {
+            copy.body = None;
+        }
+        searchable.push(copy);
+    }
+    searchable
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_file_is_held_once_and_all_together_are_limited() {
+        let folder = tempfile::tempdir().unwrap();
+        let text = "version = 1\nname = 'e'\nphases.measure = '1s'\ntarget.url = 'http://127.0.0.1:1'\n[[load]]\nname = 'l'\nrate = '1/s'\nrequest = 'GET /'";
+        let experiment = tally_config::parse(text, &tally_config::Format::default()).unwrap();
+        let mut files = BodyFiles::new(experiment.service().unwrap());
+        files.remaining_bytes = 8;
+
+        let mut read = |name: &str, content: &[u8]| {
+            let mut request = Request::parse("POST /").unwrap();
+            request.body_file = Some(folder.path().join(name));
+            std::fs::write(folder.path().join(name), content).unwrap();
+            files.read_fixed(&request, &[])
+        };
+        let texts = [read("a", b"text").unwrap(), read("a", b"text").unwrap()];
+        let binaries = [read("b", &[0; 4]).unwrap(), read("b", &[0; 4]).unwrap()];
+        assert!(read("c", b"x").is_err());
+
+        let [first, second] = binaries
+            .each_ref()
+            .map(|request| request.binary.as_ref().unwrap().bytes().as_ptr());
+        assert_eq!(first, second);
+        let searched = searchable(texts.iter().chain(&binaries));
+        assert_eq!(
+            searched
+                .iter()
+                .filter(|request| request.body.is_some() || request.binary.is_some())
+                .count(),
+            1
+        );
+    }
+}
