@@ -1,5 +1,6 @@
 # The metadata store. Its volume is an emptyDir here: it survives a killed container and a restarted node, not a deleted pod.
 # deploy/eks claims a disk instead.
+# --snapshot-count bounds the Raft log in memory, together with platform/io/etcd/src/large_writes.rs.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -31,6 +32,7 @@ spec:
         - --listen-metrics-urls=http://0.0.0.0:2381
         - --auto-compaction-mode=periodic
         - --auto-compaction-retention=5m
+        - --snapshot-count=2000
         - --quota-backend-bytes=1073741824
         ports:
         - {name: client, containerPort: 2379}

@@ -1,6 +1,6 @@
 //! The client.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, mpsc};
@@ -26,6 +26,15 @@ pub(crate) struct Inner {
     pub(crate) channel: Channel,
     pub(crate) config: EtcdConfig,
     calls: Semaphore,
+    pub(crate) large_writes: Mutex<LargeWrites>,
+}
+
+/// The large values that were written since the history was last compacted.
+#[derive(Debug, Default)]
+pub(crate) struct LargeWrites {
+    pub(crate) bytes: usize,
+    /// The revision at that time; none before the first.
+    pub(crate) since: Option<u64>,
 }
 
 impl std::fmt::Debug for Etcd {
@@ -54,6 +63,7 @@ impl Etcd {
             channel,
             config,
             calls: Semaphore::new(MAX_CONCURRENT_CALLS),
+            large_writes: Mutex::default(),
         }));
         let mut kv = etcd.kv();
         let probe = RangeRequest {

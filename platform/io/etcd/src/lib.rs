@@ -7,6 +7,7 @@ mod api;
 mod config;
 mod error;
 mod etcd;
+mod large_writes;
 mod lease;
 mod range;
 mod reclaim;

@@ -29,7 +29,10 @@ impl MetadataStore for Etcd {
     }
 
     async fn put(&self, key: &str, value: String, when: Precondition) -> Result<Put, Error> {
-        self.write(key, value, when, None).await
+        let bytes = value.len();
+        let put = self.write(key, value, when, None).await?;
+        self.compensate_for_size(bytes, &put).await;
+        Ok(put)
     }
 
     async fn delete(&self, key: &str, when: Precondition) -> Result<bool, Error> {

@@ -290,3 +290,23 @@ async fn leftovers_are_deleted_in_pages() {
     assert_eq!(revision().await - first - 1, 3);
     assert_eq!(before.list("", usize::MAX).await.unwrap().len(), 1);
 }
+
+/// 520 MiB in values as large as the largest answers exceed both the quota and the memory that the manifest gives etcd.
+#[tokio::test]
+async fn large_writes_exhaust_neither_memory_nor_quota() {
+    const SNAPSHOT_COUNT: &str = "--snapshot-count=2000";
+    let manifest = include_str!("../../../../../deploy/base/store/etcd.yaml");
+    assert!(manifest.contains(SNAPSHOT_COUNT) && manifest.contains("memory: 512Mi"));
+    let Some(server) = Server::start_with(&[SNAPSHOT_COUNT, "--quota-backend-bytes=268435456"]).await else {
+        return;
+    };
+
+    let store = connect(&server).await;
+    let value = "x".repeat(800 << 10);
+    let mut peak = 0;
+    for _ in 0..666 {
+        write(&store, "answer", &value).await;
+        peak = peak.max(server.anonymous_memory());
+    }
+    assert!(peak < 448, "{peak} MiB");
+}

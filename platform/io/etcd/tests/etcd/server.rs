@@ -55,6 +55,16 @@ impl Server {
         format!("http://127.0.0.1:{}", self.client)
     }
 
+    /// The memory that a pod's limit could not reclaim, in MiB.
+    pub(crate) fn anonymous_memory(&self) -> usize {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();
+        let line = status
+            .lines()
+            .find_map(|line| line.strip_prefix("RssAnon:"))
+            .unwrap();
+        line.trim().trim_end_matches(" kB").parse::<usize>().unwrap() >> 10
+    }
+
     /// `kill -9`.
     pub(crate) fn kill(&mut self) {
         self.child.kill().unwrap();
