@@ -135,7 +135,7 @@ fn workers_of_an_autoscaler_on_depth_request_what_ours_do() {
         let mut expected = ours["spec"]["containers"][0]["resources"].clone();
         // The fleet raises this limit for its own members too.
         if worker["metadata"]["name"] == "worker-call" {
-            expected["limits"]["memory"] = "512Mi".into();
+            expected["limits"]["memory"] = "1Gi".into();
         }
         assert_eq!(theirs["resources"], expected);
     }

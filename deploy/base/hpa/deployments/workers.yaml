@@ -238,7 +238,7 @@ spec:
         livenessProbe: {httpGet: {path: /livez, port: health}, periodSeconds: 5, failureThreshold: 6}
         resources:
           requests: {cpu: 10m, memory: 16Mi}
-          limits: {cpu: "1", memory: 512Mi}
+          limits: {cpu: "1", memory: 1Gi}
         securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
         volumeMounts:
         - {name: config, mountPath: /etc/tally, readOnly: true}

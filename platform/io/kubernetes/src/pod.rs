@@ -150,7 +150,7 @@ fn spread_over_nodes(set: SetId) -> TopologySpreadConstraint {
 }
 
 /// The memory limit of a member that runs functions: room for its guests and its cache of modules.
-const FUNCTIONS_MEMORY: &str = "512Mi";
+const FUNCTIONS_MEMORY: &str = "1Gi";
 
 fn variable(name: &str, value: String) -> EnvVar {
     EnvVar {
