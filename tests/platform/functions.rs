@@ -10,14 +10,14 @@ use tally_model::{NodeId, PodPhase, Protocol};
 use tally_platform_target::gateway::Client;
 
 use crate::gateway_client::{GatewayClient, Reply};
-use crate::guest::{ECHO, endless_loop, guest};
+use crate::guest::{ECHO, endless_loop, guest, slow_loop};
 use crate::killing::{Killer, Prey};
 use crate::program::{Sandbox, in_turns, send, turn, until};
 use crate::verify::altered;
 
 const WRITE_ONE_BYTE: &str = "(call $write (i32.const 1) (i32.const 1))";
 
-fn up(arguments: &[&str]) -> Sandbox {
+pub(crate) fn up(arguments: &[&str]) -> Sandbox {
     let sandbox = Sandbox::new();
     sandbox
         .tally(&[&["up", "--wait", "100"], arguments].concat())
@@ -80,6 +80,50 @@ fn a_function_lives_from_deployment_to_removal() {
     );
     assert_eq!(call(&sandbox, "f", "").status, 404);
     assert_eq!(gateway.submit("key", "f(1)").json()["value"], "1");
+}
+
+#[test]
+fn a_function_goes_back_a_version_and_outlives_a_stop() {
+    let _turn = turn();
+    let sandbox = up(&["--protocol", "none"]);
+    let answer = || sandbox.tally(&["calc", "10-my-fn()"]).expect(0).out;
+    let roll_back = || sandbox.tally(&["functions", "--rollback", "my-fn"]);
+    deploy(&sandbox, "my-fn", "1", WRITE_ONE_BYTE);
+    assert!(roll_back().expect(2).err.contains("no previous version"));
+    deploy(&sandbox, "my-fn", "2", WRITE_ONE_BYTE);
+    assert_eq!(answer(), "8\n");
+
+    for _ in 0..2 {
+        sandbox.tally(&["down", "--keep-data"]).expect(0);
+        assert!(sandbox.members().is_empty());
+    }
+    sandbox
+        .tally(&["up", "--protocol", "none", "--wait", "100"])
+        .expect(0);
+    assert_eq!(answer(), "8\n");
+    roll_back().expect(0);
+    assert_eq!(answer(), "9\n");
+
+    sandbox.tally(&["down", "--keep-data"]).expect(0);
+    sandbox.tally(&["down"]).expect(0);
+    assert!(!sandbox.path("state/data").exists());
+}
+
+#[test]
+fn a_call_that_outlasts_its_time_ends_without_a_certificate() {
+    let _turn = turn();
+    let sandbox = up(&["--protocol", "none"]);
+    deploy(&sandbox, "slow", "", &slow_loop());
+
+    let stopped = sandbox
+        .tally(&["calc", "slow()", "--json", "--wait", "280"])
+        .json();
+    assert_eq!(
+        (&stopped["outcome"], &stopped["tasks"]),
+        (&json!("error:deadline"), &json!([]))
+    );
+    let log = sandbox.tally(&["functions", "--log", "slow"]).expect(0).out;
+    assert!(log.contains("stopped for its CPU time"), "{log}");
 }
 
 #[test]

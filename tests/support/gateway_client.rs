@@ -11,10 +11,18 @@ use super::program::{Sandbox, until};
 /// A complete response.
 pub(crate) struct Reply {
     pub(crate) status: u16,
+    headers: Vec<String>,
     body: Vec<u8>,
 }
 
 impl Reply {
+    /// The first header of this name, which is in lower case.
+    #[allow(dead_code, reason = "not all tests read headers")]
+    pub(crate) fn header(&self, name: &str) -> Option<&str> {
+        let mut lines = self.headers.iter();
+        lines.find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(':')?.trim()))
+    }
+
     pub(crate) fn text(&self) -> String {
         String::from_utf8_lossy(&self.body).into_owned()
     }
@@ -79,7 +87,8 @@ impl GatewayClient {
             .text()
     }
 
-    fn send(&self, method: &str, path: &str, headers: &str, body: &str) -> std::io::Result<Reply> {
+    /// Each of the `headers` ends in CRLF.
+    pub(crate) fn send(&self, method: &str, path: &str, headers: &str, body: &str) -> std::io::Result<Reply> {
         let stream = TcpStream::connect(self.0)?;
         let length = body.len();
         let head = format!(
@@ -100,6 +109,7 @@ impl GatewayClient {
             .and_then(|code| code.parse().ok())
             .ok_or_else(broken)?;
         let mut chunked = false;
+        let mut headers = Vec::new();
         loop {
             let mut header = String::new();
             if reader.read_line(&mut header)? == 0 || header.trim().is_empty() {
@@ -108,6 +118,7 @@ impl GatewayClient {
             chunked |= header
                 .to_ascii_lowercase()
                 .starts_with("transfer-encoding: chunked");
+            headers.push(header);
         }
         let mut body = Vec::new();
         if chunked {
@@ -115,7 +126,11 @@ impl GatewayClient {
         } else {
             reader.read_to_end(&mut body)?;
         }
-        Ok(Reply { status, body })
+        Ok(Reply {
+            status,
+            headers,
+            body,
+        })
     }
 }
 

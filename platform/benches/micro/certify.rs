@@ -70,6 +70,7 @@ fn packets(criterion: &mut Criterion, certificate: Vec<u8>) {
         members: N,
         worked: std::time::Duration::from_micros(3),
         waited: std::time::Duration::ZERO,
+        output: None,
     }));
     let bytes = tally_wire::encode(&packet);
     let mut group = criterion.benchmark_group("packet");

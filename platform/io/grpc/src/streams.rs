@@ -25,6 +25,8 @@ use faults::{FaultInjector, Message};
 
 /// The maximum number of packets per frame.
 const MAX_FRAME_PACKETS: usize = 256;
+/// A frame of this size takes no further packet, so that it stays below [`FRAME_BYTES`].
+const FULL_FRAME_BYTES: usize = tally_wire::MAX_PACKET;
 /// First pause before a broken stream is opened again; doubles up to [`REDIAL_MAX`].
 const REDIAL_MIN: Duration = Duration::from_millis(20);
 const REDIAL_MAX: Duration = Duration::from_millis(500);
@@ -321,9 +323,15 @@ fn frames<T: FromFrame>(
             return Some((T::from_frame(frame), (None, packets)));
         }
 
-        let mut burst = Vec::new();
-        if packets.recv_many(&mut burst, MAX_FRAME_PACKETS).await == 0 {
-            return None;
+        let first = packets.recv().await?;
+        let mut bytes = first.len();
+        let mut burst = vec![first];
+        while burst.len() < MAX_FRAME_PACKETS
+            && bytes < FULL_FRAME_BYTES
+            && let Ok(packet) = packets.try_recv()
+        {
+            bytes += packet.len();
+            burst.push(packet);
         }
         let frame = Frame {
             from: String::new(),

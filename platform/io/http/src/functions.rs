@@ -1,20 +1,26 @@
-//! Deploying, listing, removing and calling users' functions.
-
-mod access;
+//! Deploying, listing, removing and calling users' functions, and reading their logs.
 
 use axum::Json;
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, State};
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, HeaderName, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
-use tally_model::function::{Function, MAX_INPUT_BYTES, MAX_MODULE_BYTES, NAME_RULE, is_name};
+use percent_encoding::percent_decode;
+use tally_model::function::{
+    Function, LogEntry, MAX_INPUT_BYTES, MAX_MODULE_BYTES, NAME_RULE, Variables, is_name,
+};
 use tally_model::{AnswerMessage, RequestId};
 use tally_roles::gateway::Response;
 
 use crate::handle::App;
 use crate::problem::ApiError;
-use crate::{input, read, submit};
+use crate::registry::Deployment;
+use crate::submit::Resolved;
+use crate::{access, input, read, submit};
+
+/// `NAME=VALUE`, percent-encoded. It is a header because proxies log queries.
+const VARIABLE: HeaderName = HeaderName::from_static("tally-variable");
 
 type Name = Result<Path<String>, PathRejection>;
 
@@ -30,20 +36,77 @@ pub(crate) async fn get(State(app): State<App>, name: Name) -> Result<Json<Funct
     function.map(Json).ok_or_else(|| not_found(&name))
 }
 
-/// `PUT /v1/functions/{name}`.
+/// `PUT /v1/functions/{name}?http=true`.
 pub(crate) async fn deploy(
     State(app): State<App>,
     name: Name,
+    uri: Uri,
     headers: HeaderMap,
     body: Body,
+) -> Result<Json<Function>, ApiError> {
+    let mut http = false;
+    for (parameter, value) in read::query(&uri)? {
+        http = match (parameter.as_str(), value.as_str()) {
+            ("http", "true") => true,
+            ("http", "false") => false,
+            _ => return Err(read::unknown(&parameter, "`http=true` and `http=false`")),
+        };
+    }
+    let registry = app.handle.registry()?;
+    access::authorize(&headers, app.handle.deploy_token(), app.is_loopback)?;
+    let name = valid(name)?;
+    let variables = variables(&headers)?;
+
+    let _upload = app.handle.inner.uploads.acquire().await;
+    let module = input::bytes(&app.handle.inner.limits, MAX_MODULE_BYTES, &headers, body).await?;
+    let deployment = Deployment {
+        module: module.into(),
+        http,
+        variables,
+    };
+    Ok(Json(registry.deploy(&name, deployment).await?))
+}
+
+fn variables(headers: &HeaderMap) -> Result<Variables, ApiError> {
+    let mut variables = Variables::default();
+    for entry in headers.get_all(VARIABLE) {
+        let entry = percent_decode(entry.as_bytes()).decode_utf8().ok();
+        let Some((name, value)) = entry.as_deref().and_then(|entry| entry.split_once('=')) else {
+            return Err(ApiError::bad_request(
+                "`Tally-Variable` is NAME=VALUE, as percent-encoded UTF-8",
+            ));
+        };
+        variables.set(name, value).map_err(ApiError::bad_request)?;
+    }
+    Ok(variables)
+}
+
+/// `POST /v1/functions/{name}/rollback`.
+pub(crate) async fn roll_back(
+    State(app): State<App>,
+    name: Name,
+    headers: HeaderMap,
 ) -> Result<Json<Function>, ApiError> {
     let registry = app.handle.registry()?;
     access::authorize(&headers, app.handle.deploy_token(), app.is_loopback)?;
     let name = valid(name)?;
 
-    let _upload = app.handle.inner.uploads.acquire().await;
-    let module = input::bytes(&app.handle.inner.limits, MAX_MODULE_BYTES, &headers, body).await?;
-    Ok(Json(registry.deploy(&name, module.into()).await?))
+    let function = registry.roll_back(&name).await?;
+    function.map(Json).ok_or_else(|| not_found(&name))
+}
+
+/// `POST /v1/functions/{name}/log`. A page could read it with a GET; see [`access::authorize`].
+pub(crate) async fn log(
+    State(app): State<App>,
+    name: Name,
+    headers: HeaderMap,
+) -> Result<Json<Vec<LogEntry>>, ApiError> {
+    let registry = app.handle.registry()?;
+    access::authorize(&headers, app.handle.deploy_token(), app.is_loopback)?;
+    let name = valid(name)?;
+
+    registry.get(&name).await?.ok_or_else(|| not_found(&name))?;
+    Ok(Json(app.handle.inner.function_logs.entries(&name)))
 }
 
 /// `DELETE /v1/functions/{name}`.
@@ -56,11 +119,10 @@ pub(crate) async fn remove(
     access::authorize(&headers, app.handle.deploy_token(), app.is_loopback)?;
     let name = valid(name)?;
 
-    registry
-        .remove(&name)
-        .await?
-        .map(Json)
-        .ok_or_else(|| not_found(&name))
+    let function = registry.remove(&name).await?.ok_or_else(|| not_found(&name))?;
+    app.handle.inner.function_logs.remove(&name);
+    app.handle.inner.function_metrics.remove(&name);
+    Ok(Json(function))
 }
 
 /// `POST /v1/functions/{name}`: submits the expression `name("BODY")` and waits for its answer.
@@ -77,13 +139,15 @@ pub(crate) async fn call(
     let argument = str::from_utf8(&body).map_err(|_| ApiError::bad_request("the body is not UTF-8"))?;
 
     let expression = format!("{name}({})", tally_expression::quote(argument));
-    let functions = submit::resolve(handle, &expression).await?;
-    let is_deployed = !functions.is_empty();
-    let response = handle.submit(expression, functions, key, None, None).await;
+    let Resolved { versions, wrong_kind } = submit::resolve(handle, &expression).await?;
+    let is_deployed = !versions.is_empty();
+    let response = handle.submit(expression, versions, key, None, None, None).await;
     let id = match response.map_err(|_| read::gateway_unavailable(handle))? {
         Response::Accepted { id } => id,
         Response::Answered { answer } => return Ok(result(&answer)),
-        Response::Refused { .. } if !is_deployed => return Err(not_found(&name)),
+        Response::Refused { .. } if !is_deployed => {
+            return Err(wrong_kind.unwrap_or_else(|| not_found(&name)));
+        }
         Response::Busy { retry_after } => return Err(read::busy(submit::BUSY, retry_after)),
         other => return read::render(other, false),
     };
@@ -131,7 +195,7 @@ fn valid(name: Name) -> Result<String, ApiError> {
     }
 }
 
-fn not_found(name: &str) -> ApiError {
+pub(crate) fn not_found(name: &str) -> ApiError {
     ApiError::new(
         StatusCode::NOT_FOUND,
         "not_found",

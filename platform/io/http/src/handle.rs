@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
 use tally_listen::Connections;
 use tally_model::function::Versions;
+use tally_model::http::HttpRequest;
 use tally_model::{AnswerMessage, Instant, Limits, Observation, RequestId};
 use tally_roles::gateway::{CallId, GatewayCommand, GatewayEvent, Gauge, Response, Submission};
 use tally_roles::port::PortCommand;
@@ -14,6 +15,8 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use crate::counters::Metrics;
+use crate::function_logs::FunctionLogs;
+use crate::function_metrics::FunctionMetrics;
 use crate::journal::Journal;
 use crate::registry::{Registry, RegistryError};
 use crate::status::StatusSource;
@@ -21,6 +24,10 @@ use crate::subscribers::Subscribers;
 
 /// Modules that are received at a time; further ones wait unread.
 const MAX_UPLOADS: usize = 2;
+/// Large requests to HTTP functions that are received at a time; further ones wait unread.
+const MAX_LARGE_REQUESTS: usize = 64;
+/// Large responses of HTTP functions that are sent at a time; further ones are refused.
+const MAX_LARGE_RESPONSES: usize = 256;
 
 /// What handlers share.
 #[derive(Clone, Debug)]
@@ -50,6 +57,10 @@ pub(crate) struct Inner {
     pub(crate) metrics: Metrics,
     pub(crate) connections: Arc<Connections>,
     pub(crate) uploads: Semaphore,
+    pub(crate) large_requests: Semaphore,
+    pub(crate) large_responses: Arc<Semaphore>,
+    pub(crate) function_logs: FunctionLogs,
+    pub(crate) function_metrics: FunctionMetrics,
     /// The registry, and the token that changes need.
     functions: OnceLock<(Box<dyn Registry>, Option<String>)>,
     gauge: RwLock<Gauge>,
@@ -89,6 +100,10 @@ impl GatewayHandle {
             metrics: Metrics::default(),
             connections: Arc::default(),
             uploads: Semaphore::new(MAX_UPLOADS),
+            large_requests: Semaphore::new(MAX_LARGE_REQUESTS),
+            large_responses: Arc::new(Semaphore::new(MAX_LARGE_RESPONSES)),
+            function_logs: FunctionLogs::default(),
+            function_metrics: FunctionMetrics::default(),
             functions: OnceLock::new(),
             gauge: RwLock::default(),
             events,
@@ -153,9 +168,11 @@ impl GatewayHandle {
         }
     }
 
-    /// Publishes a stored answer to the subscribers of its tag, and counts it.
+    /// Publishes a stored answer to the subscribers of its tag, counts it, and keeps the logs of its calls.
     pub fn publish(&self, answer: &Arc<AnswerMessage>) {
         self.inner.metrics.answered(answer, (self.inner.now)());
+        self.inner.function_metrics.record(answer);
+        self.inner.function_logs.append(answer);
         self.inner.subscribers.publish(answer);
     }
 
@@ -191,6 +208,7 @@ impl GatewayHandle {
         key: Option<String>,
         tag: Option<String>,
         work_key: Option<u64>,
+        http: Option<Box<HttpRequest>>,
     ) -> Result<Response, GatewayUnavailable> {
         self.send_call(|call| {
             GatewayEvent::Submit(Submission {
@@ -201,6 +219,7 @@ impl GatewayHandle {
                 tag,
                 work_key,
                 entropy: rand::random(),
+                http,
             })
         })
         .await

@@ -7,6 +7,7 @@ use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use serde::Deserialize;
 use tally_expression::parse_report_form;
+use tally_model::function::FORBIDDEN_CHARACTERS;
 use tally_model::{Diagnostic, Limits, RequestId, Span};
 
 use crate::problem::ApiError;
@@ -135,6 +136,11 @@ fn offset(text: &str, line: usize, column: usize) -> usize {
         .map(str::len)
         .sum();
     (start + column.saturating_sub(1)).min(text.len())
+}
+
+/// Bytes as text that the queues can carry, with U+FFFD for all else.
+pub(crate) fn text(bytes: &[u8]) -> String {
+    String::from_utf8_lossy(bytes).replace(FORBIDDEN_CHARACTERS, "\u{fffd}")
 }
 
 /// A header of at most `max_len` visible ASCII characters.

@@ -43,10 +43,14 @@
 //!
 //! Observations of the other roles go to [`GatewayHandle::observe`], so that `/v1/observations` shows the whole platform.
 
+mod access;
 mod counters;
+mod function_logs;
+mod function_metrics;
 mod functions;
 mod handle;
 mod health;
+mod http_functions;
 mod input;
 mod inspect;
 mod journal;
@@ -64,6 +68,6 @@ mod unread;
 
 pub use handle::{GatewayHandle, Now};
 pub use health::{Readiness, serve_health};
-pub use registry::{Registry, RegistryError, RegistryFuture};
+pub use registry::{Deployment, Registry, RegistryError, RegistryFuture};
 pub use serve::serve;
 pub use status::{LayerStatus, PlatformStatus, StatusSource};

@@ -17,6 +17,7 @@ pub(crate) fn page(handle: &GatewayHandle) -> String {
     let _infallible = answers(&mut text, metrics)
         .and_then(|()| latency(&mut text, metrics))
         .and_then(|()| gateway_metrics(&mut text, handle))
+        .and_then(|()| handle.inner.function_metrics.write(&mut text))
         .and_then(|()| layers(&mut text, handle));
     text.push_str("# EOF\n");
     text

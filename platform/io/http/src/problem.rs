@@ -67,6 +67,7 @@ impl From<RegistryError> for ApiError {
         match error {
             RegistryError::BadModule(message) => Self::new(StatusCode::BAD_REQUEST, "bad_module", message),
             RegistryError::Full(message) => Self::new(StatusCode::INSUFFICIENT_STORAGE, "full", message),
+            RegistryError::NoPrevious(message) => Self::new(StatusCode::CONFLICT, "no_previous", message),
             RegistryError::Unavailable(message) => Self::unavailable(message),
         }
     }

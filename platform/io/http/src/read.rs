@@ -5,9 +5,11 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Query, State};
-use axum::http::{StatusCode, Uri};
+use axum::http::{HeaderMap, StatusCode, Uri};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use serde_json::{Value, json};
+use tally_expression::Call;
+use tally_model::http::credentials;
 use tally_model::{AnswerMessage, RequestId};
 use tally_roles::gateway::Response;
 
@@ -23,6 +25,7 @@ pub(crate) async fn read(
     State(app): State<App>,
     path: Result<Path<String>, PathRejection>,
     uri: Uri,
+    headers: HeaderMap,
 ) -> Result<HttpResponse, ApiError> {
     let id = id(path)?;
     let mut wait = None;
@@ -44,7 +47,41 @@ pub(crate) async fn read(
         }
     };
     let response = response.map_err(|_| gateway_unavailable(&app.handle))?;
+    if certificate && let Response::Answered { answer } = &response {
+        check_may_see_request(answer, &headers)?;
+    }
     render(response, certificate)
+}
+
+/// The certificate of an HTTP request contains its credentials, so only a client that has them already gets it.
+fn check_may_see_request(answer: &AnswerMessage, headers: &HeaderMap) -> Result<(), ApiError> {
+    if answer.is_discarded() {
+        return Err(discarded());
+    }
+    let Some(request) = answer.http_job().and_then(Call::of).and_then(|call| call.request) else {
+        return Ok(());
+    };
+
+    // Hashes are compared in constant time.
+    let is_given = |(name, value): &(String, String)| {
+        let mut given = headers.get_all(name.as_str()).iter();
+        given.any(|given| {
+            blake3::hash(input::text(given.as_bytes()).as_bytes()) == blake3::hash(value.as_bytes())
+        })
+    };
+    if credentials(&request.headers).all(is_given) {
+        return Ok(());
+    }
+    let message =
+        "this certificate contains its request's `Authorization` or `Cookie`; send the same ones to get it";
+    Err(ApiError::new(StatusCode::FORBIDDEN, "forbidden", message))
+}
+
+/// The error for an HTTP response that the store no longer has.
+pub(crate) fn discarded() -> ApiError {
+    let message =
+        "this request was answered, but it and its response were discarded to make room for newer large ones";
+    ApiError::new(StatusCode::GONE, "discarded", message)
 }
 
 /// The id in a path.
@@ -134,6 +171,9 @@ pub(crate) fn done(answer: &AnswerMessage, certificate: bool) -> Value {
     }
     if certificate {
         value["tasks"] = json!(answer.tasks);
+        if let Some(response) = answer.response() {
+            value["response"] = json!(response);
+        }
     }
     value
 }

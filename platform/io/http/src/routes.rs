@@ -7,11 +7,11 @@ use axum::extract::{Request, State};
 use axum::http::StatusCode;
 use axum::middleware::{Next, from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{MethodRouter, delete, get, post, put};
+use axum::routing::{MethodRouter, any, delete, get, post, put};
 
 use crate::handle::{App, GatewayHandle};
 use crate::problem::ApiError;
-use crate::{functions, inspect, read, streams, submit, unread};
+use crate::{functions, http_functions, inspect, read, streams, submit, unread};
 
 /// Path, method in lower case, handler.
 pub(crate) fn table() -> Vec<(&'static str, &'static str, MethodRouter<App>)> {
@@ -34,11 +34,7 @@ pub(crate) fn table() -> Vec<(&'static str, &'static str, MethodRouter<App>)> {
         ),
         ("/v1/functions", "get", without_query(get(functions::list))),
         ("/v1/functions/{name}", "get", without_query(get(functions::get))),
-        (
-            "/v1/functions/{name}",
-            "put",
-            without_query(put(functions::deploy)),
-        ),
+        ("/v1/functions/{name}", "put", put(functions::deploy)),
         (
             "/v1/functions/{name}",
             "delete",
@@ -48,6 +44,16 @@ pub(crate) fn table() -> Vec<(&'static str, &'static str, MethodRouter<App>)> {
             "/v1/functions/{name}",
             "post",
             without_query(post(functions::call)),
+        ),
+        (
+            "/v1/functions/{name}/rollback",
+            "post",
+            without_query(post(functions::roll_back)),
+        ),
+        (
+            "/v1/functions/{name}/log",
+            "post",
+            without_query(post(functions::log)),
         ),
         ("/v1/answers", "get", get(streams::answers)),
         ("/v1/observations", "get", get(streams::observations)),
@@ -81,6 +87,8 @@ pub(crate) fn router(app: App) -> Router {
         .fold(Router::new(), |router, (path, _, handler)| {
             router.route(path, handler)
         })
+        // Functions define these paths and methods themselves, so OpenAPI cannot list them.
+        .route("/fn/{*name_and_path}", any(http_functions::serve))
         .fallback(|| async {
             ApiError::new(
                 StatusCode::NOT_FOUND,

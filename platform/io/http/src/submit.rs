@@ -8,6 +8,7 @@ use axum::response::{IntoResponse, Response as HttpResponse};
 use serde_json::{Value, json};
 use tally_expression::Operand;
 use tally_model::function::Versions;
+use tally_model::http::PATH_PREFIX;
 use tally_model::{Diagnostic, Failure, Operation};
 use tally_roles::gateway::Response;
 
@@ -40,8 +41,11 @@ pub(crate) async fn submit(
 
     // Kept to show error positions; the gateway gets the other copy.
     let text = expression.clone();
-    let functions = resolve(&app.handle, &expression).await?;
-    let response = app.handle.submit(expression, functions, key, tag, work_key).await;
+    let Resolved { versions, wrong_kind } = resolve(&app.handle, &expression).await?;
+    let response = app
+        .handle
+        .submit(expression, versions, key, tag, work_key, None)
+        .await;
 
     match response.map_err(|_| read::gateway_unavailable(&app.handle))? {
         Response::Accepted { id } => {
@@ -50,32 +54,47 @@ pub(crate) async fn submit(
             let body = json!({"id": id, "status": "accepted", "links": links});
             Ok((StatusCode::ACCEPTED, [(header::LOCATION, location)], Json(body)).into_response())
         }
-        Response::Refused { failure, diagnostics } => Err(refusal(&text, failure, &diagnostics)),
+        Response::Refused { failure, diagnostics } => {
+            Err(wrong_kind.unwrap_or_else(|| refusal(&text, failure, &diagnostics)))
+        }
         Response::Busy { retry_after } => Err(read::busy(BUSY, retry_after)),
         other => read::render(other, false),
     }
 }
 
-/// The current versions of the functions that an expression calls, up to the first that is not deployed. The gateway
-/// decides about that one, because it may have accepted the same request before the function was removed.
-pub(crate) async fn resolve(handle: &GatewayHandle, text: &str) -> Result<Versions, ApiError> {
-    let mut versions = Versions::new();
+/// The functions that an expression calls, up to the first that it cannot call. The gateway decides about that one,
+/// because it may have accepted the same request before the function was removed or replaced.
+#[derive(Debug, Default)]
+pub(crate) struct Resolved {
+    /// Their current versions.
+    pub(crate) versions: Versions,
+    /// The reason for a refusal, if that function is deployed for HTTP.
+    pub(crate) wrong_kind: Option<ApiError>,
+}
+
+pub(crate) async fn resolve(handle: &GatewayHandle, text: &str) -> Result<Resolved, ApiError> {
+    let mut resolved = Resolved::default();
     if !text.bytes().any(|byte| byte.is_ascii_alphabetic()) {
-        return Ok(versions);
+        return Ok(resolved);
     }
 
     let parsed = tally_expression::parse_with_calls(text);
     let expression = parsed.map_err(|error| refusal(text, error.failure, &error.diagnostics))?;
     for (name, _) in expression.calls() {
-        if versions.contains_key(name) {
+        if resolved.versions.contains_key(name) {
             continue;
         }
         let Some(function) = handle.registry()?.get(name).await? else {
             break;
         };
-        versions.insert(function.name, function.version);
+        if function.http {
+            let message = format!("`{name}` is deployed for HTTP: send it a request at {PATH_PREFIX}{name}/");
+            resolved.wrong_kind = Some(ApiError::bad_request(message));
+            break;
+        }
+        resolved.versions.insert(function.name, function.version);
     }
-    Ok(versions)
+    Ok(resolved)
 }
 
 /// `POST /v1/parse`: the tasks of an expression, in dependency order; nothing is executed.

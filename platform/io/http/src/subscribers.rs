@@ -167,6 +167,7 @@ mod tests {
             folded: Instant::ZERO,
             tag: Some(tag.into()),
             detail: None,
+            output: None,
         }
     }
 

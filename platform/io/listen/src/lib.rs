@@ -13,4 +13,4 @@ pub use exposition::exposition;
 pub use hyper::body::Incoming;
 #[cfg(feature = "tls")]
 pub use secure::{Certificate, Page, Pages, serve_pages};
-pub use serve::{Connections, Listen, serve};
+pub use serve::{ClientAddress, Connections, Listen, serve};

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 use std::error::Error;
 use std::io;
+use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -29,6 +30,10 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_REFUSALS: usize = 64;
 /// hyper does not accept a smaller buffer.
 const MIN_BUFFER: usize = 8192;
+
+/// An extension of every request: where its connection comes from.
+#[derive(Clone, Copy, Debug)]
+pub struct ClientAddress(pub IpAddr);
 
 /// Connection counters.
 #[derive(Debug, Default)]
@@ -177,9 +182,13 @@ where
     } = listen;
     // Small responses must not wait for more data. A socket that cannot do it still works.
     let _best_effort = socket.set_nodelay(true);
+    let client = socket.peer_addr().ok().map(|peer| ClientAddress(peer.ip()));
     let conn_state = ConnectionState::new(limits);
     let io = TokioIo::new(TimeoutSocket::new(socket, Arc::clone(&conn_state)));
-    let service = hyper::service::service_fn(move |request: Request<Incoming>| {
+    let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
+        if let Some(client) = client {
+            request.extensions_mut().insert(client);
+        }
         respond(request, service.clone(), ambiguous, Arc::clone(&conn_state))
     });
     let connection = hyper::server::conn::http1::Builder::new()

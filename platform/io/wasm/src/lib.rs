@@ -1,15 +1,19 @@
 //! Runs users' functions: WASI preview 1 commands in a deterministic sandbox.
 //!
-//! The outcome of a call depends only on the module, the function's name and the arguments, so that replicas can vote on
-//! it. Every limit is counted, never timed, and a guest reaches nothing of the host.
+//! The outcome of a call depends only on the module with its variables, the function's name, and the arguments or the HTTP
+//! request, so that replicas can vote on it. A guest reaches nothing of the host. Every limit is counted, except that on CPU
+//! time, whose outcome nobody votes on.
 
+mod cgi;
 mod limits;
 mod memory;
 mod module;
 mod program;
 #[cfg(test)]
 mod tests;
+mod variables;
 mod wasi;
 
 pub use module::{ECHO_MODULE, read_module, version_of};
-pub use program::{BadModule, HostOutOfMemory, Program};
+pub use program::{BadModule, Completion, HostOutOfMemory, Program};
+pub use variables::{Salt, embed_variables, salt_of};

@@ -1,5 +1,7 @@
 //! What one call may use.
 
+use std::time::Duration;
+
 use wasmi::ResourceLimiter;
 use wasmi::errors::{LimiterError, MemoryError, TableError};
 
@@ -7,6 +9,12 @@ use wasmi::errors::{LimiterError, MemoryError, TableError};
 pub(crate) const FUEL: u64 = 1_000_000_000;
 /// The fuel of a brief call.
 pub(crate) const BRIEF_FUEL: u64 = FUEL / 25;
+/// The CPU time of a brief call.
+pub(crate) const BRIEF_TIME: Duration = Duration::from_millis(500);
+/// After so much fuel a call pauses, and its CPU time is read.
+pub(crate) const FUEL_PER_PAUSE: u64 = 1_000_000;
+/// The fuel of a module's `start` section, which the engine cannot pause. Compilers put a program in `_start` instead.
+pub(crate) const START_SECTION_FUEL: u64 = 10_000_000;
 /// The price of a WASI call, besides one unit for each byte that it touches.
 pub(crate) const FUEL_PER_SYSCALL: u64 = 500;
 /// Makes bulk memory instructions take about as long for their fuel as others.

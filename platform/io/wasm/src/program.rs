@@ -1,18 +1,24 @@
 //! Compiles a module, and runs it in a new instance for each call.
 
+use std::time::Duration;
+
+use rustix::time::{ClockId, clock_gettime};
 use tally_expression::{Call, outcome_of_result};
-use tally_model::function::{FORBIDDEN_CHARACTERS, MAX_OUTPUT_BYTES};
+use tally_model::function::{FORBIDDEN_CHARACTERS, Variables};
+use tally_model::http::HttpResponse;
 use tally_model::{Failure, Outcome};
 use wasmi::{
     Caller, CompilationMode, Config, CustomFuelCosts, Engine, Error, Extern, ExternType, Linker, Module,
-    Store, TrapCode, Val, ValType,
+    ResumableCall, Store, TrapCode, Val, ValType,
 };
 
+use crate::cgi::parse_response;
 use crate::limits::{
-    BRIEF_FUEL, BYTES_COPIED_PER_FUEL, FUEL, FUEL_PER_SYSCALL, Limiter, MAX_CALL_DEPTH, MAX_MEMORY_BYTES,
-    MAX_STACK_BYTES,
+    BRIEF_FUEL, BRIEF_TIME, BYTES_COPIED_PER_FUEL, FUEL, FUEL_PER_PAUSE, FUEL_PER_SYSCALL, Limiter,
+    MAX_CALL_DEPTH, MAX_MEMORY_BYTES, MAX_STACK_BYTES, MAX_STDERR_BYTES, START_SECTION_FUEL,
 };
 use crate::memory::Memory;
+use crate::variables::{MODULE_HEADER, mask_values, variables_of};
 use crate::wasi::{Parameters, Process, Stop, Syscall, syscall};
 
 const WASI: &str = "wasi_snapshot_preview1";
@@ -45,23 +51,48 @@ pub enum BadModule {
 #[error("the host has no memory for the guest")]
 pub struct HostOutOfMemory;
 
+/// How a call ended.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Completion {
+    /// The same on every host, unless it is [`Failure::Deadline`].
+    pub outcome: Outcome,
+    /// The response to an HTTP request, whose digest is the outcome.
+    pub response: Option<HttpResponse>,
+    /// See [`tally_model::CallLog`].
+    pub log: String,
+}
+
+/// A limit that the host enforces, not the engine.
 #[derive(Debug, thiserror::Error)]
-#[error("wrote more than {} KiB to standard output", MAX_OUTPUT_BYTES >> 10)]
-struct Flood;
+enum Excess {
+    #[error("wrote more than {} KiB to standard output", .0 >> 10)]
+    Output(usize),
+    #[error("ran for more than {} million instructions in its `start` section", START_SECTION_FUEL / 1_000_000)]
+    StartSection,
+    #[error("was stopped for its CPU time")]
+    Time,
+}
 
-impl wasmi::errors::HostError for Flood {}
+impl wasmi::errors::HostError for Excess {}
 
-#[derive(Debug)]
 struct Guest {
     process: Process,
     limiter: Limiter,
+    /// The fuel that is left besides that in the store.
+    reserve_fuel: u64,
 }
 
 /// A compiled WASI command. Each has its own engine, because an engine never frees code.
-#[derive(Debug)]
 pub struct Program {
     module: Module,
     linker: Linker<Guest>,
+    variables: Variables,
+}
+
+impl std::fmt::Debug for Program {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Program").finish_non_exhaustive()
+    }
 }
 
 impl Program {
@@ -70,7 +101,7 @@ impl Program {
     /// # Errors
     /// If it is not a WASI preview 1 command.
     pub fn compile(bytes: &[u8]) -> Result<Self, BadModule> {
-        if !bytes.starts_with(b"\0asm\x01\0\0\0") {
+        if !bytes.starts_with(MODULE_HEADER) {
             return Err(BadModule::NotAModule);
         }
         let module = Module::new(&engine(), bytes).map_err(|error| BadModule::Invalid(error.to_string()))?;
@@ -86,33 +117,43 @@ impl Program {
         if memory.minimum() > (MAX_MEMORY_BYTES / PAGE_BYTES) as u64 {
             return Err(BadModule::Memory);
         }
-        Ok(Self { module, linker })
+        Ok(Self {
+            module,
+            linker,
+            variables: variables_of(bytes),
+        })
     }
 
-    /// Runs the command to its end. A failure of the guest is an outcome.
+    /// Runs the command to its end, or until it has used `cpu_time`. A failure of the guest is an outcome.
     ///
     /// # Errors
     /// If the host failed, so that another replica could come to another result.
-    pub fn call(&self, call: &Call) -> Result<Outcome, HostOutOfMemory> {
-        self.run(call, FUEL)
+    pub fn call(&self, call: &Call, cpu_time: Duration) -> Result<Completion, HostOutOfMemory> {
+        self.run(call, FUEL, cpu_time)
     }
 
-    /// The outcome of [`Self::call`], if that takes only a small part of its fuel. A guest cannot tell the difference.
-    pub fn call_briefly(&self, call: &Call) -> Option<Outcome> {
-        let outcome = self.run(call, BRIEF_FUEL).ok()?;
-        (outcome.value() != Err(Failure::OutOfFuel)).then_some(outcome)
+    /// The result of [`Self::call`], if that takes only a small part of its fuel and time. A guest cannot tell the
+    /// difference.
+    pub fn call_briefly(&self, call: &Call) -> Option<Completion> {
+        let completion = self.run(call, BRIEF_FUEL, BRIEF_TIME).ok()?;
+        let is_unfinished = matches!(
+            completion.outcome.value(),
+            Err(Failure::OutOfFuel | Failure::Deadline)
+        );
+        (!is_unfinished).then_some(completion)
     }
 
-    fn run(&self, call: &Call, fuel: u64) -> Result<Outcome, HostOutOfMemory> {
+    fn run(&self, call: &Call, fuel: u64, cpu_time: Duration) -> Result<Completion, HostOutOfMemory> {
         let guest = Guest {
-            process: Process::new(call),
+            process: Process::new(call, &self.variables),
             limiter: Limiter::default(),
+            reserve_fuel: fuel - START_SECTION_FUEL,
         };
         let mut store = Store::new(self.module.engine(), guest);
         store.limiter(|guest| &mut guest.limiter);
 
         let error = self
-            .start(&mut store, fuel)
+            .start(&mut store, cpu_time)
             .err()
             .filter(|error| error.i32_exit_status() != Some(0));
         let guest = store.into_data();
@@ -121,25 +162,78 @@ impl Program {
             return Err(HostOutOfMemory);
         }
 
-        let (failure, cause) = match (error, str::from_utf8(&guest.process.stdout)) {
-            (Some(error), _) => classify(&error),
-            (None, Ok(text)) if !text.contains(FORBIDDEN_CHARACTERS) => {
-                return Ok(outcome_of_result(text.strip_suffix('\n').unwrap_or(text)));
-            }
-            (None, _) => (
-                Failure::BadOutput,
-                "wrote output that is not UTF-8 text".to_owned(),
-            ),
+        let stderr = mask_values(&guest.process.stderr, MAX_STDERR_BYTES, &self.variables);
+        let stderr = String::from_utf8_lossy(stderr.trim_ascii()).replace(FORBIDDEN_CHARACTERS, "\u{fffd}");
+        let result = match error {
+            Some(error) => Err(classify(&error)),
+            None => read_output(call, &guest.process.stdout).map_err(|cause| (Failure::BadOutput, cause)),
         };
-        Ok(Outcome::FailedCall(failure, describe(call, &cause, &guest)))
+        Ok(match result {
+            Ok((outcome, response)) => Completion {
+                outcome,
+                response,
+                log: stderr,
+            },
+            Err((failure, cause)) => failed_completion(call, failure, &cause, &guest.limiter, &stderr),
+        })
     }
 
-    fn start(&self, store: &mut Store<Guest>, fuel: u64) -> Result<(), Error> {
-        store.set_fuel(fuel)?;
-        let instance = self.linker.instantiate_and_start(&mut *store, &self.module)?;
-        instance
-            .get_typed_func::<(), ()>(&*store, "_start")?
-            .call(store, ())
+    fn start(&self, store: &mut Store<Guest>, cpu_time: Duration) -> Result<(), Error> {
+        let deadline = thread_cpu_time().saturating_add(cpu_time);
+        store.set_fuel(START_SECTION_FUEL)?;
+        let instance = match self.linker.instantiate_and_start(&mut *store, &self.module) {
+            Err(error) if error.as_trap_code() == Some(TrapCode::OutOfFuel) => {
+                return Err(Error::host(Excess::StartSection));
+            }
+            instance => instance?,
+        };
+
+        refuel(store, 0)?;
+        let main = instance.get_typed_func::<(), ()>(&*store, "_start")?;
+        let mut state = main.func().call_resumable(&mut *store, &[], &mut [])?;
+        loop {
+            let paused = match state {
+                ResumableCall::Finished => return Ok(()),
+                ResumableCall::HostTrap(trap) => return Err(trap.into_host_error()),
+                ResumableCall::OutOfFuel(paused) => paused,
+            };
+            refuel(store, paused.required_fuel())?;
+            if thread_cpu_time() > deadline {
+                return Err(Error::host(Excess::Time));
+            }
+            state = paused.resume(&mut *store, &mut [])?;
+        }
+    }
+}
+
+/// Gives the store its fuel until the next pause, which is at least `required`.
+fn refuel(store: &mut Store<Guest>, required: u64) -> Result<(), Error> {
+    let left = store.get_fuel()? + store.data().reserve_fuel;
+    if left < required {
+        return Err(TrapCode::OutOfFuel.into());
+    }
+    let portion = left.min(required.saturating_add(FUEL_PER_PAUSE));
+    store.data_mut().reserve_fuel = left - portion;
+    store.set_fuel(portion)
+}
+
+/// Unlike the wall clock, it does not advance while other work has the CPU.
+fn thread_cpu_time() -> Duration {
+    Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default()
+}
+
+/// The result of a command that succeeded, or what is wrong with its output.
+fn read_output(call: &Call, stdout: &[u8]) -> Result<(Outcome, Option<HttpResponse>), String> {
+    if let Some(request) = &call.request {
+        let response = parse_response(stdout, &request.method)
+            .map_err(|problem| format!("wrote no valid CGI response: {problem}"))?;
+        return Ok((response.outcome(), Some(response)));
+    }
+    match str::from_utf8(stdout) {
+        Ok(text) if !text.contains(FORBIDDEN_CHARACTERS) => {
+            Ok((outcome_of_result(text.strip_suffix('\n').unwrap_or(text)), None))
+        }
+        _ => Err("wrote output that is not UTF-8 text".to_owned()),
     }
 }
 
@@ -214,14 +308,16 @@ fn enter(syscall: Syscall, mut caller: Caller<'_, Guest>, values: &[Val]) -> Res
     let result = syscall(&mut guest.process, &mut memory, parameters);
 
     let cost = FUEL_PER_SYSCALL + memory.touched;
-    let fuel = caller.get_fuel()?.checked_sub(cost).ok_or(TrapCode::OutOfFuel)?;
-    caller.set_fuel(fuel)?;
+    let fuel = caller.get_fuel()?;
+    let reserve = caller.data().reserve_fuel.checked_sub(cost.saturating_sub(fuel));
+    caller.data_mut().reserve_fuel = reserve.ok_or(TrapCode::OutOfFuel)?;
+    caller.set_fuel(fuel.saturating_sub(cost))?;
 
     match result {
         Ok(()) => Ok(0),
         Err(Stop::Errno(errno)) => Ok(errno),
         Err(Stop::Exit(status)) => Err(Error::i32_exit(status)),
-        Err(Stop::Flood) => Err(Error::host(Flood)),
+        Err(Stop::Flood(limit)) => Err(Error::host(Excess::Output(limit))),
     }
 }
 
@@ -229,8 +325,13 @@ fn classify(error: &Error) -> (Failure, String) {
     if let Some(status) = error.i32_exit_status() {
         return (Failure::Exit, format!("exited with status {status}"));
     }
-    if let Some(flood) = error.downcast_ref::<Flood>() {
-        return (Failure::BadOutput, flood.to_string());
+    if let Some(excess) = error.downcast_ref::<Excess>() {
+        let failure = match excess {
+            Excess::Output(_) => Failure::BadOutput,
+            Excess::StartSection => Failure::OutOfFuel,
+            Excess::Time => Failure::Deadline,
+        };
+        return (failure, excess.to_string());
     }
 
     match error.as_trap_code() {
@@ -247,19 +348,34 @@ fn classify(error: &Error) -> (Failure, String) {
     }
 }
 
-fn describe(call: &Call, cause: &str, guest: &Guest) -> String {
+fn failed_completion(
+    call: &Call,
+    failure: Failure,
+    cause: &str,
+    limiter: &Limiter,
+    stderr: &str,
+) -> Completion {
     let mut detail = format!("`{}` {cause}", call.name);
-    if guest.limiter.has_refused_memory {
+    if limiter.has_refused_memory {
         detail += &format!(
             ", after it asked for more than {} MiB of memory",
             MAX_MEMORY_BYTES >> 20
         );
     }
+    let log = format!("{stderr}\ntally: {detail}").trim_start().to_owned();
 
-    let stderr = String::from_utf8_lossy(guest.process.stderr.trim_ascii());
-    if !stderr.is_empty() {
+    // The clients of a web service do not get to see its standard error.
+    if call.request.is_none() && !stderr.is_empty() {
         detail += "; standard error: ";
-        detail += &stderr.replace(FORBIDDEN_CHARACTERS, "\u{fffd}");
+        detail += stderr;
     }
-    detail
+    let outcome = match failure {
+        Failure::Deadline => Outcome::Error(failure),
+        _ => Outcome::FailedCall(failure, detail),
+    };
+    Completion {
+        outcome,
+        response: None,
+        log,
+    }
 }

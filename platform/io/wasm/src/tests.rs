@@ -2,24 +2,32 @@
 
 mod guest;
 
-use tally_expression::Call;
-use tally_model::Outcome;
-use tally_model::function::Version;
+use std::time::Duration;
 
-use crate::Program;
-use guest::{ECHO, endless_loop, guest};
+use tally_expression::Call;
+use tally_model::function::{Variables, Version};
+use tally_model::http::HttpRequest;
+use tally_model::{Failure, Instant, Outcome};
+
+use crate::{Completion, Program, embed_variables};
+use guest::{CGI_ENVIRONMENT, ECHO, endless_loop, guest, slow_loop};
+
+fn call_with(arguments: &[&str]) -> Call {
+    Call {
+        name: "f".into(),
+        version: Version([0; 32]),
+        arguments: arguments.iter().map(ToString::to_string).collect(),
+        request: None,
+    }
+}
 
 /// The outcome as text, which must be the same in a second call.
 fn run(data: &str, body: &str, arguments: &[&str]) -> String {
     let program = Program::compile(&guest(data, body)).unwrap();
-    let call = Call {
-        name: "f".into(),
-        version: Version([0; 32]),
-        arguments: arguments.iter().map(ToString::to_string).collect(),
-    };
-    let outcome = program.call(&call).unwrap();
+    let call = call_with(arguments);
+    let outcome = program.call(&call, Duration::MAX).unwrap().outcome;
 
-    assert_eq!(program.call(&call).unwrap(), outcome);
+    assert_eq!(program.call(&call, Duration::MAX).unwrap().outcome, outcome);
     assert_eq!(Outcome::try_from(outcome.to_string()).unwrap(), outcome);
     outcome.to_string()
 }
@@ -113,13 +121,99 @@ fn only_wasi_commands_compile() {
 
 #[test]
 fn a_brief_call_gives_the_full_outcome_or_none() {
-    let call = Call {
-        name: "f".into(),
-        version: Version([0; 32]),
-        arguments: vec!["7".into()],
-    };
+    let call = call_with(&["7"]);
     let briefly = |body: &str| Program::compile(&guest("", body)).unwrap().call_briefly(&call);
 
-    assert_eq!(briefly(ECHO), Some(Outcome::Value("7".into())));
+    assert_eq!(briefly(ECHO).unwrap().outcome, Outcome::Value("7".into()));
     assert_eq!(briefly(&endless_loop()), None);
+}
+
+#[test]
+fn a_call_whose_fuel_lasts_too_long_is_stopped_without_a_certifiable_outcome() {
+    let program = Program::compile(&guest("", &slow_loop())).unwrap();
+    let completion = program.call(&call_with(&[]), Duration::from_millis(20)).unwrap();
+    assert_eq!(completion.outcome, Outcome::Error(Failure::Deadline));
+}
+
+#[test]
+fn a_start_section_has_little_fuel() {
+    let text = r#"(module (memory (export "memory") 1) (func (export "_start")) (func $f (loop (br 0))) (start $f))"#;
+    let program = Program::compile(&wat::parse_str(text).unwrap()).unwrap();
+    let outcome = program.call(&call_with(&[]), Duration::MAX).unwrap().outcome;
+    assert!(matches!(outcome, Outcome::FailedCall(Failure::OutOfFuel, detail) if detail.contains("`start`")));
+}
+
+/// Each of these instructions needs more fuel than there is between two pauses.
+#[test]
+fn a_pause_repeats_no_instruction() {
+    let body = "(drop (memory.grow (i32.const 500)))
+        (memory.fill (i32.const 0) (i32.const 1) (i32.const 30000000))
+        (call $exit (i32.add (memory.size) (i32.load8_u (i32.const 29999999))))";
+    assert_eq!(run("", body, &[]), "error:exit:`f` exited with status 509");
+}
+
+fn serve(data: &str, body: &str, seed: &str) -> Completion {
+    let mut variables = Variables::default();
+    variables.set("HTTP_TIMEOUT", "ours=secret").unwrap();
+    let module = embed_variables(guest(data, body), &variables, &[7; 32]);
+
+    let headers = [
+        ("host", "[::1]:81"),
+        ("cookie", "a=1"),
+        ("cookie", "b=2"),
+        ("timeout", "theirs"),
+    ];
+    let request = HttpRequest {
+        method: "PUT".into(),
+        target: "/fn/f/a%20b%00?c=%20".into(),
+        headers: headers.map(|(name, value)| (name.into(), value.into())).into(),
+        client: "::1".into(),
+        time: Instant::from_nanos(77_000_000_000),
+        seed: seed.into(),
+        body: b"abc".to_vec(),
+    };
+    let call = Call {
+        request: Some(request),
+        ..call_with(&[])
+    };
+    Program::compile(&module)
+        .unwrap()
+        .call(&call, Duration::MAX)
+        .unwrap()
+}
+
+#[test]
+fn a_cgi_program_sees_its_request_and_its_variables() {
+    let completion = serve(r"Status: 200\n\n", CGI_ENVIRONMENT, "");
+    let response = completion.response.unwrap();
+    assert_eq!(completion.outcome, response.outcome());
+    assert_eq!(
+        String::from_utf8(response.body).unwrap().replace('\0', "|"),
+        "CONTENT_LENGTH=3|GATEWAY_INTERFACE=CGI/1.1|HTTP_COOKIE=a=1; b=2|HTTP_HOST=[::1]:81|HTTP_TIMEOUT=ours=secret|\
+         PATH_INFO=/a b\u{fffd}|QUERY_STRING=c=%20|REMOTE_ADDR=::1|REQUEST_METHOD=PUT|REQUEST_URI=/fn/f/a%20b%00?c=%20|\
+         SCRIPT_NAME=/fn/f|SERVER_NAME=[::1]|SERVER_PORT=81|SERVER_PROTOCOL=HTTP/1.1|SERVER_SOFTWARE=tally|"
+    );
+    assert!(completion.log.contains("HTTP_TIMEOUT=***"), "{}", completion.log);
+}
+
+#[test]
+fn a_request_decides_time_and_randomness() {
+    let seconds = "(drop (call $time (i32.const 0) (i64.const 0) (i32.const 64)))
+        (call $exit (i32.wrap_i64 (i64.div_u (i64.load (i32.const 64)) (i64.const 1000000000))))";
+    assert_eq!(serve("", seconds, "").log, "tally: `f` exited with status 77");
+
+    let random = "(drop (call $random (i32.const 64) (i32.const 4))) (call $exit (i32.load (i32.const 64)))";
+    assert_eq!(serve("", random, "a"), serve("", random, "a"));
+    assert_ne!(serve("", random, "a"), serve("", random, "b"));
+}
+
+#[test]
+fn the_standard_error_of_a_failed_cgi_program_is_only_logged() {
+    let completion = serve(
+        "why",
+        "(call $write (i32.const 2) (i32.const 3)) (call $exit (i32.const 4))",
+        "",
+    );
+    assert_eq!(completion.outcome.text(), "error:exit:`f` exited with status 4");
+    assert_eq!(completion.log, "why\ntally: `f` exited with status 4");
 }

@@ -1,13 +1,17 @@
-//! WASI preview 1 with three streams, a virtual clock and seeded randomness. Numbers and layouts are those of
+//! WASI preview 1 with three streams, an environment, a virtual clock and seeded randomness. Numbers and layouts are those of
 //! `wasi/api.h` in wasi-libc.
 
-use tally_expression::Call;
-use tally_model::function::MAX_OUTPUT_BYTES;
+use std::collections::BTreeMap;
 
+use tally_expression::Call;
+use tally_model::function::{MAX_OUTPUT_BYTES, MAX_VARIABLE_BYTES, Variables};
+use tally_model::http::{MAX_BODY_BYTES, MAX_HEAD_BYTES};
+
+use crate::cgi::meta_variables;
 use crate::limits::MAX_STDERR_BYTES;
 use crate::memory::{Memory, OutOfBounds};
 
-/// 2000-01-01 in nanoseconds since 1970. Go refuses a clock that reads 0.
+/// Where the clocks of a call without an HTTP request start: 2000-01-01 in nanoseconds since 1970. Go refuses a clock that reads 0.
 const START_TIME: u64 = 946_684_800_000_000_000;
 /// Each reading advances the clock by so many nanoseconds, so that busy waiting ends.
 const TICK: u64 = 1_000;
@@ -29,8 +33,8 @@ pub(crate) enum Stop {
     Errno(i32),
     /// The guest ends with this status.
     Exit(i32),
-    /// The guest is ended, because its output is too long.
-    Flood,
+    /// The guest is ended, because its output exceeds so many bytes.
+    Flood(usize),
 }
 
 impl From<OutOfBounds> for Stop {
@@ -47,13 +51,15 @@ pub(crate) type Syscall = fn(&mut Process, &mut Memory<'_>, Parameters) -> Resul
 /// The implementation of an import. A guest may import anything of WASI, and gets an error from what is not supported.
 pub(crate) fn syscall(name: &str) -> Syscall {
     match name {
-        "args_sizes_get" => Process::args_sizes_get,
-        "args_get" => Process::args_get,
-        "environ_sizes_get" => |_, memory, [count, bytes, ..]| {
-            memory.write_size(count, 0)?;
-            Ok(memory.write_size(bytes, 0)?)
-        },
-        "environ_get" | "sched_yield" => |_, _, _| Ok(()),
+        "args_sizes_get" => |process, memory, parameters| write_sizes(&process.argv, memory, parameters),
+        "args_get" => |process, memory, parameters| write_strings(&process.argv, memory, parameters),
+        "environ_sizes_get" => {
+            |process, memory, parameters| write_sizes(&process.environment, memory, parameters)
+        }
+        "environ_get" => {
+            |process, memory, parameters| write_strings(&process.environment, memory, parameters)
+        }
+        "sched_yield" => |_, _, _| Ok(()),
         "clock_res_get" => |_, memory, [clock, result, ..]| write_time(memory, clock, result, TICK),
         "clock_time_get" => |process, memory, [clock, _, result, _]| {
             process.now = process.now.saturating_add(TICK);
@@ -92,14 +98,41 @@ fn write_time(memory: &mut Memory<'_>, clock: usize, address: usize, time: u64) 
     Ok(memory.write(address, &time.to_le_bytes())?)
 }
 
+/// Writes the number of strings, and their bytes in all.
+fn write_sizes(
+    strings: &[String],
+    memory: &mut Memory<'_>,
+    [count, bytes, ..]: Parameters,
+) -> Result<(), Stop> {
+    memory.write_size(count, strings.len())?;
+    Ok(memory.write_size(bytes, strings.iter().map(String::len).sum())?)
+}
+
+/// Writes strings one after the other, and an array of their addresses.
+fn write_strings(
+    strings: &[String],
+    memory: &mut Memory<'_>,
+    [pointers, mut address, ..]: Parameters,
+) -> Result<(), Stop> {
+    for (index, string) in strings.iter().enumerate() {
+        memory.write_size(pointers + 4 * index, address)?;
+        memory.write(address, string.as_bytes())?;
+        address += string.len();
+    }
+    Ok(())
+}
+
 /// All that a guest can see or change outside its own memory.
-#[derive(Debug)]
 pub(crate) struct Process {
     /// The name and the arguments, each ended by NUL.
     argv: Vec<String>,
+    /// `NAME=VALUE`, each ended by NUL.
+    environment: Vec<String>,
     stdin: Vec<u8>,
     stdin_read: usize,
     pub(crate) stdout: Vec<u8>,
+    max_stdout_bytes: usize,
+    /// Also as much beyond [`MAX_STDERR_BYTES`] as it takes to recognise a variable's value there.
     pub(crate) stderr: Vec<u8>,
     is_open: [bool; 3],
     now: u64,
@@ -107,24 +140,50 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    pub(crate) fn new(call: &Call) -> Self {
+    pub(crate) fn new(call: &Call, variables: &Variables) -> Self {
         let argv: Vec<String> = std::iter::once(&call.name)
             .chain(&call.arguments)
             .map(|word| format!("{word}\0"))
             .collect();
-        let random = blake3::Hasher::new_keyed(&call.version.0)
-            .update(argv.concat().as_bytes())
-            .finalize_xof();
+        let mut seed = blake3::Hasher::new_keyed(&call.version.0);
+        seed.update(argv.concat().as_bytes());
+
+        let (mut environment, stdin, max_stdout_bytes, now) = match &call.request {
+            Some(request) => {
+                seed.update(request.seed.as_bytes());
+                (
+                    meta_variables(&call.name, request),
+                    request.body.clone(),
+                    MAX_HEAD_BYTES + MAX_BODY_BYTES,
+                    request.time.as_nanos(),
+                )
+            }
+            None => {
+                let stdin = call.arguments.join("\n").into_bytes();
+                (BTreeMap::new(), stdin, MAX_OUTPUT_BYTES, START_TIME)
+            }
+        };
+        // They come last, so that no header can replace a variable such as `HTTP_TIMEOUT`.
+        environment.extend(
+            variables
+                .iter()
+                .map(|(name, value)| (name.to_owned(), value.to_owned())),
+        );
 
         Self {
             argv,
-            stdin: call.arguments.join("\n").into_bytes(),
+            environment: environment
+                .iter()
+                .map(|(name, value)| format!("{name}={value}\0"))
+                .collect(),
+            stdin,
             stdin_read: 0,
             stdout: Vec::new(),
+            max_stdout_bytes,
             stderr: Vec::new(),
             is_open: [true; 3],
-            now: START_TIME,
-            random,
+            now,
+            random: seed.finalize_xof(),
         }
     }
 
@@ -134,28 +193,6 @@ impl Process {
         } else {
             Err(BADF)
         }
-    }
-
-    fn args_sizes_get(
-        &mut self,
-        memory: &mut Memory<'_>,
-        [count, bytes, ..]: Parameters,
-    ) -> Result<(), Stop> {
-        memory.write_size(count, self.argv.len())?;
-        Ok(memory.write_size(bytes, self.argv.iter().map(String::len).sum())?)
-    }
-
-    fn args_get(
-        &mut self,
-        memory: &mut Memory<'_>,
-        [pointers, mut address, ..]: Parameters,
-    ) -> Result<(), Stop> {
-        for (index, word) in self.argv.iter().enumerate() {
-            memory.write_size(pointers + 4 * index, address)?;
-            memory.write(address, word.as_bytes())?;
-            address += word.len();
-        }
-        Ok(())
     }
 
     fn fd_read(
@@ -185,8 +222,8 @@ impl Process {
     ) -> Result<(), Stop> {
         self.check_open(fd)?;
         let (stream, limit) = match fd {
-            1 => (&mut self.stdout, MAX_OUTPUT_BYTES),
-            2 => (&mut self.stderr, MAX_STDERR_BYTES),
+            1 => (&mut self.stdout, self.max_stdout_bytes),
+            2 => (&mut self.stderr, MAX_STDERR_BYTES + MAX_VARIABLE_BYTES),
             _ => return Err(BADF),
         };
 
@@ -196,7 +233,7 @@ impl Process {
             let kept = length.min(limit - stream.len());
             stream.extend_from_slice(&memory.slice(address, length)?[..kept]);
             if fd == 1 && kept < length {
-                return Err(Stop::Flood);
+                return Err(Stop::Flood(limit));
             }
             written += length;
         }

@@ -148,6 +148,20 @@ pub struct TaskDone {
     /// nanoseconds
     #[prost(uint64, tag = "7")]
     pub waited: u64,
+    #[prost(message, optional, tag = "8")]
+    pub response: ::core::option::Option<HttpResponse>,
+    #[prost(string, tag = "9")]
+    pub log: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HttpResponse {
+    #[prost(uint32, tag = "1")]
+    pub status: u32,
+    /// lines of NAME:VALUE
+    #[prost(string, tag = "2")]
+    pub headers: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "3")]
+    pub body: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FaultEvent {

@@ -9,7 +9,7 @@ use tally_roles::packet::{ModuleChunk, Packet, TaskDone};
 
 use crate::error::Error;
 use crate::proto::packet::Kind;
-use crate::{proto, set_message, types};
+use crate::{call_output, proto, set_message, types};
 
 /// Bytes of a certificate: seven members' worth of RSA votes and the longest outcome fit.
 const MAX_CERTIFICATE: usize = 32 * 1024;
@@ -55,5 +55,6 @@ fn task_done(done: proto::TaskDone) -> Result<TaskDone, Error> {
         members: types::u8_of(done.members, "members")?,
         worked: Duration::from_nanos(done.worked),
         waited: Duration::from_nanos(done.waited),
+        output: call_output::to_output(done.response, done.log)?,
     })
 }

@@ -3,7 +3,7 @@
 use tally_roles::packet::{Packet, TaskDone};
 
 use crate::proto::packet::Kind;
-use crate::{proto, set_message, types};
+use crate::{call_output, proto, set_message, types};
 
 pub(crate) fn packet(packet: &Packet) -> proto::Packet {
     let kind = match packet {
@@ -27,6 +27,7 @@ pub(crate) fn packet(packet: &Packet) -> proto::Packet {
 }
 
 fn task_done(done: &TaskDone) -> proto::TaskDone {
+    let output = done.output.as_deref();
     proto::TaskDone {
         job: Some(types::job(&done.job)),
         outcome: done.outcome.to_string(),
@@ -35,5 +36,9 @@ fn task_done(done: &TaskDone) -> proto::TaskDone {
         members: u32::from(done.members),
         worked: tally_model::nanos(done.worked),
         waited: tally_model::nanos(done.waited),
+        response: output
+            .and_then(|output| output.response.as_ref())
+            .map(call_output::response),
+        log: output.map(|output| output.log.clone()).unwrap_or_default(),
     }
 }

@@ -3,6 +3,7 @@
 //! [`encode`] and [`decode`] convert a [`Packet`]; [`services`] is the generated code of the gRPC services. A field beyond its
 //! limit gives an [`Error`] that names it; no input makes the decoder panic or allocate more than it was given.
 
+mod call_output;
 mod decode;
 mod encode;
 mod error;

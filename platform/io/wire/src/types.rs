@@ -3,6 +3,7 @@
 use tally_consensus::{MAX_OUTCOME, max_outcome};
 use tally_expression::MAX_TEXT_BYTES;
 use tally_model::function::MAX_INPUT_BYTES;
+use tally_model::http::MAX_REQUEST_JSON_BYTES;
 use tally_model::{
     Epoch, FaultEvent, FaultType, Instant, Job, Member, NodeId, Operation, Outcome, RequestId, SetId,
     SetRecord, SetState, TaskId, TaskMessage,
@@ -181,10 +182,10 @@ pub(crate) fn job(job: &Job) -> proto::Job {
 pub(crate) fn to_job(job: Option<proto::Job>) -> Result<Job, Error> {
     let job = job.ok_or(Error::Missing("job"))?;
     let operation = from_index(&Operation::TASKS, job.operation, "job.operation")?;
-    let max_right = if operation == Operation::Call {
-        MAX_ARGUMENTS
-    } else {
-        MAX_OPERAND
+    let max_right = match operation {
+        Operation::Call if job.right.starts_with('{') => MAX_REQUEST_JSON_BYTES,
+        Operation::Call => MAX_ARGUMENTS,
+        _ => MAX_OPERAND,
     };
     Ok(Job {
         task: to_task_id(job.task)?,

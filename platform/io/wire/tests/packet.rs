@@ -229,6 +229,7 @@ fn packet() -> impl Strategy<Value = Packet> {
                     members,
                     worked,
                     waited,
+                    output: None,
                 }))
             }),
         fault().prop_map(Packet::Suspect),

@@ -1,6 +1,7 @@
 //! Calls of functions as jobs, and their results as operands.
 
 use tally_model::function::{MAX_INPUT_BYTES, Version};
+use tally_model::http::HttpRequest;
 use tally_model::{Failure, Job, Operation, Outcome};
 
 use crate::decimal;
@@ -15,16 +16,24 @@ pub struct Call {
     pub version: Version,
     /// Numbers are in canonical form.
     pub arguments: Vec<String>,
+    /// For a function that is deployed for HTTP, which gets no arguments.
+    pub request: Option<HttpRequest>,
 }
 
 impl Call {
     /// The call in a job; none if it has no valid one.
     pub fn of(job: &Job) -> Option<Self> {
         let (name, version) = job.left.split_once('@')?;
+        let (arguments, request) = if job.is_http() {
+            (Vec::new(), Some(serde_json::from_str(&job.right).ok()?))
+        } else {
+            (serde_json::from_str(&job.right).ok()?, None)
+        };
         let call = Self {
             name: name.to_owned(),
             version: version.parse().ok()?,
-            arguments: serde_json::from_str(&job.right).ok()?,
+            arguments,
+            request,
         };
         (job.operation == Operation::Call && fits_input(&call.arguments)).then_some(call)
     }

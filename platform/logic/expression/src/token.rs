@@ -1,6 +1,6 @@
 //! Text to tokens with spans. Invalid input gives a diagnostic, and the lexer continues after it.
 
-use tally_model::function::{FORBIDDEN_CHARACTERS, is_name};
+use tally_model::function::{FORBIDDEN_CHARACTERS, is_name, is_name_byte};
 use tally_model::{Diagnostic, Failure, Operation, Span};
 
 use crate::error::ParseError;
@@ -119,7 +119,8 @@ impl<'t> Lexer<'t> {
 
     /// The name and `(` at `start`, if a call begins there.
     fn call(&mut self, start: usize) -> Option<Token> {
-        let end = self.skip(start, |byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        // There are no variables, so a `-` after a letter cannot be a subtraction.
+        let end = self.skip(start, is_name_byte);
         let open = self.skip(end, |byte| byte.is_ascii_whitespace());
         let name = self.text.get(start..end)?;
         if !self.allows_calls || self.byte(open) != Some(b'(') || !is_name(name) {

@@ -1,10 +1,11 @@
 //! Users' functions: their names, versions and limits.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Instant, ParseIdError};
+use crate::{Instant, ParseIdError, RequestId};
 
 /// Bytes of a module.
 pub const MAX_MODULE_BYTES: usize = 16 << 20;
@@ -12,6 +13,14 @@ pub const MAX_MODULE_BYTES: usize = 16 << 20;
 pub const MAX_INPUT_BYTES: usize = 16 << 10;
 /// Bytes that a call may write to standard output.
 pub const MAX_OUTPUT_BYTES: usize = 16 << 10;
+/// Bytes of what one call adds to the log: its standard error as UTF-8, and the cause of its failure.
+pub const MAX_CALL_LOG_BYTES: usize = 8 << 10;
+/// CPU time after which a call is stopped. Fuel does not bound it: instructions differ a thousandfold in duration.
+pub const MAX_CALL_TIME: Duration = Duration::from_secs(10);
+/// Bytes of a function's variables, each as `NAME=VALUE` and a NUL.
+pub const MAX_VARIABLE_BYTES: usize = 4 << 10;
+/// The most variables of a function. Each is a header of the request that deploys it.
+pub const MAX_VARIABLES: usize = 64;
 /// Synthetic functions of one platform. Every member gets all of them with its configuration.
 pub const MAX_SYNTHETIC_FUNCTIONS: usize = 500;
 /// Calls of one module that a member runs at a time.
@@ -21,21 +30,81 @@ pub const CALLS_PER_MEMBER: usize = CALLS_PER_MODULE + 1;
 /// The environment variable that gives the gateway and its clients the token for changing functions.
 pub const TOKEN_VARIABLE: &str = "TALLY_DEPLOY_TOKEN";
 /// What [`is_name`] accepts, for messages.
-pub const NAME_RULE: &str = "a function's name is a letter and up to 62 letters, digits and `_`";
+pub const NAME_RULE: &str =
+    "a function's name is a letter and up to 62 letters, digits, `_` and `-`, and does not end in `-`";
 
 /// Whether a function may have this name.
 pub fn is_name(name: &str) -> bool {
     name.len() < 64
         && name.starts_with(|first: char| first.is_ascii_alphabetic())
-        && name
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+        && !name.ends_with('-')
+        && name.bytes().all(is_name_byte)
+}
+
+/// Whether a function's name may contain this byte.
+pub const fn is_name_byte(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-')
+}
+
+/// The environment variables of a function. Their values are secret, so `Debug` shows only the names.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct Variables(BTreeMap<String, String>);
+
+impl Variables {
+    /// Sets a variable.
+    ///
+    /// # Errors
+    /// The rule that it breaks. The message repeats neither the value nor an invalid name, which may be a misplaced value.
+    pub fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
+        let is_valid = name.starts_with(|first: char| !first.is_ascii_digit())
+            && name
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+        if !is_valid {
+            return Err(
+                "a variable's name has only letters, digits and `_`, and starts with no digit".to_owned(),
+            );
+        }
+        if value.contains('\0') {
+            return Err(format!("the variable `{name}` contains a NUL"));
+        }
+        if self.0.contains_key(name) {
+            return Err(format!("the variable `{name}` is given twice"));
+        }
+
+        let all = self.iter().chain([(name, value)]);
+        let bytes: usize = all.map(|(name, value)| name.len() + value.len() + 2).sum();
+        if self.0.len() == MAX_VARIABLES || bytes > MAX_VARIABLE_BYTES {
+            return Err(format!(
+                "a function has at most {MAX_VARIABLES} variables, of {} KiB in all",
+                MAX_VARIABLE_BYTES >> 10
+            ));
+        }
+        self.0.insert(name.to_owned(), value.to_owned());
+        Ok(())
+    }
+
+    /// Names and values, by name.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// Whether there are none.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+impl std::fmt::Debug for Variables {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_set().entries(self.0.keys()).finish()
+    }
 }
 
 /// Characters that no argument or result may have: NUL ends an argument, and SQS refuses the other two.
 pub const FORBIDDEN_CHARACTERS: [char; 3] = ['\0', '\u{fffe}', '\u{ffff}'];
 
-/// The BLAKE3 digest of a module, written as 64 lower-case hexadecimal digits.
+/// The BLAKE3 digest of a module with its variables, written as 64 lower-case hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Version(pub [u8; 32]);
@@ -67,6 +136,26 @@ pub struct Function {
     pub bytes: usize,
     /// When it was deployed.
     pub deployed: Instant,
+    /// Whether it serves HTTP requests as a CGI program. Expressions cannot call it then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub http: bool,
+    /// The names of its variables.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub variables: Vec<String>,
+    /// What it replaced, without what that replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub previous: Option<Box<Self>>,
+}
+
+/// What one call left in its function's log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogEntry {
+    /// When its request was answered.
+    pub at: Instant,
+    /// That request.
+    pub request: RequestId,
+    /// Its standard error, and the cause of its failure.
+    pub text: String,
 }
 
 impl std::fmt::Display for Version {

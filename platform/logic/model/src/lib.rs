@@ -5,6 +5,7 @@
 mod config;
 mod fault;
 pub mod function;
+pub mod http;
 mod id;
 mod machine;
 mod message;
@@ -22,7 +23,7 @@ pub use config::{
 pub use fault::{FaultEvent, FaultType};
 pub use id::{Epoch, NodeId, ParseIdError, RequestId, SetId, TaskId};
 pub use machine::{Deadline, Machine};
-pub use message::{AnswerMessage, CertifiedTask, Job, RequestMessage, TaskMessage};
+pub use message::{AnswerMessage, AnswerOutput, CallLog, CertifiedTask, Job, RequestMessage, TaskMessage};
 pub use observation::{Observation, Step};
 pub use operation::{Operation, QueueName};
 pub use outcome::{Failure, Outcome};

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::function::{Versions, synthetic_name};
+use crate::http::{HttpRequest, HttpResponse};
 use crate::{Instant, Operation, Outcome, RequestId, SetId, TaskId};
 
 /// An accepted request on its way to the scheduler.
@@ -22,6 +23,16 @@ pub struct RequestMessage {
     /// The functions that it calls, as they were when it was accepted.
     #[serde(default, skip_serializing_if = "Versions::is_empty")]
     pub functions: Versions,
+    /// For a function that is deployed for HTTP. The expression is then `NAME()`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http: Option<Box<HttpRequest>>,
+}
+
+impl RequestMessage {
+    /// Bytes of what the client sent.
+    pub fn bytes(&self) -> usize {
+        self.expression.len() + self.http.as_deref().map_or(0, HttpRequest::bytes)
+    }
 }
 
 /// One computation: what a replica set agrees on.
@@ -37,7 +48,8 @@ pub struct Job {
     pub expression: Option<String>,
     /// Left operand, canonical (see [`Outcome::Value`]). Of a call: the function, as `NAME@VERSION`.
     pub left: String,
-    /// Right operand, canonical. Of a call: the arguments, as a JSON array of strings.
+    /// Right operand, canonical. Of a call: the arguments, as a JSON array of strings, or an [`HttpRequest`] as a JSON
+    /// object.
     pub right: String,
 }
 
@@ -45,6 +57,17 @@ impl Job {
     /// Whether it calls a function that has a module. A member computes any other job itself, after its service time.
     pub fn runs_module(&self) -> bool {
         self.operation == Operation::Call && synthetic_name(&self.left).is_none()
+    }
+
+    /// Whether it passes an HTTP request to a function.
+    pub fn is_http(&self) -> bool {
+        self.right.starts_with('{') && self.runs_module()
+    }
+
+    /// The name of the function whose module it runs, if any.
+    pub fn function_name(&self) -> Option<&str> {
+        let (name, _) = self.left.split_once('@')?;
+        self.runs_module().then_some(name)
     }
 
     /// The bytes that are hashed and signed: every field that is set, each text with its length, so that no two jobs have
@@ -115,4 +138,54 @@ pub struct AnswerMessage {
     /// For a failure: what went wrong and where, human-readable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
+    /// What its calls produced besides their outcomes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub output: Option<Box<AnswerOutput>>,
+}
+
+impl AnswerMessage {
+    /// The response of a function that is deployed for HTTP.
+    pub fn response(&self) -> Option<&HttpResponse> {
+        self.output.as_ref()?.response.as_ref()
+    }
+
+    /// The job that holds its HTTP request.
+    pub fn http_job(&self) -> Option<&Job> {
+        self.tasks
+            .first()
+            .map(|task| &task.job)
+            .filter(|job| job.is_http())
+    }
+
+    /// See [`AnswerOutput::is_discarded`].
+    pub fn is_discarded(&self) -> bool {
+        self.output.as_ref().is_some_and(|output| output.is_discarded)
+    }
+}
+
+/// What the calls of a request produced besides their outcomes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AnswerOutput {
+    /// The response whose digest is the outcome.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub response: Option<HttpResponse>,
+    /// For the functions' logs. It is not certified, and no client of the request sees it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub logs: Vec<CallLog>,
+    /// The function whose call was stopped for its time, and so has no task in the answer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub out_of_time: Option<String>,
+    /// Whether the request and the response were dropped from the store, to make room for newer ones.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_discarded: bool,
+}
+
+/// The standard error of one call, and the cause of its failure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CallLog {
+    /// The function's name.
+    pub function: String,
+    /// Without the values of its variables.
+    pub text: String,
 }

@@ -20,7 +20,7 @@ pub enum Failure {
     DivByZero,
     /// A numerator or denominator beyond 4,096 bits.
     Overflow,
-    /// The request's own deadline passed. Reserved: requests have none, so nothing ends in it.
+    /// A call was stopped after [`crate::function::MAX_CALL_TIME`]. Members differ in speed, so it is never certified.
     Deadline,
     /// Received five times without success.
     DeadLettered,

@@ -31,6 +31,7 @@ use tally_model::{
 };
 
 pub use interface::{CallId, GatewayCommand, GatewayEvent, Gauge, Response, Submission};
+pub use naming::answer_key;
 
 use crate::port::{PortCommand, PortError, PortEvent, Token};
 use admission::Admission;
@@ -110,7 +111,7 @@ impl Gateway {
         match tally_expression::parse_with_calls(&submission.expression) {
             Ok(expression) => {
                 for (name, _) in expression.calls() {
-                    if self.synthetic_functions.contains(name) {
+                    if submission.http.is_none() && self.synthetic_functions.contains(name) {
                         submission.functions.insert(name.to_owned(), Version::SYNTHETIC);
                     }
                 }

@@ -1,10 +1,12 @@
 //! The messages between nodes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tally_consensus::Message;
 use tally_model::function::Version;
-use tally_model::{FaultEvent, Job, Outcome, SetRecord, TaskId, TaskMessage};
+use tally_model::http::HttpResponse;
+use tally_model::{Failure, FaultEvent, Job, Outcome, SetRecord, TaskId, TaskMessage};
 
 use crate::fleet::Led;
 
@@ -46,6 +48,45 @@ pub struct TaskDone {
     pub worked: Duration,
     /// The time between arriving at the worker and the start of the work; it works on one task at a time.
     pub waited: Duration,
+    /// What the sender's own run of a call produced besides its outcome, if anything.
+    pub output: Option<Arc<CallOutput>>,
+}
+
+impl TaskDone {
+    /// Whether it only reports that the sender stopped a call for its time. It has no certificate then.
+    pub fn is_out_of_time(&self) -> bool {
+        self.outcome == Outcome::Error(Failure::Deadline)
+    }
+
+    /// Whether its outcome is the digest of an HTTP response, and that response is missing or another one.
+    pub fn lacks_its_response(&self) -> bool {
+        if !self.job.is_http() || !matches!(self.outcome, Outcome::Text(_)) {
+            return false;
+        }
+        let response = self.output.as_ref().and_then(|output| output.response.as_ref());
+        response.is_none_or(|response| response.outcome() != self.outcome)
+    }
+
+    /// About the bytes of its operand and its output.
+    pub fn bytes(&self) -> usize {
+        self.job.right.len() + self.output.as_deref().map_or(0, CallOutput::bytes)
+    }
+}
+
+/// What a call produced besides its outcome. It takes no part in the agreement.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CallOutput {
+    /// The response whose digest is the outcome.
+    pub response: Option<HttpResponse>,
+    /// See [`tally_model::CallLog`].
+    pub log: String,
+}
+
+impl CallOutput {
+    /// About the bytes that it occupies.
+    pub fn bytes(&self) -> usize {
+        self.log.len() + self.response.as_ref().map_or(0, HttpResponse::bytes)
+    }
 }
 
 /// A part of a function's module.

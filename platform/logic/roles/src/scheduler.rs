@@ -23,6 +23,7 @@ mod dispatch;
 mod flight;
 mod intake;
 mod interface;
+mod out_of_time;
 mod receipts;
 pub mod recovery;
 mod requests;
@@ -192,6 +193,9 @@ impl Machine for Scheduler {
         match event {
             Event::Port(event) => self.port(now, event, out),
             Event::Packet { from, packet } => match packet {
+                Packet::Done(done) if done.is_out_of_time() => {
+                    self.on_call_out_of_time(now, from, &done, out)
+                }
                 Packet::Done(done) if self.is_direct() => self.on_vote(now, from, *done, out),
                 Packet::Busy(task) if self.is_direct() => self.on_replica_busy(now, from, task, out),
                 // Only workers accuse others.

@@ -20,7 +20,7 @@ use tally_model::{
 };
 
 use crate::fleet::Led;
-use crate::packet::{Packet, TaskDone};
+use crate::packet::{CallOutput, Packet, TaskDone};
 
 mod calls;
 mod service;
@@ -30,6 +30,9 @@ mod tests;
 pub use calls::Execution;
 pub use service::service_time;
 pub(crate) use service::{longest_service, replica_service};
+
+/// A finished task with more bytes is not remembered, but computed again if it is assigned again.
+const MAX_REMEMBERED_TASK_BYTES: usize = 128 << 10;
 
 /// A worker's process.
 #[derive(Debug)]
@@ -75,6 +78,7 @@ struct Running {
 #[derive(Debug)]
 struct Proposed {
     own: Outcome,
+    output: Option<Arc<CallOutput>>,
     durations: TaskDurations,
 }
 
@@ -221,7 +225,7 @@ impl WorkerRole {
                 self.waiting.push_back((now, task, service));
                 self.advance(now, out);
             }
-            None => self.compute(now, task, None, TaskDurations::default(), out),
+            None => self.compute(now, task, None, None, TaskDurations::default(), out),
         }
     }
 
@@ -310,7 +314,7 @@ impl WorkerRole {
             waited: running.waited,
             worked: now.since(running.started),
         };
-        self.compute(now, running.task, result, durations, out);
+        self.compute(now, running.task, result, None, durations, out);
     }
 
     fn compute(
@@ -318,13 +322,21 @@ impl WorkerRole {
         now: Instant,
         task: TaskMessage,
         result: Option<Arc<Outcome>>,
+        output: Option<Arc<CallOutput>>,
         durations: TaskDurations,
         out: &mut Vec<WorkerCommand>,
     ) {
         let TaskMessage { job, work_key, .. } = task;
         let own = result.as_deref().cloned().unwrap_or_else(|| compute(&job));
         if let Some(client) = &mut self.client {
-            self.proposed.insert(job.task, Proposed { own, durations });
+            self.proposed.insert(
+                job.task,
+                Proposed {
+                    own,
+                    output,
+                    durations,
+                },
+            );
             let mut events = Vec::new();
             let item = Item {
                 job,
@@ -342,6 +354,7 @@ impl WorkerRole {
                 members: 0,
                 worked: durations.worked,
                 waited: durations.waited,
+                output,
             };
             self.complete(done, out);
         }
@@ -369,7 +382,7 @@ impl WorkerRole {
         let id = done.job.task;
         let done = Box::new(done);
         self.known.remove(&id);
-        if self.done.insert(id, done.clone()).is_none() {
+        if done.bytes() <= MAX_REMEMBERED_TASK_BYTES && self.done.insert(id, done.clone()).is_none() {
             self.done_order.push_back(id);
         }
 
@@ -417,7 +430,12 @@ impl WorkerRole {
                     votes,
                     members,
                 } => {
-                    let Some(Proposed { own, durations }) = self.proposed.remove(&job.task) else {
+                    let Some(Proposed {
+                        own,
+                        output,
+                        durations,
+                    }) = self.proposed.remove(&job.task)
+                    else {
                         continue;
                     };
                     if own != outcome {
@@ -431,6 +449,7 @@ impl WorkerRole {
                         members,
                         worked: durations.worked,
                         waited: durations.waited,
+                        output,
                     };
                     self.complete(done, out);
                 }

@@ -23,7 +23,7 @@ pub(crate) fn run(args: &Down, output: &Output) -> Exit {
     }
 }
 
-/// Stops the daemon and removes its files. The result also names the left-over `projects`.
+/// Stops the daemon and removes its files, unless they are to be kept. The result also names the left-over `projects`.
 fn stop_platform(args: &Down, projects: &[String], output: &Output) -> Exit {
     let file = StateFile::locate();
     let state = match file.read() {
@@ -36,12 +36,19 @@ fn stop_platform(args: &Down, projects: &[String], output: &Output) -> Exit {
     };
 
     if args.dry_run {
+        let (verb, removed) = if args.keep_data {
+            ("keep", None)
+        } else {
+            ("remove", Some(&state.data))
+        };
         output.line(&format!(
-            "would stop process {} and remove {}",
+            "would stop process {} and {verb} {}",
             state.process,
             state.data.display()
         ));
-        output.document(&json!({ "would_stop": state.process, "would_remove": state.data, "left_over_projects": projects }));
+        output.document(
+            &json!({ "would_stop": state.process, "would_remove": removed, "left_over_projects": projects }),
+        );
         return Exit::Pass;
     }
 
@@ -54,7 +61,9 @@ fn stop_platform(args: &Down, projects: &[String], output: &Output) -> Exit {
         return Exit::Cleanup;
     }
 
-    if let Err(problem) = remove(&state.data) {
+    if !args.keep_data
+        && let Err(problem) = remove(&state.data)
+    {
         output.error(&problem, None);
         return Exit::Cleanup;
     }
@@ -67,6 +76,12 @@ fn stop_platform(args: &Down, projects: &[String], output: &Output) -> Exit {
     }
 
     output.line("stopped");
+    if args.keep_data {
+        output.note(&format!(
+            "`tally up` continues with {}, and `tally down` removes it",
+            state.data.display()
+        ));
+    }
     output.document(&json!({ "stopped": true, "left_over_projects": projects }));
     Exit::Pass
 }
@@ -74,7 +89,7 @@ fn stop_platform(args: &Down, projects: &[String], output: &Output) -> Exit {
 /// Removes files of a platform without a state file, unless a process still uses them.
 fn remove_stale_data(file: &StateFile, args: &Down, projects: &[String], output: &Output) -> Exit {
     let data = file.data_dir();
-    if data.exists() && !args.dry_run && !tally_local::is_foreign_data(&data) {
+    if data.exists() && !args.dry_run && !args.keep_data && !tally_local::is_foreign_data(&data) {
         // The canonical path, which is how the kernel reports open files.
         let dir = data.canonicalize().unwrap_or_else(|_| data.clone());
         let mut members = crate::status::members().into_iter();
@@ -91,7 +106,7 @@ fn remove_stale_data(file: &StateFile, args: &Down, projects: &[String], output:
             return Exit::Cleanup;
         }
         output.line(&format!(
-            "removed {}, which a platform that did not come up had left",
+            "removed {}, which an earlier platform had left",
             data.display()
         ));
     }

@@ -1,7 +1,9 @@
 //! `tally deploy` and `tally functions`: the life cycle of users' functions.
 
 use serde_json::json;
-use tally_model::function::Function;
+use tally_history::utc_time;
+use tally_model::function::{Function, LogEntry, Variables};
+use tally_model::http::PATH_PREFIX;
 use tally_output::{Exit, Output};
 
 use crate::args::{Deploy, Functions};
@@ -10,6 +12,10 @@ use crate::gateway;
 const NO_PLATFORM_HELP: &str = "start one with `tally up`, or name one with --gateway";
 
 pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, Exit> {
+    let variables = read_variables(&args.env).map_err(|problem| {
+        output.error(&problem, None);
+        Exit::BadInput
+    })?;
     let module = tally_wasm::read_module(&args.module).map_err(|error| {
         output.error(&format!("{}: {error}", args.module.display()), None);
         Exit::BadInput
@@ -17,8 +23,9 @@ pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, Exit> {
     let mut client = gateway::connect(args.platform, NO_PLATFORM_HELP, output)?;
 
     let token = gateway::deploy_token(args.platform);
-    let path = format!("/v1/functions/{}", args.name);
-    let mut reply = client.change("PUT", &path, token.as_deref(), &module);
+    let query = if args.http { "?http=true" } else { "" };
+    let path = format!("/v1/functions/{}{query}", args.name);
+    let mut reply = client.change_with_variables("PUT", &path, token.as_deref(), &variables, &module);
     // A gateway that refuses the token closes the connection during a large upload. An empty one gets its reason.
     if reply.is_err()
         && let Ok(refusal) = client.change("PUT", &path, token.as_deref(), &[])
@@ -30,40 +37,117 @@ pub(crate) fn deploy(args: &Deploy, output: &Output) -> Result<Exit, Exit> {
 
     output.line(&format!("{}@{}", function.name, function.version));
     output.document(&function);
-    output.note(&format!("next: tally calc '{}(\"ARGUMENT\")'", function.name));
+    note_dropped_settings(&function, output);
+    match gateway::find(args.platform) {
+        Some(address) if function.http => {
+            output.note(&format!(
+                "next: curl -i http://{address}{PATH_PREFIX}{}/",
+                function.name
+            ));
+        }
+        _ => output.note(&format!("next: tally calc '{}(\"ARGUMENT\")'", function.name)),
+    }
     Ok(Exit::Pass)
+}
+
+/// The variables of `--env`. An argument may be a misplaced secret, so an error names it by its position.
+fn read_variables(arguments: &[String]) -> Result<Variables, String> {
+    let mut variables = Variables::default();
+    for (number, argument) in (1..).zip(arguments) {
+        let result = match argument.split_once('=') {
+            Some((name, value)) => variables.set(name, value),
+            None => match std::env::var(argument) {
+                Ok(value) => variables.set(argument, &value),
+                Err(_) => Err("it has no `=VALUE`, and no variable of that name is set here".to_owned()),
+            },
+        };
+        result.map_err(|problem| format!("--env number {number}: {problem}"))?;
+    }
+    Ok(variables)
+}
+
+/// A version inherits nothing, which surprises those who forgot a flag.
+fn note_dropped_settings(function: &Function, output: &Output) {
+    let Some(previous) = &function.previous else {
+        return;
+    };
+    let variables = previous
+        .variables
+        .iter()
+        .filter(|name| !function.variables.contains(name));
+    let mut dropped: Vec<String> = variables.map(|name| format!("--env {name}")).collect();
+    if previous.http && !function.http {
+        dropped.insert(0, "--http".to_owned());
+    }
+
+    if !dropped.is_empty() {
+        output.note(&format!(
+            "the previous version had {}; `tally functions --rollback {}` goes back to it",
+            dropped.join(" "),
+            function.name
+        ));
+    }
 }
 
 pub(crate) fn run(args: &Functions, output: &Output) -> Result<Exit, Exit> {
     let mut client = gateway::connect(args.platform, NO_PLATFORM_HELP, output)?;
+    let mut send_with_token = |method: &str, path: String| {
+        let token = gateway::deploy_token(args.platform);
+        client.change(method, &format!("/v1/functions/{path}"), token.as_deref(), &[])
+    };
+
     if let Some(name) = &args.remove {
-        let reply = client.change(
-            "DELETE",
-            &format!("/v1/functions/{name}"),
-            gateway::deploy_token(args.platform).as_deref(),
-            &[],
-        );
-        let function: Function = gateway::read(reply, output)?;
+        let function: Function = gateway::read(send_with_token("DELETE", name.clone()), output)?;
         output.line(&format!("removed {name}"));
         output.document(&json!({ "removed": function }));
-        return Ok(Exit::Pass);
+    } else if let Some(name) = &args.rollback {
+        let function: Function = gateway::read(send_with_token("POST", format!("{name}/rollback")), output)?;
+        output.line(&format!("{name}@{}", function.version));
+        output.document(&function);
+    } else if let Some(name) = &args.log {
+        let entries: Vec<LogEntry> = gateway::read(send_with_token("POST", format!("{name}/log")), output)?;
+        print_log(&entries, output);
+    } else {
+        let functions: Vec<Function> = gateway::read(client.get("/v1/functions"), output)?;
+        print_list(&functions, output);
     }
+    Ok(Exit::Pass)
+}
 
-    let functions: Vec<Function> = gateway::read(client.get("/v1/functions"), output)?;
+fn print_log(entries: &[LogEntry], output: &Output) {
+    for entry in entries {
+        let time = utc_time(entry.at.as_nanos());
+        for line in entry.text.lines() {
+            output.line(&format!("{time}  {:.8}  {line}", entry.request.to_string()));
+        }
+    }
+    if entries.is_empty() {
+        output.note("it has written nothing to standard error since the gateway started");
+    }
+    output.document(&json!({ "log": entries }));
+}
+
+fn print_list(functions: &[Function], output: &Output) {
     let width = functions
         .iter()
         .map(|function| function.name.len())
         .max()
         .unwrap_or(0);
-    for Function {
-        name, version, bytes, ..
-    } in &functions
-    {
-        output.line(&format!("{name:<width$}  {bytes:>8} bytes  {version}"));
+    for function in functions {
+        let Function {
+            name, version, bytes, ..
+        } = function;
+        let mut line = format!("{name:<width$}  {bytes:>8} bytes  {version}");
+        if function.http {
+            line += &format!("  {PATH_PREFIX}{name}/");
+        }
+        if !function.variables.is_empty() {
+            line += &format!("  with {}", function.variables.join(", "));
+        }
+        output.line(&line);
     }
     if functions.is_empty() {
         output.note("no function is deployed; add one with: tally deploy NAME MODULE");
     }
     output.document(&json!({ "functions": functions }));
-    Ok(Exit::Pass)
 }

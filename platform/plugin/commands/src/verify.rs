@@ -7,6 +7,7 @@ use std::path::Path;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use tally_model::PublicKeys;
+use tally_model::http::HttpRequest;
 use tally_output::{Exit, Output};
 
 use crate::args::{GatewayArgs, Verify};
@@ -20,25 +21,40 @@ pub(crate) fn run(args: &Verify, output: &Output) -> Exit {
 fn verify(args: &Verify, output: &Output) -> Result<Exit, Exit> {
     let help = "save the output of `tally calc EXPR --json`, or of `GET /v1/expressions/ID?certificate=true`, as UTF-8";
     let answer: Answer = read(&args.answer, help, output)?;
-    let Some(text) = args.expr.as_ref().or(answer.expression.as_ref()) else {
-        output.error(
-            "the file does not say which expression it answers",
-            Some("name it with --expr"),
-        );
-        return Err(Exit::BadInput);
+    let (expression, claim) = match (
+        args.expr.as_ref().or(answer.expression.as_ref()),
+        answer.http_request(),
+    ) {
+        (Some(text), _) => {
+            let expression = tally_expression::parse_with_calls(text).map_err(|error| {
+                output.diagnostics("expression", text, &error.diagnostics);
+                Exit::BadInput
+            })?;
+            let claim = format!("{expression} = {}", answer.outcome);
+            (Some(expression), claim)
+        }
+        (None, Some(request)) => (None, describe_exchange(&request, &answer)),
+        (None, None)
+            if answer
+                .outcome
+                .value()
+                .is_err_and(|failure| !failure.is_deterministic()) =>
+        {
+            // The platform gave up on it, whatever it asked.
+            (None, String::new())
+        }
+        (None, None) => {
+            output.error(
+                "the file does not say which expression it answers",
+                Some("name it with --expr"),
+            );
+            return Err(Exit::BadInput);
+        }
     };
-    let expression = tally_expression::parse_with_calls(text).map_err(|error| {
-        output.diagnostics("expression", text, &error.diagnostics);
-        Exit::BadInput
-    })?;
     let keys = keys(args, output)?;
 
-    let (verdict, reason, exit) = match proof::check(&answer, &expression, &keys) {
-        Ok(()) => (
-            "verified",
-            format!("{expression} = {}", answer.outcome),
-            Exit::Pass,
-        ),
+    let (verdict, reason, exit) = match proof::check(&answer, expression.as_ref(), &keys) {
+        Ok(()) => ("verified", claim, Exit::Pass),
         Err(Flaw::Invalid(reason)) => ("refused", reason, Exit::Fail),
         Err(Flaw::Unknown(reason)) => ("cannot tell", reason, Exit::Inconclusive),
     };
@@ -55,6 +71,17 @@ fn verify(args: &Verify, output: &Output) -> Result<Exit, Exit> {
     }
     output.document(&json!({ "verdict": verdict, "reason": reason, "cluster": keys.cluster, "functions": answer.versions() }));
     Ok(exit)
+}
+
+fn describe_exchange(request: &HttpRequest, answer: &Answer) -> String {
+    let result = match &answer.response {
+        Some(response) => format!("{} with {} bytes", response.status, response.body.len()),
+        None => answer.outcome.to_string(),
+    };
+    let HttpRequest {
+        method, target, body, ..
+    } = request;
+    format!("{method} {target} with {} bytes gave {result}", body.len())
 }
 
 fn keys(args: &Verify, output: &Output) -> Result<PublicKeys, Exit> {

@@ -6,8 +6,8 @@ use std::time::Duration;
 use tally_config::Experiment;
 use tally_core::Context;
 use tally_expression::Call;
-use tally_model::function::{Function, Version, Versions};
-use tally_model::{Job, Outcome};
+use tally_model::function::{Function, MAX_CALL_TIME, Version, Versions};
+use tally_model::{Failure, Job, Outcome};
 use tally_platform_config::{CallingExpression, ECHO, PlatformExperiment as _, calling_expressions};
 use tally_platform_history::{Oracle, Reference};
 use tally_trial::TrialError;
@@ -98,9 +98,16 @@ impl Functions {
         };
 
         let (_, program) = &self.modules[&call.name];
-        program
-            .call(&call)
-            .map_err(|error| TrialError::Environment(error.to_string()))
+        let completion = program.call(&call, MAX_CALL_TIME);
+        let completion = completion.map_err(|error| TrialError::Environment(error.to_string()))?;
+        if completion.outcome == Outcome::Error(Failure::Deadline) {
+            return Err(TrialError::Refused(format!(
+                "a call of `{}` runs for more than {} CPU-seconds, so it has no answer",
+                call.name,
+                MAX_CALL_TIME.as_secs()
+            )));
+        }
+        Ok(completion.outcome)
     }
 
     /// Deploys the modules. It replaces none, because a platform of `tally up` has its user's functions.
@@ -122,7 +129,7 @@ impl Functions {
                     reply.status
                 ));
             };
-            if deployed.version != self.versions[name] {
+            if deployed.version != self.versions[name] || deployed.http {
                 return Err(format!(
                     "the platform has another function `{name}`; replace it with `tally deploy`, or leave out --attach"
                 ));

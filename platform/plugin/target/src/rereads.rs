@@ -180,6 +180,7 @@ impl<'a> Rereader<'a> {
                     folded,
                     tag: None,
                     detail: None,
+                    output: None,
                 }))
             }
             ("done", ..) => ReadResult::Failure,

@@ -9,9 +9,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use tally_consensus::Message;
 use tally_expression::Call;
-use tally_model::{Job, NodeId};
+use tally_model::function::MAX_CALL_TIME;
+use tally_model::{Job, NodeId, Outcome};
 use tally_ports::Transport;
-use tally_roles::packet::Packet;
+use tally_roles::packet::{CallOutput, Packet};
 use tally_roles::worker::Execution;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 
@@ -20,6 +21,10 @@ use crate::modules::Modules;
 
 /// Results that are remembered, because a call comes in several messages: far more than are in flight.
 const MAX_RESULTS: usize = 512;
+/// Bytes of the operands and outputs that are remembered: more than a set is given of the largest at a time.
+const MAX_RESULT_BYTES: usize = 24 << 20;
+/// [`MAX_RESULTS`] results of up to this size fit anyway.
+const SMALL_RESULT_BYTES: usize = MAX_RESULT_BYTES / MAX_RESULTS;
 /// Packets of one sender that wait for results. Further ones are lost, as the transport allows.
 const MAX_HELD: usize = 128;
 
@@ -32,6 +37,30 @@ struct Results {
     order: VecDeque<Arc<Job>>,
 }
 
+impl Results {
+    /// Forgets the oldest ones beyond [`MAX_RESULT_BYTES`].
+    fn trim_to_bytes(&mut self) {
+        let mut bytes = 0;
+        let last_excess = self.order.iter().rposition(|job| {
+            bytes += result_bytes(job, self.by_job.get(job).and_then(|slot| slot.get()));
+            bytes > MAX_RESULT_BYTES
+        });
+        for job in self.order.drain(..last_excess.map_or(0, |position| position + 1)) {
+            self.by_job.remove(&job);
+        }
+    }
+}
+
+fn result_bytes(job: &Job, execution: Option<&Execution>) -> usize {
+    let output = execution.and_then(|execution| execution.output.as_deref());
+    job.right.len() + output.map_or(0, CallOutput::bytes)
+}
+
+/// The outcome that a replica may vote for.
+fn certifiable_outcome(execution: &Execution) -> Option<Arc<Outcome>> {
+    (!execution.is_out_of_time()).then(|| Arc::clone(&execution.outcome))
+}
+
 pub(crate) struct Calls {
     me: NodeId,
     modules: Modules,
@@ -42,10 +71,15 @@ pub(crate) struct Calls {
 
 impl Calls {
     pub(crate) fn new(me: NodeId, transport: impl Transport) -> Arc<Self> {
+        // A replica tries a little longer, so that it can vote on what its worker has just finished in time.
+        let cpu_time = match me {
+            NodeId::Replica(..) => MAX_CALL_TIME * 5 / 4,
+            NodeId::Worker(_) | NodeId::Control => MAX_CALL_TIME,
+        };
         Arc::new(Self {
             me,
             modules: Modules::new(transport),
-            guests: Guests::new(),
+            guests: Guests::new(cpu_time),
             results: Mutex::default(),
             held: Mutex::default(),
         })
@@ -54,10 +88,15 @@ impl Calls {
     /// Runs a call, unless it ran recently. None if this member cannot, which says nothing about the function.
     pub(crate) async fn run(&self, job: &Job) -> Option<Execution> {
         let slot = self.slot(job);
-        slot.get_or_try_init(|| async { self.execute(job).await.ok_or(()) })
-            .await
-            .ok()
-            .cloned()
+        let execution = slot.get_or_try_init(|| async { self.execute(job).await.ok_or(()) });
+        let execution = execution.await.ok();
+        if result_bytes(job, execution) > SMALL_RESULT_BYTES {
+            self.results
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner)
+                .trim_to_bytes();
+        }
+        execution.cloned()
     }
 
     /// Returns the packet if the machine can handle it now. One that waits for results is passed to `deliver` later.
@@ -105,10 +144,11 @@ impl Calls {
             if !item.job.runs_module() {
                 continue;
             }
-            let Some(execution) = results.by_job.get(&item.job).and_then(|slot| slot.get()) else {
+            let execution = results.by_job.get(&item.job).and_then(|slot| slot.get());
+            item.result = execution.and_then(certifiable_outcome);
+            if item.result.is_none() {
                 return false;
-            };
-            item.result = Some(Arc::clone(&execution.outcome));
+            }
         }
         true
     }
@@ -116,7 +156,7 @@ impl Calls {
     async fn with_results(&self, mut message: Message) -> Option<Message> {
         for item in message.items_mut() {
             if item.job.runs_module() {
-                item.result = Some(self.run(&item.job).await?.outcome);
+                item.result = Some(certifiable_outcome(&self.run(&item.job).await?)?);
             }
         }
         Some(message)

@@ -8,6 +8,7 @@ use tally_roles::gateway::{Gateway, GatewayCommand, GatewayEvent};
 use tally_runtime::inbox;
 use tokio::sync::mpsc;
 
+use crate::large_answers::{self, LargeAnswer, MAX_KEPT_BYTES, MAX_WAITING};
 use crate::registry::StoredRegistry;
 use crate::{RoleContext, World};
 
@@ -22,6 +23,13 @@ pub fn start<W: World>(
     let token = std::env::var_os(TOKEN_VARIABLE).map(|token| token.to_string_lossy().trim().to_owned());
     handle.serve_functions(Box::new(registry), token.filter(|token| !token.is_empty()));
 
+    let (large_sender, large_receiver) = mpsc::channel(MAX_WAITING);
+    let store = Arc::clone(&context.ports.metadata);
+    let keeping = large_answers::keep_newest(store, large_receiver, MAX_KEPT_BYTES);
+    context
+        .tasks
+        .spawn(context.shutdown.clone().run_until_cancelled_owned(keeping));
+
     let (sender, receiver) = inbox();
     let mut machine = Gateway::of_platform(&context.platform);
     if context.ports.joint.is_some() {
@@ -32,6 +40,12 @@ pub fn start<W: World>(
     let role_context = context.clone();
     let execute = move |command| match command {
         GatewayCommand::Observe(observation) => role_context.observe(&observation),
+        GatewayCommand::Publish { answer } => {
+            handle.publish(&answer);
+            if let Some(large) = LargeAnswer::of(&answer) {
+                let _full = large_sender.try_send(large);
+            }
+        }
         command => {
             if let Some(command) = handle.execute(command) {
                 runner.run(command);

@@ -1,29 +1,29 @@
 //! Decides when a call runs on a member: few run at a time, and slow ones do not hold up brief ones.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tally_expression::Call;
-use tally_model::Outcome;
 use tally_model::function::{CALLS_PER_MEMBER, CALLS_PER_MODULE};
+use tally_roles::packet::CallOutput;
 use tally_roles::worker::Execution;
-use tally_wasm::Program;
-use tokio::sync::Semaphore;
+use tally_wasm::{Completion, Program};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A compiled module.
 pub(crate) struct Module {
     program: Program,
     turns: Semaphore,
-    /// Its size before it was compiled.
-    pub(crate) bytes: usize,
+    /// Its share of the member's memory, which is free again once neither the cache nor a call has the module.
+    _room: OwnedSemaphorePermit,
 }
 
 impl Module {
-    pub(crate) fn compile(module: &[u8]) -> Result<Arc<Self>, String> {
+    pub(crate) fn compile(module: &[u8], room: OwnedSemaphorePermit) -> Result<Arc<Self>, String> {
         Ok(Arc::new(Self {
             program: Program::compile(module).map_err(|error| error.to_string())?,
             turns: Semaphore::new(CALLS_PER_MODULE),
-            bytes: module.len(),
+            _room: room,
         }))
     }
 }
@@ -32,13 +32,16 @@ pub(crate) struct Guests {
     running: Semaphore,
     /// For one more call, which is stopped unless it is brief.
     overtaking: Semaphore,
+    /// After how much CPU time a call is stopped.
+    cpu_time: Duration,
 }
 
 impl Guests {
-    pub(crate) fn new() -> Self {
+    pub(crate) fn new(cpu_time: Duration) -> Self {
         Self {
             running: Semaphore::new(CALLS_PER_MEMBER),
             overtaking: Semaphore::new(1),
+            cpu_time,
         }
     }
 
@@ -55,13 +58,17 @@ impl Guests {
         }
 
         let _running = self.running.acquire().await;
-        on_thread(module, call, call_to_end).await
+        let cpu_time = self.cpu_time;
+        on_thread(module, call, move |program, call| {
+            call_to_end(program, call, cpu_time)
+        })
+        .await
     }
 }
 
-fn call_to_end(program: &Program, call: &Call) -> Option<Outcome> {
+fn call_to_end(program: &Program, call: &Call, cpu_time: Duration) -> Option<Completion> {
     program
-        .call(call)
+        .call(call, cpu_time)
         .inspect_err(|error| tracing::warn!(%error, "a call did not run"))
         .ok()
 }
@@ -69,37 +76,43 @@ fn call_to_end(program: &Program, call: &Call) -> Option<Outcome> {
 async fn on_thread(
     module: &Arc<Module>,
     call: Call,
-    run: fn(&Program, &Call) -> Option<Outcome>,
+    run: impl FnOnce(&Program, &Call) -> Option<Completion> + Send + 'static,
 ) -> Option<Execution> {
     let started = Instant::now();
     let module = Arc::clone(module);
-    let outcome = tokio::task::spawn_blocking(move || run(&module.program, &call))
+    let Completion {
+        outcome,
+        response,
+        log,
+    } = tokio::task::spawn_blocking(move || run(&module.program, &call))
         .await
         .ok()??;
 
+    let has_output = response.is_some() || !log.is_empty();
     Some(Execution {
         outcome: Arc::new(outcome),
         worked: started.elapsed(),
+        output: has_output.then(|| Arc::new(CallOutput { response, log })),
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use tally_wasm::{ECHO_MODULE, version_of};
 
     use super::*;
 
     #[tokio::test]
     async fn a_brief_call_overtakes_slow_ones() {
-        let guests = Guests::new();
+        let guests = Guests::new(Duration::MAX);
         let _slow_calls = guests.running.try_acquire_many(CALLS_PER_MEMBER as u32).unwrap();
-        let module = Module::compile(ECHO_MODULE).unwrap();
+        let room = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
+        let module = Module::compile(ECHO_MODULE, room).unwrap();
         let call = Call {
             name: "echo".to_owned(),
             version: version_of(ECHO_MODULE),
             arguments: vec!["7".to_owned()],
+            request: None,
         };
 
         let finished = tokio::time::timeout(Duration::from_mins(1), guests.run(&module, call)).await;

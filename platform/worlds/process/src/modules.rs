@@ -9,15 +9,18 @@ use tally_model::function::{MAX_MODULE_BYTES, Version};
 use tally_ports::Transport;
 use tally_roles::packet::{ModuleChunk, Packet};
 use tally_wasm::version_of;
-use tokio::sync::{OnceCell, Semaphore, broadcast};
+use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, broadcast};
 
 use crate::guests::Module;
 use crate::registry::CHUNK_BYTES;
 
 /// The most cached modules.
 const MAX_CACHED: usize = 256;
-/// Bytes of the cached modules, before they were compiled.
-const MAX_CACHED_BYTES: usize = 2 * MAX_MODULE_BYTES;
+/// Bytes of all modules that are being compiled, cached or called: two of the largest with their variables. Compiled code
+/// takes up to twelve times as many.
+const MAX_RESIDENT_BYTES: usize = 2 * (MAX_MODULE_BYTES + CHUNK_BYTES);
+/// While it waits for room, a load looks this often for a module that another has added to the cache.
+const EVICTION_INTERVAL: Duration = Duration::from_millis(100);
 /// Modules that are fetched and compiled at a time.
 const MAX_LOADS: usize = 2;
 /// After this time a chunk is requested again, because the transport may have lost it.
@@ -33,6 +36,8 @@ pub(crate) struct Modules {
     cache: Mutex<VecDeque<(Version, Slot)>>,
     chunks: broadcast::Sender<ModuleChunk>,
     loads: Semaphore,
+    /// One permit for each of [`MAX_RESIDENT_BYTES`].
+    room: Arc<Semaphore>,
 }
 
 impl Modules {
@@ -42,6 +47,7 @@ impl Modules {
             cache: Mutex::default(),
             chunks: broadcast::Sender::new(MAX_LOADS * CHUNK_ATTEMPTS),
             loads: Semaphore::new(MAX_LOADS),
+            room: Arc::new(Semaphore::new(MAX_RESIDENT_BYTES)),
         }
     }
 
@@ -58,7 +64,6 @@ impl Modules {
         }
 
         let loaded = slot.get_or_try_init(|| self.load(version)).await;
-        self.evict();
         loaded
             .inspect_err(|problem| tracing::warn!(%version, problem, "a module was not loaded"))
             .ok()
@@ -73,18 +78,31 @@ impl Modules {
             .map(|(_, slot)| slot)
             .unwrap_or_default();
         cache.push_front((version, Arc::clone(&slot)));
+        cache.truncate(MAX_CACHED);
         slot
     }
 
-    fn evict(&self) {
-        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
-        cache.truncate(MAX_CACHED);
+    /// Drops the least recently used modules until so many bytes are free, and waits for the calls that still have them.
+    async fn make_room(&self, bytes: usize) -> OwnedSemaphorePermit {
+        loop {
+            if let Ok(room) = Arc::clone(&self.room).try_acquire_many_owned(bytes as u32) {
+                return room;
+            }
+            if self.evict_oldest() {
+                continue;
+            }
+            let room = Arc::clone(&self.room).acquire_many_owned(bytes as u32);
+            if let Ok(Ok(room)) = tokio::time::timeout(EVICTION_INTERVAL, room).await {
+                return room;
+            }
+        }
+    }
 
-        let mut bytes = 0;
-        cache.retain(|(_, slot)| {
-            bytes += slot.get().map_or(0, |module| module.bytes);
-            bytes <= MAX_CACHED_BYTES
-        });
+    /// Returns false if the cache has no compiled module.
+    fn evict_oldest(&self) -> bool {
+        let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let oldest = cache.iter().rposition(|(_, slot)| slot.initialized());
+        oldest.and_then(|position| cache.remove(position)).is_some()
     }
 
     async fn load(&self, version: Version) -> Result<Arc<Module>, String> {
@@ -101,11 +119,12 @@ impl Modules {
             }
         }
 
+        let room = self.make_room(module.len().min(MAX_RESIDENT_BYTES)).await;
         let compiled = tokio::task::spawn_blocking(move || {
             if version_of(&module) != version {
                 return Err("it has another digest".to_owned());
             }
-            Module::compile(&module)
+            Module::compile(&module, room)
         });
         compiled.await.map_err(|error| error.to_string())?
     }

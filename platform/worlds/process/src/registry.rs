@@ -3,8 +3,8 @@
 //! | key | value |
 //! |---|---|
 //! | `module/<version>` | the module's size and last use; written first and deleted last, so no chunk is ever orphaned |
-//! | `chunk/<version>/<index>` | a part of the module, in Base64 |
-//! | `function/<name>` | the current version; written last, so it always names a whole module |
+//! | `chunk/<version>/<index>` | a part of the module with its variables, in Base64 |
+//! | `function/<name>` | the current version and the previous one; written last, so it always names a whole module |
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,12 +13,12 @@ use std::time::Duration;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tally_http::{Registry, RegistryError, RegistryFuture};
+use tally_http::{Deployment, Registry, RegistryError, RegistryFuture};
 use tally_model::function::{Function, Version};
 use tally_model::{Instant, Precondition};
 use tally_ports::{Clock, MetadataStore};
 use tally_runtime::SystemClock;
-use tally_wasm::{Program, version_of};
+use tally_wasm::{Program, embed_variables, salt_of, version_of};
 use tokio::sync::Mutex;
 
 /// Fits a packet and a request to etcd. The last chunk of a module is shorter, and may be empty.
@@ -93,7 +93,7 @@ impl<M: MetadataStore> StoredRegistry<M> {
         self.put(module_key(module.version), value).await
     }
 
-    /// Deletes expired modules, oldest first, until `new` fits.
+    /// Deletes expired modules until `new` fits: oldest first, but last those to which a function can go back.
     async fn make_room(&self, new: &Function) -> Result<(), RegistryError> {
         let functions = self.list().await?;
         let others = functions
@@ -107,9 +107,11 @@ impl<M: MetadataStore> StoredRegistry<M> {
         }
 
         let named: BTreeSet<Version> = functions.iter().map(|function| function.version).collect();
+        let previous = functions.iter().filter_map(|function| function.previous.as_ref());
+        let previous: BTreeSet<Version> = previous.map(|function| function.version).collect();
         let mut modules: Vec<StoredModule> = self.read_all("module/").await?;
         modules.retain(|module| module.version != new.version);
-        modules.sort_by_key(|module| module.used);
+        modules.sort_by_key(|module| (previous.contains(&module.version), module.used));
 
         while modules.len() >= MAX_ENTRIES
             || modules.iter().map(|module| module.bytes).sum::<usize>() + new.bytes > self.max_bytes
@@ -133,6 +135,34 @@ impl<M: MetadataStore> StoredRegistry<M> {
         }
         Ok(())
     }
+
+    async fn has_chunk(&self, version: Version, index: usize) -> Result<bool, RegistryError> {
+        let stored = self.store.get(&chunk_key(version, index)).await;
+        Ok(stored.map_err(unavailable)?.is_some())
+    }
+
+    /// Makes `function`, whose module is stored, the current one of its name.
+    async fn replace(
+        &self,
+        current: Option<Function>,
+        mut function: Function,
+    ) -> Result<Function, RegistryError> {
+        if let Some(mut replaced) = current {
+            self.mark_used(&replaced).await?;
+            let earlier = replaced.previous.take();
+            // Deploying the same again must not cost the way back.
+            let is_same = (replaced.version, replaced.http) == (function.version, function.http);
+            function.previous = if is_same {
+                earlier
+            } else {
+                Some(Box::new(replaced))
+            };
+        }
+
+        let value = serde_json::to_string(&function).map_err(unavailable)?;
+        self.put(function_key(&function.name), value).await?;
+        Ok(function)
+    }
 }
 
 impl<M: MetadataStore> Registry for StoredRegistry<M> {
@@ -149,35 +179,80 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
         Box::pin(self.read_all("function/"))
     }
 
-    fn deploy<'a>(&'a self, name: &'a str, module: Vec<u8>) -> RegistryFuture<'a, Function> {
+    fn deploy<'a>(&'a self, name: &'a str, deployment: Deployment) -> RegistryFuture<'a, Function> {
         Box::pin(async move {
             let _changing = self.changing.lock().await;
+            let Deployment {
+                module,
+                http,
+                variables,
+            } = deployment;
             let checked = tokio::task::spawn_blocking(move || Program::compile(&module).map(|_| module));
             let module = checked
                 .await
                 .map_err(unavailable)?
                 .map_err(|error| RegistryError::BadModule(error.to_string()))?;
+
+            // With the salt of the current version, the same module and variables are the same version again.
+            let current = self.get(name).await?;
+            let first_chunk = match &current {
+                Some(current) if !variables.is_empty() => {
+                    read_chunk(&*self.store, current.version, 0).await?
+                }
+                Some(_) | None => None,
+            };
+            let salt = first_chunk
+                .as_deref()
+                .and_then(salt_of)
+                .unwrap_or_else(rand::random);
+            let module = embed_variables(module, &variables, &salt);
             let function = Function {
                 name: name.to_owned(),
                 version: version_of(&module),
                 bytes: module.len(),
                 deployed: self.clock.now(),
+                http,
+                variables: variables.iter().map(|(name, _)| name.to_owned()).collect(),
+                previous: None,
             };
 
             self.make_room(&function).await?;
             self.mark_used(&function).await?;
             let mut chunks = module.chunks(CHUNK_BYTES);
             for index in 0..=module.len() / CHUNK_BYTES {
-                let chunk = BASE64_STANDARD.encode(chunks.next().unwrap_or_default());
-                self.put(chunk_key(function.version, index), chunk).await?;
+                let chunk = chunks.next().unwrap_or_default();
+                // etcd would keep both copies of a chunk that is written again.
+                if !self.has_chunk(function.version, index).await? {
+                    self.put(chunk_key(function.version, index), BASE64_STANDARD.encode(chunk))
+                        .await?;
+                }
+            }
+            self.replace(current, function).await
+        })
+    }
+
+    fn roll_back<'a>(&'a self, name: &'a str) -> RegistryFuture<'a, Option<Function>> {
+        Box::pin(async move {
+            let _changing = self.changing.lock().await;
+            let Some(current) = self.get(name).await? else {
+                return Ok(None);
+            };
+            let Some(mut previous) = current.previous.clone() else {
+                return Err(RegistryError::NoPrevious(format!(
+                    "`{name}` has no previous version"
+                )));
+            };
+            for index in 0..=previous.bytes / CHUNK_BYTES {
+                if !self.has_chunk(previous.version, index).await? {
+                    return Err(RegistryError::NoPrevious(format!(
+                        "the previous version of `{name}` was deleted to make room; deploy its module again"
+                    )));
+                }
             }
 
-            if let Some(replaced) = self.get(name).await? {
-                self.mark_used(&replaced).await?;
-            }
-            let value = serde_json::to_string(&function).map_err(unavailable)?;
-            self.put(function_key(name), value).await?;
-            Ok(function)
+            previous.deployed = self.clock.now();
+            self.mark_used(&previous).await?;
+            self.replace(Some(current), *previous).await.map(Some)
         })
     }
 
@@ -228,14 +303,17 @@ fn unavailable(error: impl std::fmt::Display) -> RegistryError {
 #[cfg(test)]
 mod tests {
     use tally_embedded::{Embedded, Settings};
+    use tally_model::function::Variables;
 
     use super::*;
 
-    fn module(pages: u8) -> Vec<u8> {
-        wat::parse_str(format!(
-            r#"(module (memory (export "memory") {pages}) (func (export "_start")))"#
-        ))
-        .unwrap()
+    fn module(pages: u8) -> Deployment {
+        let text = format!(r#"(module (memory (export "memory") {pages}) (func (export "_start")))"#);
+        Deployment {
+            module: wat::parse_str(text).unwrap(),
+            http: false,
+            variables: Variables::default(),
+        }
     }
 
     #[tokio::test]
@@ -244,7 +322,7 @@ mod tests {
         let store = Arc::new(Embedded::open(folder.path(), Settings::default()).unwrap());
         let mut registry =
             StoredRegistry::new(Arc::clone(&store), SystemClock::start(), Duration::from_hours(1));
-        registry.max_bytes = 2 * module(1).len();
+        registry.max_bytes = 2 * module(1).module.len();
 
         let old = registry.deploy("f", module(1)).await.unwrap().version;
         registry.deploy("f", module(2)).await.unwrap();
@@ -252,15 +330,43 @@ mod tests {
             registry.deploy("g", module(3)).await,
             Err(RegistryError::Full(_))
         ));
-        assert_eq!(read_chunk(&*store, old, 0).await, Ok(Some(module(1))));
+        assert_eq!(read_chunk(&*store, old, 0).await, Ok(Some(module(1).module)));
 
         registry.retention = Duration::ZERO;
         registry.deploy("g", module(3)).await.unwrap();
         assert_eq!(read_chunk(&*store, old, 0).await, Ok(None));
         assert!(matches!(
+            registry.roll_back("f").await,
+            Err(RegistryError::NoPrevious(_))
+        ));
+        assert!(matches!(
             registry.deploy("h", module(4)).await,
             Err(RegistryError::Full(_))
         ));
         registry.deploy("alias", module(3)).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn variables_belong_to_a_version_that_does_not_reveal_them() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Arc::new(Embedded::open(folder.path(), Settings::default()).unwrap());
+        let registry = StoredRegistry::new(Arc::clone(&store), SystemClock::start(), Duration::ZERO);
+        let deploy = async |name: &str, value: &str| {
+            let mut deployment = module(1);
+            deployment.variables.set("KEY", value).unwrap();
+            registry.deploy(name, deployment).await.unwrap()
+        };
+
+        let (first, second) = (deploy("f", "one").await, deploy("f", "another").await);
+        assert!(first.version != second.version && first.bytes == second.bytes);
+        assert_ne!(deploy("g", "one").await.version, first.version);
+
+        let key = chunk_key(second.version, 0);
+        let chunk = store.get(&key).await.unwrap();
+        assert_eq!(deploy("f", "another").await.version, second.version);
+        assert_eq!(store.get(&key).await.unwrap(), chunk, "it was written again");
+        for expected in [first.version, second.version] {
+            assert_eq!(registry.roll_back("f").await.unwrap().unwrap().version, expected);
+        }
     }
 }

@@ -149,6 +149,7 @@ impl World {
             work_key: Some(open.work_key),
             entropy,
             functions: Default::default(),
+            http: None,
         };
         self.client_call(n, GatewayEvent::Submit(submission));
     }

@@ -112,6 +112,7 @@ impl TestServer {
             folded: request.accepted,
             tag: request.tag,
             detail: None,
+            output: None,
         };
         self.answers.send(answer.clone()).unwrap();
         answer

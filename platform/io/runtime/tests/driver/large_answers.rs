@@ -76,6 +76,7 @@ fn longest_reply(packet: Packet) -> Option<Event> {
         members: 0,
         worked: Duration::ZERO,
         waited: Duration::ZERO,
+        output: None,
     };
     Some(Event::Packet {
         from: NodeId::Worker(SET),
@@ -144,6 +145,7 @@ async fn an_oversized_answer_becomes_an_error() {
         work_key: 0,
         tag: None,
         functions: Default::default(),
+        http: None,
     };
     let body = serde_json::to_string(&request).unwrap();
     store.send(QueueName::Inbound, vec![body]).await.unwrap();

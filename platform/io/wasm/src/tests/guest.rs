@@ -3,6 +3,14 @@
 /// Copies standard input to standard output.
 pub(crate) const ECHO: &str = "(call $write (i32.const 1) (call $read))";
 
+/// Writes the 13 bytes of the data, such as `Status: 200` and an empty line. Then writes its environment, also to standard
+/// error.
+pub(crate) const CGI_ENVIRONMENT: &str = "(call $write (i32.const 1) (i32.const 13))
+    (drop (call $environ_sizes (i32.const 16) (i32.const 20)))
+    (drop (call $environ (i32.const 400000) (i32.const 64)))
+    (call $write (i32.const 1) (i32.load (i32.const 20)))
+    (call $write (i32.const 2) (i32.load (i32.const 20)))";
+
 /// A command that runs `body`. It has a buffer at address 64 that begins with `data`: `$read` fills it from standard
 /// input and returns the length, and `$write` writes so many bytes of it to a descriptor.
 pub(crate) fn guest(data: &str, body: &str) -> Vec<u8> {
@@ -13,12 +21,14 @@ pub(crate) fn guest(data: &str, body: &str) -> Vec<u8> {
             (import "wasi_snapshot_preview1" "fd_prestat_get" (func $prestat (param i32 i32) (result i32)))
             (import "wasi_snapshot_preview1" "random_get" (func $random (param i32 i32) (result i32)))
             (import "wasi_snapshot_preview1" "clock_time_get" (func $time (param i32 i64 i32) (result i32)))
+            (import "wasi_snapshot_preview1" "environ_sizes_get" (func $environ_sizes (param i32 i32) (result i32)))
+            (import "wasi_snapshot_preview1" "environ_get" (func $environ (param i32 i32) (result i32)))
             (import "wasi_snapshot_preview1" "proc_exit" (func $exit (param i32)))
             (memory (export "memory") 8)
             (data (i32.const 0) "\40")
             (data (i32.const 64) "{data}")
             (func $read (result i32)
-                (i32.store (i32.const 4) (i32.const 20000))
+                (i32.store (i32.const 4) (i32.const 300000))
                 (drop (call $fd_read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)))
                 (i32.load (i32.const 8)))
             (func $write (param $fd i32) (param $length i32)
@@ -32,4 +42,10 @@ pub(crate) fn guest(data: &str, body: &str) -> Vec<u8> {
 /// An endless loop of instructions that cost fuel but hardly any time.
 pub(crate) fn endless_loop() -> String {
     format!("(loop {} (br 0))", "(drop (i32.const 0))".repeat(200))
+}
+
+/// An endless loop whose fuel lasts for minutes, because its branch moves a thousand values for one unit.
+pub(crate) fn slow_loop() -> String {
+    let (values, types) = ("(i64.const 0)".repeat(1000), "i64 ".repeat(1000));
+    format!("{values} (loop (param {types}) (i64.const 0) (br 0))")
 }

@@ -79,7 +79,9 @@ impl Request {
         if self.slot >= SLOTS || self.items.is_empty() || self.items.len() > MAX_BATCH {
             return Err(Refusal::OutOfBounds);
         }
-        if scope.set.operation.serves(Operation::Call) && self.bytes() > BATCH_BYTES {
+        // An HTTP request can be larger than a batch by itself. The state stays small, because it holds only outcomes.
+        let is_oversized = self.items.len() > 1 && self.bytes() > BATCH_BYTES;
+        if scope.set.operation.serves(Operation::Call) && is_oversized {
             return Err(Refusal::OutOfBounds);
         }
         if usize::from(self.slot) >= EAGER_SLOTS && self.bytes() > MAX_SMALL_REQUEST_BYTES {

@@ -30,6 +30,7 @@ fn calls_compose_with_each_other_and_with_arithmetic() {
     let half = "x".repeat(8 << 10);
     for (text, expected) in [
         ("f()", "text:"),
+        ("9-my-fn-2(5)-f(1)", "3"),
         ("1+-f (1, 2*(1+1), f(5))*2", "-289"),
         (r#"f(f("007"), "\"\\\n", 0.5)"#, "text:007\"\\\n1/2"),
         (r#"f("-0.50")*4"#, "-2"),
@@ -47,6 +48,7 @@ fn calls_compose_with_each_other_and_with_arithmetic() {
 fn a_malformed_call_is_refused_at_its_place() {
     for (text, place) in [
         ("f(", 0),
+        ("f-(1)", 0),
         ("f(1", 0),
         ("f(1,)", 4),
         ("f(,1)", 2),

@@ -42,6 +42,7 @@ enum Stage {
 struct Admitting {
     digest: String,
     message: RequestMessage,
+    has_key: bool,
     calls: Vec<CallId>,
     stage: Stage,
     /// Set if it calls a function that is not deployed. This is the response, unless the request was accepted earlier.
@@ -109,11 +110,6 @@ impl Admission {
             return respond_all([call], &unavailable, out);
         }
 
-        let full = self.is_full(submission.expression.len(), ledger);
-        if full && let Some(response) = self.overload_response(id, submission.key.is_some(), ledger) {
-            return respond_all([call], &response, out);
-        }
-
         let message = RequestMessage {
             id,
             expression: submission.expression,
@@ -121,11 +117,19 @@ impl Admission {
             work_key: submission.work_key.unwrap_or(default_work_key(id)),
             tag: submission.tag,
             functions: submission.functions,
+            http: submission.http,
         };
+        let has_key = submission.key.is_some();
+        let full = self.is_full(message.bytes(), ledger);
+        if full && let Some(response) = self.overload_response(id, has_key, ledger) {
+            return respond_all([call], &response, out);
+        }
+
         let can_be_new = !full && refusal.is_none();
         let admitting = Admitting {
             digest,
             message,
+            has_key,
             calls: vec![call],
             stage: Stage::LookingUp,
             refusal,
@@ -148,12 +152,16 @@ impl Admission {
             return;
         };
         admitting.stage = Stage::New;
-        self.unsent.insert(id, admitting.message.expression.len());
+        self.unsent.insert(id, admitting.message.bytes());
         let record = RequestRecord {
             digest: admitting.digest.clone(),
             text: Some(text_digest(&admitting.message.expression)),
             accepted: admitting.message.accepted,
             functions: admitting.message.functions.clone(),
+            http: match &admitting.message.http {
+                Some(http) if admitting.has_key => Some(http.with_body(Vec::new())),
+                Some(_) | None => None,
+            },
         };
 
         let key = request_key(id);
@@ -211,7 +219,7 @@ impl Admission {
         if let Some(admitting) = self.admitting.get(&id)
             && !admitting.answered
         {
-            ledger.pending.insert(id, admitting.message.expression.len());
+            ledger.pending.insert(id, admitting.message.bytes());
         }
         self.finish(id, &Response::Accepted { id }, out);
     }
@@ -239,7 +247,7 @@ impl Admission {
             // Count it as pending before its answer can arrive.
             self.unsent.remove(id);
             admitting.stage = Stage::Sending;
-            ledger.pending.insert(id, admitting.message.expression.len());
+            ledger.pending.insert(id, admitting.message.bytes());
         }
         self.outbox.push_back(id);
         self.flush(ledger, out);
@@ -374,7 +382,7 @@ impl Admission {
 
     fn bytes_of(&self, id: RequestId) -> usize {
         let admitting = self.admitting.get(&id);
-        admitting.map_or(0, |admitting| admitting.message.expression.len())
+        admitting.map_or(0, |admitting| admitting.message.bytes())
     }
 
     /// The immediate response to a submission for which there is no room; `None` if the store must be asked first. Requests
@@ -475,6 +483,10 @@ impl Admission {
 
         admitting.message.accepted = record.accepted;
         admitting.message.functions = record.functions;
+        if let (Some(http), Some(first)) = (&mut admitting.message.http, record.http) {
+            let body = std::mem::take(&mut http.body);
+            **http = first.with_body(body);
+        }
         if let Some(answer) = ledger.recent.get(id).cloned() {
             self.finish(id, &Response::Answered { answer }, out);
         } else if ledger.pending.contains(id) {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tally_model::function::Versions;
+use tally_model::http::HttpRequest;
 use tally_model::{AnswerMessage, Diagnostic, Failure, Instant, Observation, RequestId};
 
 use crate::port::{PortCommand, PortEvent};
@@ -28,6 +29,8 @@ pub struct Submission {
     pub work_key: Option<u64>,
     /// 128 unguessable bits, the id of a request without a key.
     pub entropy: u128,
+    /// See [`tally_model::RequestMessage::http`].
+    pub http: Option<Box<HttpRequest>>,
 }
 
 /// The events that the gateway handles.

@@ -3,12 +3,15 @@
 use serde::{Deserialize, Serialize};
 use tally_consensus::mutant::{self, Mutant};
 use tally_model::function::Versions;
+use tally_model::http::{HttpRequest, credentials};
 use tally_model::{Instant, RequestId};
 
 use super::interface::Submission;
 
 /// Domain of ids. A key must always give the same id, so this text never changes.
 const ID_DOMAIN: &str = "tally 2026 request id of an idempotency key";
+/// Domain of the ids of HTTP requests.
+const HTTP_ID_DOMAIN: &str = "tally 2027 request id of an HTTP request";
 /// Domain of body digests.
 const BODY_DOMAIN: &str = "tally 2026 request body";
 /// Domain of digests of expressions.
@@ -28,15 +31,30 @@ pub(crate) struct RequestRecord {
     /// The versions with which it was first taken.
     #[serde(default, skip_serializing_if = "Versions::is_empty")]
     pub(crate) functions: Versions,
+    /// Of an HTTP request with a key: all but its body, so that a retry has the same headers, time and seed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) http: Option<HttpRequest>,
 }
 
 /// The id of a submission: the first 128 bits of BLAKE3 (key derivation mode) over its key, or its entropy.
+///
+/// The key of an HTTP request counts only for one function and one user, so nobody gets the response to another's request.
 pub(crate) fn request_id(submission: &Submission) -> RequestId {
     let key = submission.key.as_ref().filter(|_| !mutant::is(Mutant::IgnoreKey));
     let Some(key) = key else {
         return RequestId(submission.entropy);
     };
-    let hash = blake3::derive_key(ID_DOMAIN, key.as_bytes());
+    let hash = match &submission.http {
+        None => blake3::derive_key(ID_DOMAIN, key.as_bytes()),
+        Some(http) => {
+            let mut hasher = blake3::Hasher::new_derive_key(HTTP_ID_DOMAIN);
+            let user = credentials(&http.headers).flat_map(|(name, value)| [name, value]);
+            for part in [&submission.expression, key].into_iter().chain(user) {
+                add_with_length(&mut hasher, part.as_bytes());
+            }
+            hasher.finalize().into()
+        }
+    };
     let (head, _) = hash.split_at(16);
     RequestId(
         head.iter()
@@ -44,18 +62,27 @@ pub(crate) fn request_id(submission: &Submission) -> RequestId {
     )
 }
 
-/// BLAKE3 over all fields that affect execution, each with its length; 64 hexadecimal digits.
+/// BLAKE3 over all fields that affect execution, each with its length; 64 hexadecimal digits. The headers of an HTTP
+/// request are left out, because tracing changes some with every attempt.
 pub(crate) fn body_digest(submission: &Submission) -> String {
     let mut hasher = blake3::Hasher::new_derive_key(BODY_DOMAIN);
-    hasher.update(&(submission.expression.len() as u64).to_be_bytes());
-    hasher.update(submission.expression.as_bytes());
+    add_with_length(&mut hasher, submission.expression.as_bytes());
     let tag = submission.tag.as_deref();
     hasher.update(&[u8::from(tag.is_some())]);
-    hasher.update(&(tag.unwrap_or_default().len() as u64).to_be_bytes());
-    hasher.update(tag.unwrap_or_default().as_bytes());
+    add_with_length(&mut hasher, tag.unwrap_or_default().as_bytes());
     hasher.update(&[u8::from(submission.work_key.is_some())]);
     hasher.update(&submission.work_key.unwrap_or_default().to_be_bytes());
+    if let Some(http) = &submission.http {
+        for part in [http.method.as_bytes(), http.target.as_bytes(), &http.body] {
+            add_with_length(&mut hasher, part);
+        }
+    }
     hasher.finalize().to_hex().to_string()
+}
+
+fn add_with_length(hasher: &mut blake3::Hasher, part: &[u8]) {
+    hasher.update(&(part.len() as u64).to_be_bytes());
+    hasher.update(part);
 }
 
 /// Digest of the expression alone, 16 hexadecimal digits, to tell whether two requests with one key differ in it.
@@ -78,6 +105,6 @@ pub(crate) fn request_key(id: RequestId) -> String {
 pub(crate) const ANSWER_PREFIX: &str = "answer/";
 
 /// The key of a request's answer.
-pub(crate) fn answer_key(id: RequestId) -> String {
+pub fn answer_key(id: RequestId) -> String {
     format!("{ANSWER_PREFIX}{id}")
 }

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use tally_model::{AnswerMessage, CertifiedTask, RequestId};
+use tally_model::http::HttpResponse;
+use tally_model::{AnswerMessage, AnswerOutput, CertifiedTask, RequestId};
 
 /// A first-in first-out cache of answers.
 #[derive(Debug)]
@@ -72,7 +73,12 @@ fn weigh(answer: &AnswerMessage) -> usize {
             + task.job.expression.as_ref().map_or(0, String::len)
             + task.certificate.as_ref().map_or(0, String::len)
     };
+    let output = |output: &AnswerOutput| {
+        let logs: usize = output.logs.iter().map(|log| log.text.len()).sum();
+        logs + output.response.as_ref().map_or(0, HttpResponse::bytes)
+    };
     size_of::<AnswerMessage>()
+        + answer.output.as_deref().map_or(0, output)
         + answer.outcome.function_output().len()
         + answer.tasks.iter().map(task).sum::<usize>()
 }
@@ -92,6 +98,7 @@ mod tests {
             folded: Instant::ZERO,
             tag: None,
             detail: None,
+            output: None,
         })
     }
 

@@ -4,7 +4,7 @@
 //! with long numbers that may exceed the size of a message. A value without its proofs would be worthless, so such a
 //! request ends in `answer_too_large`. A failure needs the proof of one task only, and keeps it.
 
-use tally_model::{AnswerMessage, Failure, Outcome};
+use tally_model::{AnswerMessage, AnswerOutput, Failure, Outcome};
 
 /// A size that every queue accepts, because a request may be this long.
 const ALWAYS_ACCEPTED_BYTES: usize = 64 * 1024;
@@ -18,6 +18,8 @@ pub(super) struct Answer {
     full: String,
     /// The shortened form, sent instead of the full one.
     short: Option<String>,
+    /// Whether the full one has logs, which go first if it is refused.
+    has_logs: bool,
 }
 
 impl Answer {
@@ -25,6 +27,10 @@ impl Answer {
         Self {
             full: to_json(answer),
             short: None,
+            has_logs: answer
+                .output
+                .as_ref()
+                .is_some_and(|output| !output.logs.is_empty()),
         }
     }
 
@@ -36,12 +42,28 @@ impl Answer {
     /// The queue refused it permanently. True if there is a shorter form, to be sent at once; false if its size cannot be the
     /// reason, so that it has to be tried later.
     pub(super) fn refused(&mut self) -> bool {
+        if std::mem::take(&mut self.has_logs)
+            && let Some(full) = without_logs(&self.full)
+        {
+            self.full = full;
+            return true;
+        }
+
         self.short = match self.short {
             None if self.full.len() > ALWAYS_ACCEPTED_BYTES => shortened(&self.full),
             None | Some(_) => None,
         };
         self.short.is_some()
     }
+}
+
+fn without_logs(body: &str) -> Option<String> {
+    let mut answer: AnswerMessage = serde_json::from_str(body).ok()?;
+    answer.output.as_mut()?.logs.clear();
+    answer
+        .output
+        .take_if(|output| **output == AnswerOutput::default());
+    Some(to_json(&answer))
 }
 
 /// The same answer in a shorter form; none if nothing can be left out.
@@ -57,6 +79,7 @@ fn shortened(body: &str) -> Option<String> {
             ));
             answer.outcome = Outcome::Error(Failure::AnswerTooLarge);
             answer.tasks.clear();
+            answer.output = None;
         }
         Err(failure) => {
             let failed_task = answer

@@ -98,6 +98,12 @@ impl Scheduler {
             return;
         }
 
+        if done.lacks_its_response() {
+            self.blame(now, set, "its response is not the certified one", out);
+            self.reroute(now, task, set, out);
+            return;
+        }
+
         self.accept(now, set, done, out);
     }
 
@@ -129,7 +135,7 @@ impl Scheduler {
             dispatched: assignment.dispatched,
             done: now,
         };
-        self.requests.fold(task, certified);
+        self.requests.fold(task, certified, done.output);
 
         // In the report's mode, dependent tasks wait for the next poll, but a finished request is answered at once.
         if !self.report_mode() || self.requests.is_complete(task.request) {
@@ -179,7 +185,7 @@ impl Scheduler {
     }
 
     /// The set of a node that gets its tasks from the scheduler.
-    fn set_served_by(&self, node: NodeId) -> Option<SetId> {
+    pub(super) fn set_served_by(&self, node: NodeId) -> Option<SetId> {
         node.set()
             .filter(|_| self.is_direct() || matches!(node, NodeId::Worker(_)))
     }

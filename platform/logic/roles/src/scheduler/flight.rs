@@ -168,12 +168,18 @@ impl TaskTracker {
 
     /// Whether the task with this job's id is held here with a different job.
     pub(super) fn has_different_job(&self, job: &Job) -> bool {
-        let in_flight = self
-            .in_flight
-            .get(&job.task)
-            .map(|assignment| &assignment.waiting);
-        let known = in_flight.or_else(|| self.waiting.get(&job.task).map(Box::as_ref));
-        known.is_some_and(|known| known.message.job != *job)
+        self.find(job.task).is_some_and(|known| known.message.job != *job)
+    }
+
+    /// Since when this job has been ready, if it is waiting or in flight.
+    pub(super) fn ready_since(&self, job: &Job) -> Option<Instant> {
+        let message = &self.find(job.task)?.message;
+        (message.job == *job).then_some(message.ready)
+    }
+
+    fn find(&self, task: TaskId) -> Option<&Waiting> {
+        let in_flight = self.in_flight.get(&task).map(|assignment| &assignment.waiting);
+        in_flight.or_else(|| self.waiting.get(&task).map(Box::as_ref))
     }
 
     /// Removes an answered task, whether it is waiting or in flight.

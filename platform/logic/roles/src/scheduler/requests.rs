@@ -1,16 +1,18 @@
 //! Pending requests: each with its DAG, its finished tasks and its inbound receipt.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use tally_expression::{Frontier, MAX_TEXT_BYTES};
-use tally_model::function::Version;
+use tally_model::function::{MAX_CALL_LOG_BYTES, MAX_CALL_TIME, Version};
 use tally_model::{
-    AnswerMessage, CertifiedTask, Dispatch, Instant, Job, Outcome, Receipt, RequestId, RequestMessage,
-    TaskId, TaskMessage,
+    AnswerMessage, AnswerOutput, CallLog, CertifiedTask, Dispatch, Failure, Instant, Job, Outcome, Receipt,
+    RequestId, RequestMessage, TaskId, TaskMessage,
 };
 
 use super::receipts::Receipts;
 use super::{BYTES_MAX, REQUESTS_MAX, TASKS_MAX, TASKS_PER_REQUEST_MAX};
+use crate::packet::{CallOutput, TaskDone};
 
 /// Finished requests remembered, so that a late second delivery is not computed again.
 const FINISHED_MAX: usize = 65_536;
@@ -30,6 +32,7 @@ struct Request {
     done: BTreeMap<u16, Box<CertifiedTask>>,
     /// An outcome that does not come from its tasks: the text does not parse, or a task was dead-lettered.
     ended: Option<(Outcome, String)>,
+    output: Option<Box<AnswerOutput>>,
     answered: bool,
 }
 
@@ -166,6 +169,11 @@ impl Requests {
         let mut tasks = Vec::new();
         for ready in frontier.ready() {
             request.open.insert(ready.index);
+            // An HTTP request has one task, and takes the place of its arguments.
+            let right = match request.message.http.take() {
+                Some(http) => serde_json::to_string(&http).unwrap_or_default(),
+                None => ready.right,
+            };
             tasks.push(TaskMessage {
                 job: Job {
                     task: TaskId {
@@ -175,7 +183,7 @@ impl Requests {
                     operation: ready.operation,
                     expression: request.whole.clone(),
                     left: ready.left,
-                    right: ready.right,
+                    right,
                 },
                 work_key: request.message.work_key,
                 ready: now,
@@ -189,12 +197,18 @@ impl Requests {
         }
     }
 
-    pub(super) fn fold(&mut self, task: TaskId, certified: CertifiedTask) {
+    pub(super) fn fold(&mut self, task: TaskId, certified: CertifiedTask, output: Option<Arc<CallOutput>>) {
         let Some(request) = self.table.get_mut(&task.request) else {
             return;
         };
         request.open.remove(&task.index);
-        let bytes = bytes_of(&certified);
+        let bytes = bytes_of(&certified) + output.as_deref().map_or(0, CallOutput::bytes);
+        if let Some(CallOutput { response, log }) = output.map(Arc::unwrap_or_clone) {
+            request.add_log(&certified.job, log);
+            if certified.job.is_http() && matches!(certified.outcome, Outcome::Text(_)) {
+                request.output.get_or_insert_default().response = response;
+            }
+        }
         request.bytes += bytes;
         self.bytes += bytes;
         if let Some(frontier) = &mut request.frontier {
@@ -217,6 +231,24 @@ impl Requests {
                 true
             }
             Some(_) | None => false,
+        }
+    }
+
+    /// Ends the request of a call that was stopped for its time.
+    pub(super) fn end_out_of_time(&mut self, done: &TaskDone) {
+        let id = done.job.task.request;
+        let name = done.job.function_name().unwrap_or_default();
+        let detail = format!(
+            "`{name}` ran for more than {} CPU-seconds",
+            MAX_CALL_TIME.as_secs()
+        );
+        if self.end(id, Outcome::Error(Failure::Deadline), &detail)
+            && let Some(request) = self.table.get_mut(&id)
+        {
+            request.output.get_or_insert_default().out_of_time = Some(name.to_owned());
+            if let Some(output) = &done.output {
+                request.add_log(&done.job, output.log.clone());
+            }
         }
     }
 
@@ -258,7 +290,8 @@ fn bytes_of(task: &CertifiedTask) -> usize {
 impl Request {
     fn new(message: RequestMessage, held: Held, dispatch: Dispatch) -> Self {
         let mut request = Self {
-            bytes: message.expression.len(),
+            // An HTTP request grows by a third as JSON, and is copied when it is sent.
+            bytes: message.expression.len() + message.http.as_ref().map_or(0, |http| 3 * http.bytes()),
             message,
             held,
             frontier: None,
@@ -266,6 +299,7 @@ impl Request {
             open: BTreeSet::new(),
             done: BTreeMap::new(),
             ended: None,
+            output: None,
             answered: false,
         };
 
@@ -285,6 +319,22 @@ impl Request {
             }
         }
         request
+    }
+
+    /// Keeps the log of a call, until those of the request's calls fill [`MAX_CALL_LOG_BYTES`].
+    fn add_log(&mut self, job: &Job, text: String) {
+        let Some(function) = job.function_name() else {
+            return;
+        };
+        if text.is_empty() {
+            return;
+        }
+        let logs = &mut self.output.get_or_insert_default().logs;
+        let bytes: usize = logs.iter().map(|log| log.function.len() + log.text.len()).sum();
+        if bytes < MAX_CALL_LOG_BYTES {
+            let function = function.to_owned();
+            logs.push(CallLog { function, text });
+        }
     }
 
     fn tasks(&self) -> usize {
@@ -320,6 +370,7 @@ impl Request {
             folded: now,
             tag: self.message.tag.clone(),
             detail,
+            output: self.output.take(),
         }
     }
 }

@@ -215,7 +215,7 @@ impl Scheduler {
                     dispatched: now,
                     done: now,
                 };
-                requests.fold(certified.job.task, certified);
+                requests.fold(certified.job.task, certified, None);
             }
         }
         if let Progress::Answered(answer) = requests.progress(now, message.id) {

@@ -3,6 +3,7 @@
 mod bench;
 mod blame;
 mod dead_letters;
+mod http;
 mod large;
 mod limits;
 mod polling;

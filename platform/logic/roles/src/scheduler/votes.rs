@@ -16,6 +16,8 @@ use crate::worker::longest_service;
 
 /// Rounds that a set keeps beyond those in flight, to check results that come after their quorum.
 const PAST_ROUNDS: usize = 64;
+/// A decided round whose operand is longer stays only until the next such one begins.
+const LARGE_OPERAND_BYTES: usize = 32 << 10;
 /// Quorums in a row that a silent replica has missed. One lost result, and being last with the next, make two.
 const MISSED_QUORUMS: u32 = 3;
 
@@ -35,6 +37,8 @@ struct Round {
     poll: Poll,
     /// The replicas that had no room for the task.
     busy: BTreeSet<NodeId>,
+    /// The replicas that stopped the call for its time.
+    out_of_time: BTreeSet<NodeId>,
 }
 
 #[derive(Debug)]
@@ -56,6 +60,11 @@ impl SetVotes {
             .filter(|round| round.job == *job && round.poll.decided().is_none())
             .map_or_else(Poll::default, |round| round.poll);
 
+        if job.right.len() > LARGE_OPERAND_BYTES {
+            self.rounds.retain(|round| {
+                round.job.right.len() <= LARGE_OPERAND_BYTES || round.poll.decided().is_none()
+            });
+        }
         if self.rounds.len() >= capacity {
             self.rounds.pop_front();
         }
@@ -63,6 +72,7 @@ impl SetVotes {
             job: job.clone(),
             poll,
             busy: BTreeSet::new(),
+            out_of_time: BTreeSet::new(),
         });
     }
 }
@@ -117,6 +127,14 @@ impl Scheduler {
                 return;
             }
         };
+        if done.lacks_its_response() {
+            // The signature does not cover the response, so nobody is blamed. The replica counts as absent.
+            let refused = Observation::new(now, Step::CertificateRefused).with_node(from);
+            out.push(Command::Observe(
+                refused.with_note("its response is not the signed one"),
+            ));
+            return;
+        }
         let signer = NodeId::Replica(set, result.member());
         let certificate = round.poll.add(result, usize::from(self.config.faulty()) + 1);
 
@@ -139,6 +157,15 @@ impl Scheduler {
             done.certificate = Some(certificate.encode());
             self.accept(now, set, done, out);
         }
+    }
+
+    /// Notes that a replica stopped a call. True once so many have that one of them is correct.
+    pub(super) fn has_quorum_out_of_time(&mut self, set: SetId, from: NodeId, task: TaskId) -> bool {
+        let Some(round) = self.votes.get_mut(&set).and_then(|votes| votes.round(task)) else {
+            return false;
+        };
+        round.out_of_time.insert(from);
+        round.out_of_time.len() > usize::from(self.config.faulty())
     }
 
     /// Takes a task back once so many replicas are full that the others cannot form a quorum.

@@ -3,18 +3,27 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use tally_model::{Instant, Outcome, TaskId, TaskMessage};
+use tally_model::{Failure, Instant, Outcome, TaskId, TaskMessage};
 
 use super::{TaskDurations, WorkerCommand, WorkerRole, to_control};
-use crate::packet::Packet;
+use crate::packet::{CallOutput, Packet, TaskDone};
 
-/// A call that ran to its end.
+/// A call that ran to its end, or until its time was over.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Execution {
     /// Its result, or the function's failure.
     pub outcome: Arc<Outcome>,
     /// How long the function ran.
     pub worked: Duration,
+    /// Its response and its log, if it has either.
+    pub output: Option<Arc<CallOutput>>,
+}
+
+impl Execution {
+    /// Whether it was stopped for its time. A faster member may finish it, so no member may vote for this outcome.
+    pub fn is_out_of_time(&self) -> bool {
+        *self.outcome == Outcome::Error(Failure::Deadline)
+    }
 }
 
 impl WorkerRole {
@@ -25,7 +34,7 @@ impl WorkerRole {
         self.calls.insert(task.job.task, (now, task));
     }
 
-    /// Proposes a call that ran, and gives one that did not back to the scheduler.
+    /// Proposes a call that ran to its end, reports one that was stopped, and gives any other back to the scheduler.
     pub(super) fn on_called(
         &mut self,
         now: Instant,
@@ -36,13 +45,37 @@ impl WorkerRole {
         let Some((arrived, task)) = self.calls.remove(&id) else {
             return;
         };
-        let Some(Execution { outcome, worked }) = execution else {
+        let Some(execution) = execution else {
             self.known.remove(&id);
             out.push(to_control(Packet::Busy(id)));
             return;
         };
 
+        let worked = execution.worked;
         let waited = now.since(arrived).saturating_sub(worked);
-        self.compute(now, task, Some(outcome), TaskDurations { waited, worked }, out);
+        if execution.is_out_of_time() {
+            self.known.remove(&id);
+            out.push(to_control(Packet::Done(Box::new(TaskDone {
+                job: task.job,
+                outcome: Outcome::Error(Failure::Deadline),
+                certificate: None,
+                votes: 0,
+                members: 0,
+                worked,
+                waited,
+                output: execution.output,
+            }))));
+            return;
+        }
+
+        let durations = TaskDurations { waited, worked };
+        self.compute(
+            now,
+            task,
+            Some(execution.outcome),
+            execution.output,
+            durations,
+            out,
+        );
     }
 }

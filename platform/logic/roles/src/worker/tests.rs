@@ -355,6 +355,7 @@ fn the_certified_value_wins_and_the_worker_reports_itself() {
         let proposed = Proposed {
             own: Outcome::Value("0".into()),
             durations: TaskDurations::default(),
+            output: None,
         };
         set.worker.proposed.insert(job.task, proposed);
         let certified = ClientEvent::Certified {

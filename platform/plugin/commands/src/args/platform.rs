@@ -100,7 +100,7 @@ pub(crate) struct Up {
 #[command(after_help = STATE_DIR_HELP)]
 pub(crate) struct Down {
     /// An experiment with a workload on Kubernetes: only restore what a killed run of it left changed.
-    #[arg(value_name = "EXPERIMENT", conflicts_with_all = ["target", "delete_cluster", "dry_run"])]
+    #[arg(value_name = "EXPERIMENT", conflicts_with_all = ["target", "delete_cluster", "keep_data", "dry_run"])]
     pub(crate) file: Option<PathBuf>,
     /// Where: `local`, `kind` (a cluster on this machine), or `kube` (any cluster, with --context).
     #[arg(long, default_value = "local")]
@@ -110,6 +110,9 @@ pub(crate) struct Down {
     /// `kind`: remove the cluster as well.
     #[arg(long, help_heading = "On a cluster")]
     pub(crate) delete_cluster: bool,
+    /// Keep the local platform's functions, requests and answers for the next `tally up`.
+    #[arg(long)]
+    pub(crate) keep_data: bool,
     /// Only print what would be done.
     #[arg(long)]
     pub(crate) dry_run: bool,
@@ -157,7 +160,7 @@ pub(crate) struct GatewayArgs {
 
 #[derive(Debug, Args)]
 pub(crate) struct Verify {
-    /// The output of `calc --json`, or of `GET /v1/expressions/ID?certificate=true`.
+    /// The output of `calc --json`, or of `GET /v1/expressions/ID?certificate=true`, which `Tally-Certificate` names.
     #[arg(value_name = "ANSWER")]
     pub(crate) answer: PathBuf,
     /// Trust only these keys, saved from `GET /v1/keys`, and use no network [default: ask the platform of `tally up`].
@@ -170,11 +173,17 @@ pub(crate) struct Verify {
 
 #[derive(Debug, Args)]
 pub(crate) struct Deploy {
-    /// The name by which expressions call it.
+    /// The name by which expressions and URLs call it.
     #[arg(value_parser = function_name)]
     pub(crate) name: String,
     /// A WebAssembly module for WASI preview 1.
     pub(crate) module: PathBuf,
+    /// Run it as a CGI program, for every request to /fn/NAME and below.
+    #[arg(long)]
+    pub(crate) http: bool,
+    /// Give this version an environment variable. Without `=VALUE` it has the value that it has here.
+    #[arg(long, value_name = "NAME[=VALUE]")]
+    pub(crate) env: Vec<String>,
     #[command(flatten)]
     pub(crate) platform: GatewayArgs,
 }
@@ -184,6 +193,12 @@ pub(crate) struct Functions {
     /// Remove this function. Requests that were accepted before still run.
     #[arg(long, value_name = "NAME", value_parser = function_name)]
     pub(crate) remove: Option<String>,
+    /// Go back to the previous version of this function, with its variables. A second time undoes that.
+    #[arg(long, value_name = "NAME", value_parser = function_name, conflicts_with = "remove")]
+    pub(crate) rollback: Option<String>,
+    /// Print the recent standard error of this function.
+    #[arg(long, value_name = "NAME", value_parser = function_name, conflicts_with_all = ["remove", "rollback"])]
+    pub(crate) log: Option<String>,
     #[command(flatten)]
     pub(crate) platform: GatewayArgs,
 }

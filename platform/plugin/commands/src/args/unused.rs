@@ -39,6 +39,12 @@ pub(crate) const RULES: &[Rule] = &[
         |matches| !is_on_cluster(matches),
         NO_CLUSTER,
     ),
+    rule(
+        "down",
+        &["keep_data"],
+        is_on_cluster,
+        "only a local platform can continue with its data",
+    ),
     rule("down", &["gateway"], is_on_cluster, GATEWAY_UNUSED),
     rule("status", &["gateway"], is_on_cluster, GATEWAY_UNUSED),
     rule(

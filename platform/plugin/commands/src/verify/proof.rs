@@ -7,6 +7,7 @@ use serde::Deserialize;
 use tally_consensus::{CertificateError, Verifier, hexadecimal};
 use tally_expression::{Call, Dag, Expression, Frontier};
 use tally_model::function::Versions;
+use tally_model::http::{HttpRequest, HttpResponse};
 use tally_model::{CertifiedTask, Failure, Job, Outcome, Protocol, PublicKeys, RequestId, TaskId};
 
 /// An answer as the gateway returns it.
@@ -19,6 +20,7 @@ pub(super) struct Answer {
     value: Option<String>,
     error: Option<AnswerError>,
     pub(super) tasks: Vec<CertifiedTask>,
+    pub(super) response: Option<HttpResponse>,
 }
 
 impl Answer {
@@ -26,6 +28,11 @@ impl Answer {
     pub(super) fn versions(&self) -> Versions {
         let calls = self.tasks.iter().filter_map(|task| Call::of(&task.job));
         calls.map(|call| (call.name, call.version)).collect()
+    }
+
+    /// The HTTP request that it claims to answer.
+    pub(super) fn http_request(&self) -> Option<HttpRequest> {
+        Call::of(&self.tasks.first()?.job)?.request
     }
 }
 
@@ -43,14 +50,46 @@ pub(super) enum Flaw {
     Unknown(String),
 }
 
-pub(super) fn check(answer: &Answer, expression: &Expression, keys: &PublicKeys) -> Result<(), Flaw> {
+/// Without an expression, the answer must be that to [`Answer::http_request`].
+pub(super) fn check(answer: &Answer, expression: Option<&Expression>, keys: &PublicKeys) -> Result<(), Flaw> {
     if keys.config.protocol == Protocol::None {
         return Err(Flaw::Unknown("protocol `none` certifies nothing".into()));
     }
 
     check_summary(answer)?;
     check_signatures(&answer.tasks, keys)?;
-    check_links(answer, expression.dag().pinned(&answer.versions()))
+    match expression {
+        None => check_response(answer),
+        Some(_) if answer.response.is_some() => Err(Flaw::Invalid("an expression has no `response`".into())),
+        Some(expression) => check_links(answer, expression.dag().pinned(&answer.versions())),
+    }
+}
+
+/// An HTTP request is one task, whose outcome is a failure or the digest of the response.
+fn check_response(answer: &Answer) -> Result<(), Flaw> {
+    let [task] = answer.tasks.as_slice() else {
+        return Err(Flaw::Invalid("an HTTP request has exactly one task".into()));
+    };
+    if task.job.task.request != answer.id {
+        return Err(Flaw::Invalid("its task belongs to another request".into()));
+    }
+
+    let certified = task
+        .outcome
+        .value()
+        .map_or_else(Outcome::Error, |_| task.outcome.clone());
+    if certified != answer.outcome {
+        return Err(Flaw::Invalid(format!(
+            "its task gives {certified}, not {}",
+            answer.outcome
+        )));
+    }
+    match &answer.response {
+        Some(response) if response.outcome() == certified => Ok(()),
+        Some(_) => Err(Flaw::Invalid("`response` is not the certified one".into())),
+        None if certified.value().is_err() => Ok(()),
+        None => Err(Flaw::Invalid("`response` is missing".into())),
+    }
 }
 
 /// Clients read `value` and `error`, so these must repeat the outcome.

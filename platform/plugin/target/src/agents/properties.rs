@@ -113,6 +113,7 @@ fn answer(n: u64, at: u64) -> Answer {
         folded: Instant::from_nanos(at),
         tag: None,
         detail: None,
+        output: None,
     };
     Answer {
         id,

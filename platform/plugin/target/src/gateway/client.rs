@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use tally_model::function::Variables;
 use thiserror::Error;
 
 use super::submission::{Submission, serialise, serialise_get};
@@ -79,6 +81,21 @@ impl Client {
         token: Option<&str>,
         body: &[u8],
     ) -> Result<Reply, ClientError> {
+        self.change_with_variables(method, path, token, &Variables::default(), body)
+    }
+
+    /// As [`Self::change`], for a deployment.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub fn change_with_variables(
+        &mut self,
+        method: &str,
+        path: &str,
+        token: Option<&str>,
+        variables: &Variables,
+        body: &[u8],
+    ) -> Result<Reply, ClientError> {
         let target = self.connection.target();
         let mut request = format!(
             "{method} {path} HTTP/1.1\r\nHost: {target}\r\nContent-Length: {}",
@@ -88,6 +105,10 @@ impl Client {
         if let Some(token) = token {
             request.extend_from_slice(b"\r\nAuthorization: Bearer ");
             request.extend(token.bytes().filter(|byte| !byte.is_ascii_control()));
+        }
+        for (name, value) in variables.iter() {
+            let value = utf8_percent_encode(value, NON_ALPHANUMERIC);
+            request.extend_from_slice(format!("\r\nTally-Variable: {name}={value}").as_bytes());
         }
         request.extend_from_slice(b"\r\n\r\n");
         request.extend_from_slice(body);

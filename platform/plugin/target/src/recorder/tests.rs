@@ -66,6 +66,7 @@ impl Fixture {
             folded: Moment::ZERO,
             tag: None,
             detail: None,
+            output: None,
         };
         self.recorder.answer(&Answer {
             id: RequestId(id),

@@ -258,6 +258,7 @@ fn a_repeated_request_keeps_its_version_after_a_replacement_or_removal() {
             tag: None,
             work_key: None,
             entropy: 0,
+            http: None,
         }));
         assert_eq!(world.inbound.pop().unwrap().functions["f"], Version([1; 32]));
         world.restart(limits(10));
@@ -266,4 +267,40 @@ fn a_repeated_request_keeps_its_version_after_a_replacement_or_removal() {
     world.submit(4, "f()", Some("new"));
     assert!(matches!(world.response(4), Response::Refused { .. }));
     assert!(world.inbound.is_empty());
+}
+
+/// With another time, seed or header, the repeated request could have a second outcome.
+#[test]
+fn a_repeated_http_request_is_sent_as_it_was_first_unless_another_user_sends_it() {
+    let request = |attempt: u64, user: &str| tally_model::http::HttpRequest {
+        method: "POST".into(),
+        target: "/fn/f".into(),
+        headers: vec![
+            ("attempt".into(), attempt.to_string()),
+            ("cookie".into(), user.into()),
+        ],
+        client: "127.0.0.1".into(),
+        time: tally_model::Instant::from_nanos(attempt),
+        seed: attempt.to_string(),
+        body: b"body".to_vec(),
+    };
+
+    let mut world = World::new(limits(10));
+    for (call, user, sent_as) in [(1, "ann", 1), (2, "ann", 1), (3, "bob", 3)] {
+        world.event(GatewayEvent::Submit(Submission {
+            call,
+            expression: "f()".into(),
+            functions: [("f".into(), Version([1; 32]))].into(),
+            key: Some("key".into()),
+            tag: None,
+            work_key: None,
+            entropy: 0,
+            http: Some(Box::new(request(call, user))),
+        }));
+        assert_eq!(
+            *world.inbound.pop().unwrap().http.unwrap(),
+            request(sent_as, user)
+        );
+        world.restart(limits(10));
+    }
 }

@@ -96,6 +96,7 @@ impl World {
             work_key: None,
             entropy: 1000 + u128::from(call),
             functions: Default::default(),
+            http: None,
         };
         self.event(GatewayEvent::Submit(submission));
     }
@@ -148,6 +149,7 @@ impl World {
             folded: self.now,
             tag: None,
             detail: None,
+            output: None,
         }
     }
 

@@ -82,6 +82,7 @@ impl Bench {
             work_key: 0,
             tag: None,
             functions: Default::default(),
+            http: None,
         };
         self.deliver(QueueName::Inbound, serde_json::to_string(&message).unwrap())
     }
@@ -176,6 +177,7 @@ impl Bench {
             members: 0,
             worked: Duration::ZERO,
             waited: Duration::ZERO,
+            output: None,
         };
         self.event(Event::Packet {
             from,

@@ -17,6 +17,7 @@ fn request() -> String {
         work_key: 0,
         tag: None,
         functions: Default::default(),
+        http: None,
     };
     serde_json::to_string(&message).unwrap()
 }
@@ -252,6 +253,7 @@ fn a_dead_lettered_answer_is_kept_until_redriven() {
         folded: Instant::ZERO,
         tag: None,
         detail: None,
+        output: None,
     };
     let body = serde_json::to_string(&answer).unwrap();
     let dead = bench.deliver(QueueName::Dead, body.clone());
@@ -306,6 +308,7 @@ fn a_request_that_outlives_its_module_is_given_up() {
         work_key: 0,
         tag: None,
         functions: [("f".into(), Version([1; 32]))].into(),
+        http: None,
     };
     bench.deliver(QueueName::Inbound, serde_json::to_string(&message).unwrap());
 

@@ -28,6 +28,7 @@ fn call(bench: &mut Bench, function: &str, ids: std::ops::Range<u128>) {
             work_key: 0,
             tag: None,
             functions: [(function.into(), Version([1; 32]))].into(),
+            http: None,
         };
         bench.deliver(QueueName::Inbound, serde_json::to_string(&message).unwrap());
     }
@@ -42,6 +43,7 @@ fn finish(bench: &mut Bench, (from, task): (NodeId, TaskMessage), worked: Durati
         members: 0,
         worked,
         waited: Duration::ZERO,
+        output: None,
     };
     bench.event(Event::Packet {
         from,

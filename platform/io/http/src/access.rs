@@ -1,17 +1,18 @@
-//! Who may deploy and remove functions.
+//! Who may change functions and read their logs.
 
-use axum::http::{HeaderMap, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, StatusCode, header};
 
 use crate::problem::ApiError;
 
 /// Accepts the holder of the token if there is one, and otherwise anybody on loopback. Never accepts a web page.
-pub(super) fn authorize(headers: &HeaderMap, token: Option<&str>, is_loopback: bool) -> Result<(), ApiError> {
-    // Browsers send `Origin` with every PUT and DELETE, even if DNS rebinding has made the gateway the page's own origin.
+pub(crate) fn authorize(headers: &HeaderMap, token: Option<&str>, is_loopback: bool) -> Result<(), ApiError> {
+    // Browsers send `Origin` with every method but GET and HEAD, even if the gateway is the page's own origin: because a
+    // function served the page, or through DNS rebinding. So no route that calls this is a GET.
     if headers.contains_key(header::ORIGIN) {
         return Err(ApiError::new(
             StatusCode::FORBIDDEN,
             "forbidden",
-            "a web page cannot change functions",
+            "a web page cannot change functions or read their logs",
         ));
     }
 
@@ -19,13 +20,14 @@ pub(super) fn authorize(headers: &HeaderMap, token: Option<&str>, is_loopback: b
         if is_loopback {
             return Ok(());
         }
-        let message =
-            "this gateway listens beyond loopback; start it with TALLY_DEPLOY_TOKEN to change functions";
+        let message = "this gateway listens beyond loopback; start it with TALLY_DEPLOY_TOKEN to change functions or read their logs";
         return Err(ApiError::new(StatusCode::FORBIDDEN, "forbidden", message));
     };
 
-    // Hashes are compared in constant time.
-    if bearer(headers).is_some_and(|given| blake3::hash(given.as_bytes()) == blake3::hash(token.as_bytes())) {
+    if headers
+        .get(header::AUTHORIZATION)
+        .is_some_and(|value| bears_token(value, token))
+    {
         return Ok(());
     }
     let message =
@@ -33,13 +35,14 @@ pub(super) fn authorize(headers: &HeaderMap, token: Option<&str>, is_loopback: b
     Err(ApiError::new(StatusCode::UNAUTHORIZED, "unauthorized", message))
 }
 
-fn bearer(headers: &HeaderMap) -> Option<&str> {
-    let (scheme, token) = headers
-        .get(header::AUTHORIZATION)?
-        .to_str()
-        .ok()?
-        .split_once(' ')?;
-    scheme.eq_ignore_ascii_case("bearer").then_some(token.trim())
+/// Whether this value of `Authorization` has the token.
+pub(crate) fn bears_token(authorization: &HeaderValue, token: &str) -> bool {
+    let Some((scheme, given)) = authorization.to_str().ok().and_then(|text| text.split_once(' ')) else {
+        return false;
+    };
+    // Hashes are compared in constant time.
+    scheme.eq_ignore_ascii_case("bearer")
+        && blake3::hash(given.trim().as_bytes()) == blake3::hash(token.as_bytes())
 }
 
 #[cfg(test)]

@@ -1,0 +1,223 @@
+//! `/fn/{name}/...`: passes any request to a function that is deployed for HTTP, and its certified response back.
+
+use std::sync::Arc;
+
+use axum::body::{Body, Bytes, HttpBody as _};
+use axum::extract::{Request, State};
+use axum::http::request::Parts;
+use axum::http::{HeaderName, HeaderValue, StatusCode, header};
+use axum::response::{IntoResponse, Response as HttpResponse};
+use tally_listen::ClientAddress;
+use tally_model::function::{Versions, is_name};
+use tally_model::http::{
+    HOP_BY_HOP_HEADERS, Headers, HttpRequest, MAX_BODY_BYTES, MAX_HEAD_BYTES, PATH_PREFIX,
+};
+use tally_model::{AnswerMessage, Failure, RequestId};
+use tally_roles::gateway::Response;
+use tokio::sync::OwnedSemaphorePermit;
+
+use crate::handle::{App, GatewayHandle};
+use crate::problem::ApiError;
+use crate::{access, functions, input, read, submit};
+
+/// Where the request and its response are, with their certificate.
+const CERTIFICATE: HeaderName = HeaderName::from_static("tally-certificate");
+/// Every connection may hold a body of this size. Larger ones need a permit, so that all fit the gateway's memory.
+const SMALL_BODY_BYTES: usize = 16 << 10;
+
+pub(crate) async fn serve(State(app): State<App>, request: Request) -> Result<HttpResponse, ApiError> {
+    let handle = &app.handle;
+    let id = match submit_request(handle, request).await? {
+        Response::Accepted { id } => id,
+        Response::Answered { answer } => return Ok(respond(handle, &answer)),
+        Response::Conflict { .. } | Response::OtherHeaders { .. } => {
+            let message = "this Idempotency-Key was used with another method, path, query or body";
+            return Err(ApiError::new(StatusCode::CONFLICT, "conflict", message));
+        }
+        Response::Busy { retry_after } => return Err(read::busy(submit::BUSY, retry_after)),
+        other => return read::render(other, false),
+    };
+
+    let until = (handle.inner.now)() + handle.inner.limits.wait;
+    if let Ok(Response::Answered { answer }) = handle.wait(id, until).await {
+        return Ok(respond(handle, &answer));
+    }
+    let message =
+        "no response yet; the request stays accepted, and a retry with its Idempotency-Key gets the response";
+    let pending = ApiError::new(StatusCode::GATEWAY_TIMEOUT, "pending", message);
+    Ok(with_gateway_headers(id, pending.into_response()))
+}
+
+/// Reads the request, fixes its time and its seed, and submits it.
+async fn submit_request(handle: &GatewayHandle, request: Request) -> Result<Response, ApiError> {
+    let (head, body) = request.into_parts();
+    let name = function_name(&head)?;
+    let key = input::token(&head.headers, &submit::KEY, submit::MAX_KEY_LEN)?;
+
+    let length = body.size_hint().upper().or_else(|| content_length(&head));
+    let is_small = length.is_some_and(|bytes| bytes <= SMALL_BODY_BYTES as u64);
+    let _permit = if is_small {
+        None
+    } else {
+        Some(handle.inner.large_requests.acquire().await)
+    };
+    let body = input::bytes(&handle.inner.limits, MAX_BODY_BYTES, &head.headers, body).await?;
+
+    let target = head.uri.path_and_query().map_or("", |target| target.as_str());
+    let client = head.extensions.get::<ClientAddress>();
+    let request = HttpRequest {
+        method: head.method.to_string(),
+        target: input::text(target.as_bytes()),
+        headers: forwarded_headers(&head, handle.deploy_token()),
+        client: client.map(|client| client.0.to_string()).unwrap_or_default(),
+        time: (handle.inner.now)(),
+        seed: blake3::Hash::from_bytes(rand::random()).to_hex().to_string(),
+        body: body.into(),
+    };
+    if request.head_bytes() > MAX_HEAD_BYTES {
+        let message = format!("path, query and headers have more than {MAX_HEAD_BYTES} bytes");
+        return Err(ApiError::new(
+            StatusCode::REQUEST_HEADER_FIELDS_TOO_LARGE,
+            "too_large",
+            message,
+        ));
+    }
+
+    // Without a version the gateway refuses it, unless it accepted the same request before the function was removed.
+    let function = handle.registry()?.get(name).await?;
+    let versions: Versions = match &function {
+        Some(function) if function.http => [(name.to_owned(), function.version)].into(),
+        Some(_) | None => Versions::new(),
+    };
+    let response = handle.submit(
+        format!("{name}()"),
+        versions,
+        key,
+        None,
+        None,
+        Some(Box::new(request)),
+    );
+    match response.await.map_err(|_| read::gateway_unavailable(handle))? {
+        Response::Refused { .. } if function.is_some() => {
+            let message = format!("`{name}` is not deployed for HTTP; deploy it with --http");
+            Err(ApiError::new(StatusCode::NOT_FOUND, "not_found", message))
+        }
+        Response::Refused { .. } => Err(functions::not_found(name)),
+        response => Ok(response),
+    }
+}
+
+fn content_length(head: &Parts) -> Option<u64> {
+    head.headers
+        .get(header::CONTENT_LENGTH)?
+        .to_str()
+        .ok()?
+        .parse()
+        .ok()
+}
+
+fn function_name(head: &Parts) -> Result<&str, ApiError> {
+    let below_prefix = head.uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
+    let name = below_prefix.split('/').next().unwrap_or_default();
+    if !is_name(name) {
+        return Err(functions::not_found(&format!("{name:.64}")));
+    }
+
+    // A service worker controls the folder of its script, which here would be that of all functions.
+    if name == below_prefix && head.headers.contains_key("service-worker") {
+        let message = format!("a service worker must be below {PATH_PREFIX}{name}/");
+        return Err(ApiError::new(StatusCode::FORBIDDEN, "forbidden", message));
+    }
+    Ok(name)
+}
+
+/// The headers that a function gets.
+fn forwarded_headers(head: &Parts, deploy_token: Option<&str>) -> Headers {
+    let forwarded = head.headers.iter().filter(|(name, value)| {
+        let name = name.as_str();
+        // As a variable, `X_User` could pass for `X-User`, and `Proxy` for the setting `HTTP_PROXY`.
+        let is_ambiguous = name == "proxy"
+            || !name
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
+        let is_framing = HOP_BY_HOP_HEADERS.contains(&name) || matches!(name, "content-length" | "expect");
+        let has_token =
+            name == "authorization" && deploy_token.is_some_and(|token| access::bears_token(value, token));
+        !(is_ambiguous || is_framing || has_token)
+    });
+    forwarded
+        .map(|(name, value)| (name.to_string(), input::text(value.as_bytes())))
+        .collect()
+}
+
+fn respond(handle: &GatewayHandle, answer: &AnswerMessage) -> HttpResponse {
+    with_gateway_headers(answer.id, function_response(handle, answer).into_response())
+}
+
+fn function_response(handle: &GatewayHandle, answer: &AnswerMessage) -> Result<HttpResponse, ApiError> {
+    if let Err(failure) = answer.outcome.value() {
+        let status = match failure {
+            Failure::Deadline => StatusCode::GATEWAY_TIMEOUT,
+            _ if failure.is_deterministic() => StatusCode::BAD_GATEWAY,
+            _ => StatusCode::INTERNAL_SERVER_ERROR,
+        };
+        let message = answer.detail.as_deref().unwrap_or(failure.name());
+        return Err(ApiError::new(status, failure.name(), message));
+    }
+    if answer.is_discarded() {
+        return Err(read::discarded());
+    }
+
+    // Only a faulty worker without replicas gets this far with such a response.
+    let invalid = || {
+        ApiError::new(
+            StatusCode::BAD_GATEWAY,
+            "bad_output",
+            "the worker sent no valid response",
+        )
+    };
+    let certified = answer.response().ok_or_else(invalid)?;
+    let mut response = HttpResponse::builder().status(certified.status);
+    for (name, value) in &certified.headers {
+        response = response.header(name.as_str(), value.as_bytes());
+    }
+
+    let bytes = certified.body.clone();
+    let body = if bytes.len() <= SMALL_BODY_BYTES {
+        Bytes::from(bytes)
+    } else {
+        let permit = Arc::clone(&handle.inner.large_responses).try_acquire_owned();
+        let message = "too many large responses are being sent; try again with the same Idempotency-Key";
+        let permit = permit.map_err(|_| ApiError::unavailable(message))?;
+        Bytes::from_owner(LargeBody {
+            bytes,
+            _permit: permit,
+        })
+    };
+    response.body(Body::from(body)).map_err(|_| invalid())
+}
+
+/// Holds its permit until the client has read it.
+struct LargeBody {
+    bytes: Vec<u8>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for LargeBody {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// Names the certificate, and keeps browsers from taking other content for a page or a script.
+fn with_gateway_headers(id: RequestId, mut response: HttpResponse) -> HttpResponse {
+    let headers = response.headers_mut();
+    if let Ok(path) = HeaderValue::try_from(format!("/v1/expressions/{id}?certificate=true")) {
+        headers.insert(CERTIFICATE, path);
+    }
+    headers.insert(
+        header::X_CONTENT_TYPE_OPTIONS,
+        HeaderValue::from_static("nosniff"),
+    );
+    response
+}

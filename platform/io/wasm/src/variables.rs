@@ -1,0 +1,97 @@
+//! A function's variables, as a custom section at the start of its module.
+//!
+//! So they are part of its version, and are stored, fetched and checked with it. A random salt keeps anybody from testing
+//! guesses against the version, and padding hides their length.
+
+use tally_model::function::{MAX_VARIABLE_BYTES, Variables};
+
+/// Random bytes that are never shown.
+pub type Salt = [u8; 32];
+
+/// The magic number and the version of the binary format.
+pub(crate) const MODULE_HEADER: &[u8] = b"\0asm\x01\0\0\0";
+/// The id of a custom section, its size in LEB128, and its name after its length.
+const SECTION_HEADER: &[u8] = b"\0\xb0\x20\x0ftally.variables";
+const _: () =
+    assert!(SECTION_HEADER.len() - 3 + size_of::<Salt>() + MAX_VARIABLE_BYTES == 0x30 + (0x20 << 7));
+/// Shorter values are not masked: they keep no secret, and `1` would garble every number.
+const MIN_MASKED_BYTES: usize = 4;
+
+/// A valid module with these variables; the same bytes if there are none.
+pub fn embed_variables(module: Vec<u8>, variables: &Variables, salt: &Salt) -> Vec<u8> {
+    if variables.is_empty() {
+        return module;
+    }
+    let entries = variables
+        .iter()
+        .flat_map(|(name, value)| [name, "=", value, "\0"]);
+    let mut text = entries.collect::<String>().into_bytes();
+    text.resize(MAX_VARIABLE_BYTES, 0);
+
+    let sections = module.get(MODULE_HEADER.len()..).unwrap_or_default();
+    [MODULE_HEADER, SECTION_HEADER, salt, &text, sections].concat()
+}
+
+/// The salt in the first bytes of a module that has variables.
+pub fn salt_of(module: &[u8]) -> Option<Salt> {
+    split_section(module).map(|(salt, _)| *salt)
+}
+
+/// The variables of a module.
+pub(crate) fn variables_of(module: &[u8]) -> Variables {
+    let text = split_section(module).and_then(|(_, text)| str::from_utf8(text).ok());
+    let mut variables = Variables::default();
+    for (name, value) in text
+        .unwrap_or_default()
+        .split('\0')
+        .filter_map(|entry| entry.split_once('='))
+    {
+        // Only a section that was made by hand has invalid ones.
+        let _invalid = variables.set(name, value);
+    }
+    variables
+}
+
+fn split_section(module: &[u8]) -> Option<(&Salt, &[u8])> {
+    let section = module.strip_prefix(MODULE_HEADER)?.strip_prefix(SECTION_HEADER)?;
+    let (salt, rest) = section.split_first_chunk()?;
+    Some((salt, rest.get(..MAX_VARIABLE_BYTES)?))
+}
+
+/// The first `limit` bytes of `text`, with `***` for each value of a variable, also for one that the limit cuts.
+pub(crate) fn mask_values(text: &[u8], limit: usize, variables: &Variables) -> Vec<u8> {
+    let kept = text.len().min(limit);
+    let mut is_secret = vec![false; text.len()];
+    // A program that trims a value, such as one that was read from a file, has not changed the secret.
+    let values = variables.iter().map(|(_, value)| value.trim().as_bytes());
+    for value in values.filter(|value| value.len() >= MIN_MASKED_BYTES) {
+        for start in (0..kept).filter(|start| text[*start..].starts_with(value)) {
+            is_secret[start..start + value.len()].fill(true);
+        }
+    }
+
+    let mut masked = Vec::with_capacity(kept);
+    for (index, byte) in text[..kept].iter().enumerate() {
+        if !is_secret[index] {
+            masked.push(*byte);
+        } else if index == 0 || !is_secret[index - 1] {
+            masked.extend_from_slice(b"***");
+        }
+    }
+    masked
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_masked_where_they_overlap_and_where_the_text_is_cut() {
+        let mut variables = Variables::default();
+        for (name, value) in [("A", "secret\n"), ("B", "retry"), ("C", "1")] {
+            variables.set(name, value).unwrap();
+        }
+        assert_eq!(mask_values(b"1 secretry, secret", 100, &variables), b"1 ***, ***");
+        assert_eq!(mask_values(b"a secret", 7, &variables), b"a ***");
+    }
+}

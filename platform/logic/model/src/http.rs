@@ -1,0 +1,136 @@
+//! The requests and responses of functions that are deployed for HTTP.
+//!
+//! A request is the operand of its job. A response is too large for the protocols, so replicas vote on its digest, and its
+//! bytes travel beside the certificate.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Instant, Outcome};
+
+/// What precedes a function's name in its URL.
+pub const PATH_PREFIX: &str = "/fn/";
+/// Bytes of a body. An answer has request and response in Base64, and must fit the 1 MiB of an SQS message.
+pub const MAX_BODY_BYTES: usize = 256 << 10;
+/// Bytes of the head of a request or response.
+pub const MAX_HEAD_BYTES: usize = 16 << 10;
+/// The most headers of a request or response.
+pub const MAX_HEADERS: usize = 100;
+/// Bytes of a request as JSON. Escapes at most double its head.
+pub const MAX_REQUEST_JSON_BYTES: usize = MAX_BODY_BYTES.div_ceil(3) * 4 + 3 * MAX_HEAD_BYTES;
+/// Headers that concern one connection, and are passed on in neither direction (RFC 9110, 7.6.1).
+pub const HOP_BY_HOP_HEADERS: [&str; 9] = [
+    "connection",
+    "keep-alive",
+    "proxy-authenticate",
+    "proxy-authorization",
+    "proxy-connection",
+    "te",
+    "trailer",
+    "transfer-encoding",
+    "upgrade",
+];
+
+/// Names in lower case and values, in their order.
+pub type Headers = Vec<(String, String)>;
+
+/// All that a function learns of a request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HttpRequest {
+    /// Such as `GET`.
+    pub method: String,
+    /// The whole path and the query, as they were sent.
+    pub target: String,
+    /// Without those that the gateway withholds.
+    pub headers: Headers,
+    /// The IP address that it came from.
+    pub client: String,
+    /// Where the function's clocks start.
+    pub time: Instant,
+    /// Decides the function's random numbers.
+    pub seed: String,
+    /// Base64 in JSON.
+    #[serde(with = "base64_text")]
+    pub body: Vec<u8>,
+}
+
+impl HttpRequest {
+    /// Bytes of its method, target and headers.
+    pub fn head_bytes(&self) -> usize {
+        self.method.len() + self.target.len() + header_bytes(&self.headers)
+    }
+
+    /// About the bytes that it occupies.
+    pub fn bytes(&self) -> usize {
+        self.head_bytes() + self.body.len()
+    }
+
+    /// A copy with another body.
+    pub fn with_body(&self, body: Vec<u8>) -> Self {
+        Self {
+            method: self.method.clone(),
+            target: self.target.clone(),
+            headers: self.headers.clone(),
+            client: self.client.clone(),
+            time: self.time,
+            seed: self.seed.clone(),
+            body,
+        }
+    }
+}
+
+/// The headers that say who sent a request.
+pub fn credentials(headers: &Headers) -> impl Iterator<Item = &(String, String)> {
+    headers
+        .iter()
+        .filter(|(name, _)| matches!(name.as_str(), "authorization" | "cookie"))
+}
+
+/// What a function answered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HttpResponse {
+    /// From 200 to 599.
+    pub status: u16,
+    /// Without those that a function may not set.
+    pub headers: Headers,
+    /// Base64 in JSON.
+    #[serde(with = "base64_text")]
+    pub body: Vec<u8>,
+}
+
+impl HttpResponse {
+    /// What replicas certify for it: `http`, the status, and the BLAKE3 digest of the number of headers, their names and
+    /// values, and the body. Numbers have eight bytes, big-endian, and each text follows its length.
+    pub fn outcome(&self) -> Outcome {
+        let mut hasher = blake3::Hasher::new();
+        hasher.update(&(self.headers.len() as u64).to_be_bytes());
+        let headers = self.headers.iter().flat_map(|(name, value)| [name, value]);
+        for part in headers.map(String::as_bytes).chain([self.body.as_slice()]) {
+            hasher.update(&(part.len() as u64).to_be_bytes());
+            hasher.update(part);
+        }
+        Outcome::Text(format!("http {} {}", self.status, hasher.finalize()))
+    }
+
+    /// About the bytes that it occupies.
+    pub fn bytes(&self) -> usize {
+        header_bytes(&self.headers) + self.body.len()
+    }
+}
+
+fn header_bytes(headers: &Headers) -> usize {
+    headers.iter().map(|(name, value)| name.len() + value.len()).sum()
+}
+
+mod base64_text {
+    use base64::prelude::{BASE64_STANDARD, Engine as _};
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    pub(super) fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&BASE64_STANDARD.encode(bytes))
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
+        let text = String::deserialize(deserializer)?;
+        BASE64_STANDARD.decode(text).map_err(serde::de::Error::custom)
+    }
+}

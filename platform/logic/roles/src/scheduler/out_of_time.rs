@@ -1,0 +1,46 @@
+//! Ends the requests whose calls were stopped for their time.
+//!
+//! Members differ in speed, so they cannot agree on that, and it has no certificate. A faulty worker can therefore fail a
+//! request that has waited for so long, but it cannot give it a result.
+
+use tally_model::function::MAX_CALL_TIME;
+use tally_model::{Instant, NodeId, QueueName};
+
+use super::{Command, Scheduler};
+use crate::packet::TaskDone;
+
+impl Scheduler {
+    /// A report that is too early is ignored, and the task expires as usual. A late one counts: where members share few
+    /// cores, the task has gone to another set before any has used up its CPU time.
+    pub(super) fn on_call_out_of_time(
+        &mut self,
+        now: Instant,
+        from: NodeId,
+        done: &TaskDone,
+        out: &mut Vec<Command>,
+    ) {
+        let Some(set) = self.set_served_by(from) else {
+            return;
+        };
+        let task = done.job.task;
+        let ready = self.tasks.ready_since(&done.job);
+        let is_plausible =
+            done.job.runs_module() && ready.is_some_and(|ready| now.since(ready) >= MAX_CALL_TIME);
+        if !is_plausible || (self.is_direct() && !self.has_quorum_out_of_time(set, from, task)) {
+            return;
+        }
+        let Some(assignment) = self.tasks.complete(task) else {
+            return;
+        };
+
+        self.silence.responded(set);
+        self.sets.responded(set);
+        self.count(now, done, &assignment);
+        assignment
+            .receipts
+            .delete(QueueName::Layer(done.job.operation), out);
+        self.requests.end_out_of_time(done);
+        self.progress(now, task.request, out);
+        self.on_capacity_freed(now, set, out);
+    }
+}
