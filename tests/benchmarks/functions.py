@@ -23,6 +23,7 @@ from pathlib import Path
 CLIENTS = 32
 CALLS = 150
 REPEATS = 7
+LOAD_ROUNDS = 3
 IDLE_SECONDS = 10
 LIMIT = "5000000"
 PRIMES = b"348513"
@@ -57,7 +58,7 @@ PEERS = {
 def send(port: int, method: str, name: str, body: bytes, expected: bytes | None = None, times: int = 1) -> None:
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
         for _ in range(times):
-            connection.request(method, f"/v1/functions/{name}", body)
+            connection.request(method, name if name.startswith("/") else f"/v1/functions/{name}", body)
             response = connection.getresponse()
             result = response.read()
             if response.status != 200 or expected not in (None, result):
@@ -106,13 +107,13 @@ def warm(port: int, folder: str) -> str:
 
 
 @contextlib.contextmanager
-def platform(tally: Path, protocol: str) -> Iterator[tuple[int, str]]:
-    """One set for each layer, as each peer has one process."""
+def platform(tally: Path, protocol: str, may_scale: bool = False) -> Iterator[tuple[int, str]]:
+    """One set for each layer, as each peer has one process; or the shared pool of a plain `tally up`."""
     with tempfile.TemporaryDirectory() as folder:
         run = partial(subprocess.check_output, cwd=folder, env={**os.environ, "TALLY_STATE_DIR": folder})
-        url = run([tally, "-q", "up", "steady", "--protocol", protocol])
+        url = run([tally, "-q", "up", *([] if may_scale else ["steady"]), "--protocol", protocol])
         try:
-            yield int(url.split(b":")[-1]), folder
+            yield int(os.fsdecode(url).split(":")[-1]), folder
         finally:
             run([tally, "-q", "down"])
 
@@ -140,7 +141,8 @@ def first_response(server: subprocess.Popen[bytes], port: int) -> None:
     sys.exit(f"{server.args!r} ended")
 
 
-def measure_peer(command: str) -> str:
+@contextlib.contextmanager
+def peer(command: str) -> Iterator[tuple[subprocess.Popen[bytes], int, str]]:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
 
@@ -149,9 +151,46 @@ def measure_peer(command: str) -> str:
             Path(folder, name).write_text(text)
         with subprocess.Popen(command.format(port).split(), cwd=folder) as server:
             try:
-                return f"{millis(partial(first_response, server, port)):.0f} | | {warm(port, folder)} |"
+                yield server, port, folder
             finally:
                 server.terminate()
+
+
+def measure_peer(command: str) -> str:
+    with peer(command) as (server, port, folder):
+        return f"{millis(partial(first_response, server, port)):.0f} | | {warm(port, folder)} |"
+
+
+def under_load(port: int, folder: str, path: str) -> tuple[float, float]:
+    """Calls per second, and per CPU-second of the server."""
+    before, started = cpu_seconds(folder), time.perf_counter()
+    with ThreadPoolExecutor(CLIENTS) as pool:
+        list(pool.map(lambda _: send(port, "POST", path, b"quiz", b"22", CALLS), range(CLIENTS)))
+    return CLIENTS * CALLS / (time.perf_counter() - started), CLIENTS * CALLS / (cpu_seconds(folder) - before)
+
+
+def median_loads(port: int, folder: str, *paths: str) -> list[list[float]]:
+    """The paths take turns, so that all meet the same pool. The first round lets it scale, and does not count."""
+    rounds = [[under_load(port, folder, path) for path in paths] for _ in range(1 + LOAD_ROUNDS)][1:]
+    return [[statistics.median(rates) for rates in zip(*loads, strict=True)] for loads in zip(*rounds, strict=True)]
+
+
+def measure_http(tally: Path, plain: bytes, cgi: bytes) -> None:
+    print("\n| free to scale | HTTP calls/s | per CPU-second | plain calls/s | per CPU-second | HTTP / plain, calls/s |")
+    print("|---|--:|--:|--:|--:|--:|")
+    for protocol in ("none", "direct", "pbft"):
+        with platform(tally, protocol, may_scale=True) as (port, folder):
+            send(port, "PUT", "score", plain)
+            send(port, "PUT", "score-cgi?http=true", cgi)
+            web, call = median_loads(port, folder, "/fn/score-cgi", "score")
+        rates = " | ".join(f"{rate:.0f}" for rate in (*web, *call))
+        print(f"| `{protocol}` | {rates} | {web[0] / call[0]:.2f} |", flush=True)
+
+    for name, command in PEERS.items():
+        with peer(command) as (server, port, folder):
+            first_response(server, port)
+            [(per_second, per_cpu_second)] = median_loads(port, folder, "score")
+        print(f"| {name} | {per_second:.0f} | {per_cpu_second:.0f} | | | |", flush=True)
 
 
 def measure_wasmtime(primes: bytes) -> str:
@@ -204,6 +243,7 @@ def main(tally: Path, modules: Path) -> None:
         print(f"| {name} | {measure_peer(command)} |", flush=True)
     print(f"| wasmtime, in process | {measure_wasmtime(primes)} |")
 
+    measure_http(tally, module, (modules / "score-cgi.wasm").read_bytes())
     measure_many(tally, module)
 
 
