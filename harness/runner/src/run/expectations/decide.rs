@@ -23,6 +23,10 @@ impl Case<'_> {
     /// A miss outside the faults counts only if it remains without the time in which the service could still recover.
     pub(super) fn judge(self) -> ExpectationLine {
         let whole = self.decide();
+        if whole.held == Some(false) && self.is_about_ineffective_fault() {
+            let shown = format!("cannot tell: {}, but the fault had no effect", whole.shown);
+            return self.unknown(Reason::FaultUnconfirmed, shown);
+        }
         if !matches!(self.expectation.when, When::Steady | When::After(_)) {
             return whole;
         }
@@ -83,6 +87,25 @@ impl Case<'_> {
                 ),
             ),
         }
+    }
+
+    /// Whether it describes the time during faults of which none took effect. It may well ask for the errors or the latency
+    /// that they should have caused. A fault that cannot be proved may have had its effect all the same.
+    fn is_about_ineffective_fault(self) -> bool {
+        let When::During(meant) = &self.expectation.when else {
+            return false;
+        };
+        let is_meant = |name: &str| {
+            let meant = meant.as_deref();
+            meant.is_none_or(|meant| meant == name || name.split('#').next() == Some(meant))
+        };
+
+        let mut planned = self.plan.faults.iter().filter(|fault| is_meant(&fault.name));
+        let recorded = self.trial.analysis.faults().iter();
+        let mut recorded = recorded.filter(|fault| is_meant(&fault.name)).peekable();
+        recorded.peek().is_some()
+            && recorded.all(|fault| fault.effective.is_none() && fault.problem.is_some())
+            && planned.all(|fault| fault.kind.unprovable().is_none())
     }
 
     /// If the overtime has proven an outage beyond its deadline, the end of the load shows the service's lasting state, however
