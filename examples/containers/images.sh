@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds the images of these examples from Debian's packages:  examples/containers/images.sh etcd|redis|shell|patroni...
+# Builds the images of these examples from Debian's packages:  examples/containers/images.sh etcd|redis|shell|nginx|patroni...
 #
-# Each is called example-NAME:1. It needs no registry, but the server must be installed here: etcd-server, redis-server, or
+# Each is called example-NAME:1. It needs no registry, but the server must be installed here: etcd-server, redis-server, nginx, or
 # postgresql and python3. The images of etcd and Redis have no shell; `shell` is Redis with one.
 set -euo pipefail
 umask 022
@@ -18,6 +18,7 @@ for name in "$@"; do
     etcd) files=(/usr/bin/etcd) ;;
     redis) files=(/usr/bin/redis-{server,cli} /usr/bin/cp) ;;
     shell) files=(/bin/sh /usr/bin/{cat,env,sleep,redis-server,redis-cli}) ;;
+    nginx) files=(/usr/sbin/nginx /bin/sh) ;;
     patroni)
       files=(/bin/sh /usr/bin/{locale,python3} /usr/lib/python3.* /usr/share/postgresql /usr/share/zoneinfo/UTC
         /usr/lib/postgresql/*/{bin,lib/{plpgsql,dict_snowball,libpqwalreceiver}.so})

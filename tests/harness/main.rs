@@ -27,6 +27,7 @@ mod flags;
 mod flow;
 mod grpc;
 mod habits;
+mod http_faults;
 mod hunt;
 mod import;
 mod inputs;

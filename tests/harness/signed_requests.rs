@@ -12,7 +12,7 @@ const VERIFIER: &str = include_str!("../support/verifier.py");
 const KEY: &str = "right-key-5f1c9a7e3b2d4c6f8a0e1d3c";
 
 /// Whether the Python of the system has all `modules`; reports a skip if not.
-pub(super) fn has_python_modules(modules: &[&str]) -> bool {
+fn has_python_modules(modules: &[&str]) -> bool {
     let find = "import importlib.util, sys; sys.exit(not all(map(importlib.util.find_spec, sys.argv[1:])))";
     let status = Command::new("/usr/bin/python3")
         .args(["-c", find])

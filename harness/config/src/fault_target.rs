@@ -146,7 +146,10 @@ impl FaultTarget for Service {
         let compete = stops_it(one) && stops_it(other) && !has_choice(one) && !has_choice(other)
             || is_of_disk(one) && is_of_disk(other);
         let is_step = |fault: &Fault| fault.kind.info().needs == Capability::Steps;
+        // Each counts the requests that it affects.
+        let is_of_requests = |fault: &Fault| fault.kind.info().needs == Capability::Requests;
         is_step(one)
+            || is_of_requests(one)
             || roles.is_some_and(|(one, other)| one != other)
             || one.kind.name() != other.kind.name() && !compete
     }
@@ -171,6 +174,7 @@ impl FaultTarget for Service {
             Capability::Traffic,
             Capability::Partition,
             Capability::Connections,
+            Capability::Requests,
         ];
         let loaded = self
             .topology

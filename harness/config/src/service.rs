@@ -41,7 +41,9 @@ pub(crate) use request::RequestKeys;
 pub use request::{CommandLine, Data, Register, RequestSpec, RowOrder};
 pub use route::{LOAD, Link, LinkMode, Topology};
 pub use runtime::{Managed, Runtime};
-pub use scenario::{Block, Branch, Capture, Effect, Flow, MAX_PASSES, Repeat, Scenario, Step, Stream};
+pub use scenario::{
+    Block, Branch, Capture, Effect, Flow, MAX_PASSES, Millionths, Repeat, Scenario, Step, Stream,
+};
 pub(crate) use target::{TargetKeys, read_target};
 pub use url::Url;
 pub use variables::COUNTERS;

@@ -3,8 +3,8 @@
 //! Other code asks whether a target has a capability or a [`Feature`], and never which target it is.
 
 use tally_core::Capability::{
-    self, Commands, Connections, Disk, Host, Machines, Memory, Partition, Pods, Processes, Removal, Shutdown,
-    Steps, Traffic,
+    self, Commands, Connections, Disk, Host, Machines, Memory, Partition, Pods, Processes, Removal, Requests,
+    Shutdown, Steps, Traffic,
 };
 use tally_history::Subject;
 
@@ -92,6 +92,7 @@ impl TargetKind {
             Traffic,
             Partition,
             Connections,
+            Requests,
             Disk,
             Host,
             Commands,
@@ -125,6 +126,7 @@ impl TargetKind {
             Traffic,
             Partition,
             Connections,
+            Requests,
             Host,
             Commands,
             Steps,

@@ -28,6 +28,8 @@ pub enum Capability {
     Partition,
     /// Breaking TCP connections.
     Connections,
+    /// Answering and delaying the HTTP requests that nodes send each other.
+    Requests,
     /// Making a disk fail.
     Disk,
     /// Competing for the CPUs of the host that Tally runs on.

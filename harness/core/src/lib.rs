@@ -24,8 +24,8 @@ pub use injection::{Injection, sleep_until};
 pub use kind::{FaultAction, FaultKind, KindInfo};
 pub use primitive::links::LinkFilter;
 pub use primitive::{
-    CommandFault, Direction, DiskFault, NetworkFailure, NetworkFault, PodFault, Primitive, ProcessFault,
-    Stop, StopSignal,
+    CommandFault, Direction, DiskFault, HttpFault, NetworkFailure, NetworkFault, PodFault, Primitive,
+    ProcessFault, Stop, StopSignal,
 };
 pub use roles::RoleSource;
 pub use schedule::{FaultSpec, Phase, run_faults};

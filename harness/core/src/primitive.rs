@@ -124,6 +124,23 @@ pub enum NetworkFailure {
     Reset,
     /// Connections are closed only on the victims' side.
     HalfOpen,
+    /// Some HTTP requests to the victims fail or are late.
+    Http(HttpFault),
+}
+
+/// Which HTTP requests are affected, and how.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HttpFault {
+    /// The status that they get, instead of reaching the victim.
+    pub status: Option<u16>,
+    /// How long they are held first.
+    pub delay: Duration,
+    /// Affected requests per million of those that match.
+    pub share: u32,
+    /// In upper case; empty for all.
+    pub methods: Vec<String>,
+    /// Their path without the query, in which `*` stands for any text; none for all.
+    pub path: Option<String>,
 }
 
 const fn is_zero(share: &u32) -> bool {
@@ -153,6 +170,11 @@ impl NetworkFault {
         from: None,
         links: LinkFilter::NONE,
     };
+
+    /// Whether it acts on HTTP requests, and not on bytes or packets.
+    pub const fn is_http(&self) -> bool {
+        matches!(self.failure, NetworkFailure::Http(_))
+    }
 }
 
 /// A fault of the victims' disk.

@@ -1,12 +1,14 @@
 //! Network faults.
 
+mod http;
 mod links;
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_config::{
-    Diagnostics, FaultFamily, FaultTable, HOUR, Key, Kind, LOAD, PortNames, Word, format_duration, keys,
+    Diagnostics, FaultFamily, FaultTable, HOUR, Key, Kind, LOAD, Millionths, PortNames, Word,
+    format_duration, keys,
 };
 use tally_core::{
     Capability, Direction, FaultAction, KindInfo, LinkFilter, NetworkFailure, NetworkFault, Primitive,
@@ -44,6 +46,12 @@ const HALF_OPEN: KindInfo = KindInfo::new(
     "The program loses every open connection, and its clients find out only at the end.",
 );
 
+const HTTP: KindInfo = KindInfo::new(
+    "http",
+    Capability::Requests,
+    "Some of the HTTP requests that other programs send to the victim get an error `status`, a `delay`, or both.",
+);
+
 const DIRECTIONS: Kind = Kind::Choice {
     of: &[
         ("both", "Traffic to and from the victim."),
@@ -77,7 +85,7 @@ keys! {
         sets: Option<links::Sets>;
         /// slow, blackhole, and partition of a service: which traffic is affected.
         direction: &'static str = DIRECTIONS, default "both", alias "way";
-        /// slow: how much longer a round trip takes.
+        /// slow: how much longer a round trip takes. http: how long a request is held.
         delay: Option<Duration> = Kind::duration(1, HOUR);
         /// slow: the largest deviation from `delay`, drawn uniformly. Default: none.
         jitter: Option<Duration> = Kind::duration(1, HOUR);
@@ -89,20 +97,31 @@ keys! {
         duplicate: Option<f64> = Kind::number(0.0001, 1.0);
         /// slow, on Tally's own platform: the share of messages that are held for 20 ms, so that later ones overtake them.
         reorder: Option<f64> = Kind::number(0.0001, 1.0);
+        /// http: the status with which Tally answers a request, instead of passing it on.
+        status: Option<u16> = Kind::integer(400, 599);
+        /// http: the share of the matching requests that are affected, drawn at random: `30%`. Default: all.
+        share: Option<Millionths>;
+        /// http: only requests with one of these methods. Default: all.
+        method: Vec<String> = Kind::Names;
+        /// http: only requests for this path, whatever their query. `*` stands for any text: `/stock/*`. Default: all.
+        path: Option<String>;
     }
 }
 
 /// The keys that only `slow` takes.
 const OF_SLOW: &[&str] = &["delay", "jitter", "bandwidth", "loss", "duplicate", "reorder"];
+/// The keys that only `http` takes. It also takes `delay`.
+const OF_HTTP: &[&str] = &["status", "share", "method", "path"];
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Network(NetworkFault);
 
 impl FaultFamily for Network {
-    const KINDS: &[KindInfo] = &[SLOW, BLACKHOLE, PARTITION, REFUSE, RESET, HALF_OPEN];
+    const KINDS: &[KindInfo] = &[SLOW, BLACKHOLE, PARTITION, REFUSE, RESET, HALF_OPEN, HTTP];
     const KEYS: &[Key] = Keys::SECTION.keys;
     const INSTEAD: &[Word] = &[
         ("net", "`slow` has delay, bandwidth and loss"),
+        ("abort", "`http` answers requests with a `status`"),
         ("latency", "`slow` has delay, jitter, bandwidth and loss"),
         ("delay", "`slow` has delay, jitter, bandwidth and loss"),
     ];
@@ -125,7 +144,8 @@ impl FaultFamily for Network {
         let before = diagnostics.count();
         let keys = Keys::read(fault, diagnostics)?;
         let failure = match fault.kind {
-            SLOW if diagnostics.count() > before => return None,
+            SLOW | HTTP if diagnostics.count() > before => return None,
+            HTTP => NetworkFailure::Http(http::read(&keys, fault, diagnostics)?),
             SLOW => slow(&keys, fault, diagnostics)?,
             BLACKHOLE => NetworkFailure::Blackhole,
             PARTITION => NetworkFailure::Partition,
@@ -135,7 +155,18 @@ impl FaultFamily for Network {
         };
 
         if fault.kind != SLOW {
-            fault.refuse(OF_SLOW, "it belongs to `kind = \"slow\"`: remove it", diagnostics);
+            let mut foreign = OF_SLOW.to_vec();
+            foreign.retain(|key| fault.kind != HTTP || *key != "delay");
+            fault.refuse(
+                &foreign,
+                "it belongs to `kind = \"slow\"`: remove it",
+                diagnostics,
+            );
+        }
+        if fault.kind == HTTP {
+            fault.refuse_for_kind(&["topology", "sets"], diagnostics);
+        } else {
+            fault.refuse(OF_HTTP, "it belongs to `kind = \"http\"`: remove it", diagnostics);
         }
         if fault.kind.needs != Capability::Traffic && (fault.kind != PARTITION || fault.service.is_none()) {
             fault.refuse(
@@ -157,7 +188,9 @@ impl FaultFamily for Network {
             links: LinkFilter::NONE,
         };
 
-        if let Some(service) = fault.service {
+        if let (Some(service), HTTP) = (fault.service, fault.kind) {
+            http::read_links(&mut network, &keys, service, fault, diagnostics);
+        } else if let Some(service) = fault.service {
             links::read(&mut network, &keys, service, fault, diagnostics);
         } else if fault.capabilities.contains(&Capability::Connections) {
             fault.refuse(
@@ -217,6 +250,7 @@ impl FaultAction for Network {
             NetworkFailure::Refuse => REFUSE,
             NetworkFailure::Reset => RESET,
             NetworkFailure::HalfOpen => HALF_OPEN,
+            NetworkFailure::Http(_) => HTTP,
         }
     }
 
@@ -253,6 +287,10 @@ impl FaultAction for Network {
                     .filter(|(share, _)| *share > 0)
                     .map(|(share, what)| format!("{} % {what}", f64::from(share) / 10_000.0)),
             );
+        }
+
+        if let NetworkFailure::Http(fault) = &self.0.failure {
+            parts.push(http::describe(fault));
         }
 
         match self.0.direction {

@@ -23,4 +23,4 @@ pub use layout::{Host, Layout};
 pub use names::Names;
 pub use namespace::{NAMESPACES_NEED, Namespace, enter, is_holder, serve};
 pub use network::{Injected, Network, Probe, check};
-pub use tap::{Tap, TapReport, TapSpec};
+pub use tap::{Redirect, Redirection, Tap, TapReport, TapSpec};

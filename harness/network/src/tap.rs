@@ -4,6 +4,7 @@
 //! removes them however the process ends. That needs Linux 5.12 and `CAP_NET_ADMIN`, but no netem and no program in the container.
 
 mod netfilter;
+mod redirect;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -20,6 +21,7 @@ use crate::layout::{Host, Layout};
 use crate::packet::{Flow, IP, Packet, SYN, TCP, empty_segment, framed};
 use crate::switch::{Switch, Wires};
 use netfilter::Queue;
+pub use redirect::{Redirect, Redirection};
 
 /// How soon the thread notices that the fault is to end.
 const TICK: Duration = Duration::from_millis(10);
@@ -241,23 +243,32 @@ impl Worker {
     /// Shows the switch the connections that are open but idle. Each answers a stray SYN with its sequence numbers (RFC 5961,
     /// section 4.2), and is not harmed by it.
     fn find_connections(&mut self, node: usize) -> io::Result<()> {
-        for table in ["tcp", "tcp6"] {
-            let text = std::fs::read_to_string(format!("/proc/thread-self/net/{table}")).unwrap_or_default();
-            for flow in text.lines().filter_map(established) {
-                if self
-                    .layout
-                    .node_at(flow.source.ip())
-                    .is_some_and(|peer| peer != node)
-                {
-                    self.switch
-                        .wires
-                        .send(node, &flow, &mut empty_segment(&flow, SYN, 0, 0));
-                    self.forward()?;
-                }
+        for flow in open_connections() {
+            if self
+                .layout
+                .node_at(flow.source.ip())
+                .is_some_and(|peer| peer != node)
+            {
+                self.switch
+                    .wires
+                    .send(node, &flow, &mut empty_segment(&flow, SYN, 0, 0));
+                self.forward()?;
             }
         }
         Ok(())
     }
+}
+
+/// The incoming flows of the TCP connections that are established in the network of this thread.
+fn open_connections() -> Vec<Flow> {
+    let tables =
+        ["tcp", "tcp6"].map(|table| std::fs::read_to_string(format!("/proc/thread-self/net/{table}")));
+    tables
+        .iter()
+        .flatten()
+        .flat_map(|text| text.lines())
+        .filter_map(established)
+        .collect()
 }
 
 /// The incoming flow of a line of `/proc/net/tcp`, if its connection is established.

@@ -1,22 +1,15 @@
 //! A client's connection, the matching connection from the proxy to the program, and what a fault does to both.
 
-use std::io;
-use std::net::SocketAddr;
-use std::time::Duration;
-
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::watch::Receiver;
-use tokio::task::JoinSet;
 
 use crate::fault::NetworkFault;
 use crate::link::{Faults, Link};
 use crate::relay::{Lane, relay};
-use crate::route::socket;
+use crate::upstream::reach;
 
-/// How long one address of the program may take to be reached.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// A local program accepts a connection within this time unless its listen queue is full.
-const SOON: Duration = Duration::from_millis(10);
+/// Bytes between the relays of a connection and the part that reads its HTTP.
+const PIPE_CAPACITY: usize = 64 << 10;
 
 /// How a connection ends.
 enum End {
@@ -37,17 +30,31 @@ pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
     let mut program = None;
 
     let pass = async {
-        let (from_program, to_program) = program.insert(reach(link, number).await?).split();
+        let connected = program.insert(reach(link, number).await?);
         link.status.note(|status| status.reached += 1);
         let (from_client, to_client) = client.split();
         let lane = |upstream| Lane {
             upstream,
             connection: number,
         };
+        if !link.route.is_http {
+            let (from_program, to_program) = connected.split();
+            return tokio::try_join!(
+                relay(link, lane(true), from_client, to_program),
+                relay(link, lane(false), from_program, to_client),
+            )
+            .map(drop);
+        }
+
+        // Faults of the network lie between the client and those of HTTP, so they also affect an injected response.
+        let (near, far) = tokio::io::duplex(PIPE_CAPACITY);
+        let (responses, requests) = tokio::io::split(near);
         tokio::try_join!(
-            relay(link, lane(true), from_client, to_program),
-            relay(link, lane(false), from_program, to_client),
+            relay(link, lane(true), from_client, requests),
+            relay(link, lane(false), responses, to_client),
+            Box::pin(crate::http::serve(link, number, far, &mut program)),
         )
+        .map(drop)
     };
     let end = tokio::select! {
         biased;
@@ -87,68 +94,6 @@ async fn broken(state: &mut Receiver<Faults>, earlier: &Faults) -> End {
         }
         if !resets.0.is_empty() || state.changed().await.is_err() {
             return End::Reset(resets);
-        }
-    }
-}
-
-/// Connects to the program, after any delay that the active faults add.
-async fn reach(link: &Link, number: u64) -> io::Result<TcpStream> {
-    let mut state = link.state();
-    let blocks = |fault: NetworkFault| fault.blocks(true);
-    state.borrow().only(blocks).count(number, 0);
-    let now = state
-        .wait_for(|now| !now.any(blocks))
-        .await
-        .map(|now| now.clone())
-        .unwrap_or_default();
-    // The delays of SYN and SYN-ACK.
-    let takes = [true, false].map(|upstream| {
-        let lane = Lane {
-            upstream,
-            connection: number,
-        };
-        now.slowdown(upstream)
-            .map_or(0, |(slowdown, seed)| slowdown.connecting(&mut lane.rng(!seed)))
-    });
-    let takes = takes[0].saturating_add(takes[1]);
-    if takes > 0 {
-        now.only(|fault| matches!(fault, NetworkFault::Slow(..)))
-            .count(number, 0);
-        tokio::select! {
-            () = link.clock.until(link.now().saturating_add(takes)) => {}
-            _healed = state.changed() => {}
-        }
-    }
-    let mut last_error = io::Error::other("the program has no address");
-    for address in &link.route.to {
-        match connect(link, *address).await {
-            Ok(program) => return Ok(program),
-            Err(error) => last_error = error,
-        }
-    }
-    Err(last_error)
-}
-
-async fn connect(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
-    let program = tokio::time::timeout(CONNECT_TIMEOUT, first(link, address)).await??;
-    program.set_nodelay(true)?;
-    Ok(program)
-}
-
-/// Connects; to a local address, starts another attempt whenever the previous one is not answered soon. If a program accepts too
-/// slowly, the kernel drops some connections and retries them a second later. Without the proxy the client would wait before it
-/// sends, but here it is connected already.
-async fn first(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
-    let mut tries = JoinSet::new();
-    let mut pause = SOON;
-    let is_local = address.ip().is_loopback() || link.route.connect_in.is_some();
-    loop {
-        let socket = std::net::TcpStream::from(socket(link.route.connect_in.as_deref(), address)?);
-        socket.set_nonblocking(true)?;
-        tries.spawn(TcpSocket::from_std_stream(socket).connect(address));
-        tokio::select! {
-            Some(Ok(connected)) = tries.join_next() => return connected,
-            () = tokio::time::sleep(pause), if is_local => pause *= 2,
         }
     }
 }

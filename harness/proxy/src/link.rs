@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use crate::clock::Clock;
 use crate::fault::NetworkFault;
+use crate::http_fault::HttpFaults;
 use crate::route::Route;
 use crate::slowdown::Slowdown;
 
@@ -188,6 +189,7 @@ pub(crate) struct Link {
     pub(crate) clock: Arc<Clock>,
     /// Bytes that its connections hold back.
     pub(crate) buffered: AtomicUsize,
+    pub(crate) http_faults: HttpFaults,
     faults: watch::Sender<Faults>,
     /// When each direction has nothing more to send.
     free: Mutex<[u64; 2]>,
@@ -200,6 +202,7 @@ impl Link {
             status: Watched::default(),
             clock,
             buffered: AtomicUsize::new(0),
+            http_faults: HttpFaults::default(),
             faults: watch::Sender::default(),
             free: Mutex::default(),
         }

@@ -13,6 +13,7 @@ use tokio::task::JoinSet;
 use crate::clock::Clock;
 use crate::connection;
 use crate::fault::NetworkFault;
+use crate::http_fault::{HttpFault, InjectedHttp};
 use crate::link::{Faults, Injected, Link, Status};
 use crate::route::{Route, socket};
 
@@ -39,7 +40,12 @@ impl Proxy {
         let (mut links, mut listeners, mut ports) = (Vec::new(), Vec::new(), Vec::new());
         let clock = Arc::new(Clock::start()?);
         for route in routes {
-            let address = SocketAddr::from((Ipv4Addr::LOCALHOST, route.port));
+            let host = if route.listens_everywhere {
+                Ipv4Addr::UNSPECIFIED
+            } else {
+                Ipv4Addr::LOCALHOST
+            };
+            let address = SocketAddr::from((host, route.port));
             let listener = TcpListener::from(socket(route.listen_in.as_deref(), address)?);
             sockopt::set_socket_reuseaddr(&listener, true)?;
             bind(&listener, &address)
@@ -82,7 +88,15 @@ impl Proxy {
         Injected::new(Arc::clone(&self.links[link]), fault, seed)
     }
 
-    /// Whether any fault is active on a link.
+    /// The same for a fault of requests. The route must have [`is_http`](Route::is_http).
+    pub fn inject_http(&self, link: usize, fault: HttpFault, seed: u64) -> InjectedHttp {
+        // Otherwise all links would fail the same requests in turn.
+        self.links[link]
+            .http_faults
+            .inject(fault, seed.wrapping_add(link as u64))
+    }
+
+    /// Whether any [`NetworkFault`] is active on a link.
     pub fn has_fault(&self, link: usize) -> bool {
         self.links[link].state().borrow().any(|_| true)
     }

@@ -6,8 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rand::SeedableRng as _;
 use rand_chacha::ChaCha8Rng;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use crate::link::{Faults, Link};
 use crate::slowdown::Slowdown;
@@ -103,8 +102,8 @@ impl Lane {
 pub(crate) async fn relay(
     link: &Link,
     lane: Lane,
-    mut from: ReadHalf<'_>,
-    mut to: WriteHalf<'_>,
+    mut from: impl AsyncRead + Unpin,
+    mut to: impl AsyncWrite + Unpin,
 ) -> io::Result<()> {
     let mut state = link.state();
     let mut faults = state.borrow_and_update().holding(lane.upstream);

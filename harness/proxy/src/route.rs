@@ -28,6 +28,10 @@ pub struct Route {
     pub to: Vec<SocketAddr>,
     /// Where those addresses are.
     pub connect_in: Option<Arc<dyn Network>>,
+    /// Whether it listens on all addresses, instead of the loopback. Only for the network of a container.
+    pub listens_everywhere: bool,
+    /// Whether it follows the HTTP requests of its connections, so that it can take an [`HttpFault`](crate::HttpFault).
+    pub is_http: bool,
 }
 
 /// A socket for `address` in `network`.

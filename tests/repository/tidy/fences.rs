@@ -68,7 +68,10 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
     ("clap_mangen", &["tally-commands"]),
     ("indicatif", &["tally-output"]),
     ("miette", &["tally-output"]),
-    ("httparse", &["tally-clients", "tally-platform-target"]),
+    (
+        "httparse",
+        &["tally-clients", "tally-platform-target", "tally-proxy"],
+    ),
     ("zstd", &["tally-history"]),
     ("ruzstd", &["tally-clients"]),
     ("flate2", &["tally-clients"]),

@@ -22,6 +22,7 @@ pub(crate) use keys::ScenarioKeys;
 pub(super) use read::{KEYS, OwnKeys, read};
 pub use stream::Stream;
 pub(crate) use values::Addressed;
+pub use values::Millionths;
 
 /// The steps of a load. They have the same indices as its [requests](crate::RequestSpec::requests): setup, login, iteration, teardown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

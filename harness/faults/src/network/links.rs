@@ -124,7 +124,7 @@ pub(super) fn read(
 }
 
 /// Reads `ports`, and returns whether it has one that no node declares.
-fn read_ports(
+pub(super) fn read_ports(
     network: &mut NetworkFault,
     keys: &Keys,
     service: &Service,
@@ -155,7 +155,7 @@ fn read_ports(
 }
 
 /// The nodes that `names` stand for.
-fn nodes_named(
+pub(super) fn nodes_named(
     names: &[String],
     key: &str,
     service: &Service,
@@ -185,7 +185,7 @@ fn nodes_named(
     found.into_iter().collect()
 }
 
-fn check_links(
+pub(super) fn check_links(
     network: &NetworkFault,
     to: &str,
     service: &Service,

@@ -1,8 +1,8 @@
-//! A packet queue of netfilter, and the nftables rules that feed it. The numbers are those of `linux/netfilter/nf_tables.h` and
+//! A packet queue of netfilter with the nftables rules that feed it, and rules that redirect. The numbers are those of `linux/netfilter/nf_tables.h` and
 //! `nfnetlink_queue.h`.
 
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::OwnedFd;
 use std::time::Duration;
 
@@ -27,6 +27,19 @@ const SLOTS: u8 = 32;
 const FIRST_QUEUE: u16 = 0x7a00;
 /// Bytes that may wait in the queue.
 const BUFFER: usize = 32 << 20;
+/// The flag of a table that the kernel removes with the socket that made it.
+const OWNED_BY_SOCKET: u32 = 2;
+// Keys of `meta`.
+const MARK: u32 = 3;
+const FAMILY: u32 = 15;
+const PROTOCOL: u32 = 16;
+// Where the offset of `payload` counts from.
+const NETWORK_HEADER: u32 = 1;
+const TRANSPORT_HEADER: u32 = 2;
+// Operators of `cmp`.
+const EQUAL: u32 = 0;
+const NOT_EQUAL: u32 = 1;
+const LESS: u32 = 2;
 
 /// Closing its sockets removes the queue and the rules.
 pub(super) struct Queue {
@@ -103,27 +116,6 @@ impl Queue {
     }
 
     fn add_rules(&self, peers: &[IpAddr], enqueue: &[u8]) -> io::Result<()> {
-        const OWNED_BY_SOCKET: u32 = 2;
-        const MARK: u32 = 3;
-        const FAMILY: u32 = 15;
-        const EQUAL: u32 = 0;
-        const NOT_EQUAL: u32 = 1;
-        const LESS: u32 = 2;
-
-        let meta = |key| expression("meta", &[number(1, 1), number(2, key)]);
-        let header = |offset, length| {
-            expression(
-                "payload",
-                &[number(1, 1), number(2, 1), number(3, offset), number(4, length)],
-            )
-        };
-        let compare = |how, value: &[u8]| {
-            expression(
-                "cmp",
-                &[number(1, 1), number(2, how), nested(3, &[attribute(1, value)])],
-            )
-        };
-
         let mut changes = vec![(NEW_TABLE, vec![self.table(), number(2, OWNED_BY_SOCKET)])];
         // Next to the wire: before connection tracking and a sidecar's redirection on the way in, after them on the way out.
         for (chain, hook, priority, address_index) in [("prerouting", 0, -390, 0), ("postrouting", 4, 400, 1)]
@@ -143,7 +135,7 @@ impl Queue {
                 let rule = [
                     meta(FAMILY),
                     compare(EQUAL, &[family]),
-                    header(source + address_index * length, length),
+                    payload(NETWORK_HEADER, source + address_index * length, length),
                     compare(if peer.is_unspecified() { NOT_EQUAL } else { EQUAL }, &address),
                     meta(MARK),
                     compare(LESS, &self.mark().to_ne_bytes()),
@@ -153,22 +145,12 @@ impl Queue {
             }
         }
 
-        self.commit(&changes, NLM_F_CREATE)
+        commit(&self.rules, &changes, NLM_F_CREATE)
     }
 
     /// No further packet is queued.
     pub(super) fn remove_rules(&self) -> io::Result<()> {
-        self.commit(&[(DELETE_RULES, vec![self.table()])], 0)
-    }
-
-    /// Makes all changes or none.
-    fn commit(&self, changes: &[(u16, Vec<Vec<u8>>)], flags: u16) -> io::Result<()> {
-        let [mut batch, end] = BATCH.map(|kind| message(kind, 0, NEW_TABLE >> 8, &[]));
-        for (number, (kind, attributes)) in (1..).zip(changes) {
-            let ack = if number == changes.len() { NLM_F_ACK } else { 0 };
-            batch.extend(message(*kind, flags | ack, 0, attributes));
-        }
-        request(&self.rules, &[batch, end].concat())
+        commit(&self.rules, &[(DELETE_RULES, vec![self.table()])], 0)
     }
 
     /// Waits for a packet.
@@ -209,6 +191,99 @@ impl Queue {
         )?;
         Ok(())
     }
+}
+
+/// A table that redirects incoming connections to other ports. Closing its socket removes it.
+#[derive(Debug)]
+pub(super) struct NatTable(OwnedFd);
+
+impl NatTable {
+    const NAME: &str = "tally-http";
+    const CHAIN: &str = "prerouting";
+
+    pub(super) fn open() -> io::Result<Self> {
+        // Just before the usual priority of destination NAT.
+        let hook = nested(4, &[number(1, 0), number(2, (-101_i32).cast_unsigned())]);
+        let changes = [
+            (NEW_TABLE, vec![text(1, Self::NAME), number(2, OWNED_BY_SOCKET)]),
+            (
+                NEW_CHAIN,
+                vec![text(1, Self::NAME), text(3, Self::CHAIN), hook, text(7, "nat")],
+            ),
+        ];
+        let socket = socket(AddressFamily::NETLINK, SocketType::RAW, Some(netlink::NETFILTER))?;
+        commit(&socket, &changes, NLM_F_CREATE)?;
+        Ok(Self(socket))
+    }
+
+    /// Replaces all rules at once. Each has a client, the port that it dials, and the port that it gets.
+    pub(super) fn set_rules(&self, rules: impl Iterator<Item = (Ipv4Addr, u16, u16)>) -> io::Result<()> {
+        const IPV4: u8 = 2;
+        const TCP: u8 = 6;
+        const PORT_IS_GIVEN: u32 = 2;
+
+        let mut changes = vec![(DELETE_RULES, vec![text(1, Self::NAME)])];
+        for (client, port, to_port) in rules {
+            let new_port = nested(2, &[attribute(1, &to_port.to_be_bytes())]);
+            let rule = [
+                meta(FAMILY),
+                compare(EQUAL, &[IPV4]),
+                payload(NETWORK_HEADER, 12, 4),
+                compare(EQUAL, &client.octets()),
+                meta(PROTOCOL),
+                compare(EQUAL, &[TCP]),
+                payload(TRANSPORT_HEADER, 2, 2),
+                compare(EQUAL, &port.to_be_bytes()),
+                expression("immediate", &[number(1, 1), new_port]),
+                expression("redir", &[number(1, 1), number(3, PORT_IS_GIVEN)]),
+            ];
+            changes.push((
+                NEW_RULE,
+                vec![text(1, Self::NAME), text(2, Self::CHAIN), nested(4, &rule)],
+            ));
+        }
+        commit(&self.0, &changes, NLM_F_CREATE)
+    }
+}
+
+/// Loads a property of the packet into the first register.
+fn meta(key: u32) -> Vec<u8> {
+    expression("meta", &[number(1, 1), number(2, key)])
+}
+
+/// Loads bytes of a header into the first register.
+fn payload(header: u32, offset: u32, length: u32) -> Vec<u8> {
+    expression(
+        "payload",
+        &[
+            number(1, 1),
+            number(2, header),
+            number(3, offset),
+            number(4, length),
+        ],
+    )
+}
+
+/// Ends the rule unless the first register compares so with `value`.
+fn compare(operator: u32, value: &[u8]) -> Vec<u8> {
+    expression(
+        "cmp",
+        &[
+            number(1, 1),
+            number(2, operator),
+            nested(3, &[attribute(1, value)]),
+        ],
+    )
+}
+
+/// Makes all changes or none.
+fn commit(socket: &OwnedFd, changes: &[(u16, Vec<Vec<u8>>)], flags: u16) -> io::Result<()> {
+    let [mut batch, end] = BATCH.map(|kind| message(kind, 0, NEW_TABLE >> 8, &[]));
+    for (number, (kind, attributes)) in (1..).zip(changes) {
+        let ack = if number == changes.len() { NLM_F_ACK } else { 0 };
+        batch.extend(message(*kind, flags | ack, 0, attributes));
+    }
+    request(socket, &[batch, end].concat())
 }
 
 /// Sends messages, of which one asks for an acknowledgement. The kernel has replied when `send` returns.

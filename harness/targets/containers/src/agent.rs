@@ -6,6 +6,7 @@
 mod client;
 mod holder;
 mod image;
+mod interceptor;
 mod processes;
 mod protocol;
 mod server;
@@ -16,6 +17,7 @@ use crate::owner::{OWNER, OWNER_LABEL};
 pub(crate) use client::{Agent, RoundTrips};
 pub use holder::POD_VARIABLE;
 pub use image::build_image;
+pub(crate) use interceptor::{InterceptedLink, InterceptorSpec};
 pub use processes::Container;
 pub(crate) use protocol::{Call, Tunnel};
 pub use server::serve;

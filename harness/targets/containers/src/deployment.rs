@@ -12,7 +12,7 @@ use tally_core::{
     Primitive, ProcessFault,
 };
 use tally_history::FaultRecord;
-use tally_host::LocalService;
+use tally_host::{LocalService, RequestFault};
 use tally_load::{address, scope};
 use tally_supervisor::Poller;
 use tally_trial::{AgentHosts, Crash, Deployment, Load, Trial, TrialError, TunnelDelay};
@@ -22,6 +22,7 @@ use crate::engine::{Engine, Instance, State, enters_containers};
 use crate::fault::cluster::ClusterFault;
 use crate::fault::links::Links;
 use crate::fault::process::{Blow, ContainerFault, Subject};
+use crate::fault::requests::Interceptors;
 use crate::fault::safety::Limited;
 use crate::fleet::Fleet;
 use crate::lock;
@@ -38,6 +39,7 @@ struct Containers<'a> {
     roles: Arc<Roles>,
     service: LocalService<'a>,
     links: Links,
+    interceptors: Interceptors,
     /// The nodes from this one on receive the load.
     first_target: usize,
     /// Whether faults need agents.
@@ -124,6 +126,7 @@ pub fn deploy<'a>(
         )),
         service: relayed,
         first_target: fleet.names.len() - service.targets().len(),
+        interceptors: Interceptors::new(Arc::clone(&fleet), service, trial.plan),
         links: Links {
             fleet,
             ports,
@@ -360,6 +363,7 @@ impl Deployment for Containers<'_> {
         self.fleet().engine.check().map_err(TrialError::Refused)?;
         self.refuse_shared_networks()?;
         self.start_agents().map_err(TrialError::Environment)?;
+        self.interceptors.update().map_err(TrialError::Environment)?;
         let client = &self.service.client;
         let startup = Startup {
             roles: &self.roles,
@@ -442,6 +446,8 @@ impl Deployment for Containers<'_> {
         if let Err(why) = self.start_agents() {
             self.fleet().broken.get_or_init(|| why);
         }
+        // The node may be going down. A fault that needs its proxy tries again, and reports the error.
+        let _retried = self.interceptors.update();
     }
 
     fn check_recovery(&self, faults: &[FaultRecord]) -> Option<Crash> {
@@ -614,6 +620,10 @@ impl Injector<PodFault> for Faults<'_> {
 
 impl Injector<NetworkFault> for Faults<'_> {
     fn fault<'a>(&'a self, fault: &NetworkFault, injection: Injection<'a>) -> Built<'a> {
+        if fault.is_http() {
+            return RequestFault::build(&self.containers.interceptors, fault, injection);
+        }
+
         let primitive = Primitive::Network(fault.clone());
         let built = self.shared.primitive(&primitive, injection)?;
         if enters_containers(&primitive, false) && !matches!(fault.failure, NetworkFailure::Slow { .. }) {

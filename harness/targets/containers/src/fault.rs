@@ -4,6 +4,7 @@ pub(crate) mod cluster;
 pub(crate) mod interface;
 pub(crate) mod links;
 pub(crate) mod process;
+pub(crate) mod requests;
 pub(crate) mod safety;
 
 use std::time::Duration;

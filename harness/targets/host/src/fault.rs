@@ -2,6 +2,7 @@
 
 mod network;
 mod packets;
+mod requests;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use crate::cluster::Cluster;
 use crate::peers::PeerNetwork;
 use crate::routes::ProxiedRoutes;
 pub use packets::packet_action;
+pub use requests::{ActiveHttpFault, HttpLinks, RequestFault};
 
 /// The commands of a fault for one of its candidates.
 #[derive(Debug)]
@@ -91,6 +93,9 @@ impl Injector<tally_core::CommandFault> for ServiceFaults<'_> {
 
 impl Injector<NetworkFault> for ServiceFaults<'_> {
     fn fault<'a>(&'a self, fault: &NetworkFault, injection: Injection<'a>) -> Built<'a> {
+        if fault.is_http() {
+            return RequestFault::build(self.routes, fault, injection);
+        }
         let fault = network::LinkFault::new(*self, fault.clone(), injection)?;
         Ok(Box::new(fault))
     }

@@ -13,7 +13,7 @@ mod switched;
 mod validate;
 
 pub use external::UrlTarget;
-pub use fault::{OwnCommands, packet_action};
+pub use fault::{ActiveHttpFault, HttpLinks, OwnCommands, RequestFault, packet_action};
 pub use local::LocalService;
 pub use peers::{PeerFault, PeerNetwork};
 pub use programs::ProgramsTarget;

@@ -1,14 +1,14 @@
 //! Puts Tally between the programs whose network a fault will break. Without such a fault, all connections are direct.
 //!
 //! With namespaces, a switch forwards the packets between the nodes, and the proxy relays only what enters or leaves them: the load,
-//! probes, and connections to dependencies. Without them, a client is given the port of a proxy instead of the server's.
+//! probes, and connections to dependencies. It also relays those to a port whose HTTP requests a fault affects. Without them, a client is given the port of a proxy instead of the server's.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use tally_config::{LOAD, Link, Plan, Service};
+use tally_config::{LOAD, Link, Plan, Port, Service};
 use tally_core::Primitive;
 use tally_load::{address, scope};
 use tally_network::{Names, Namespace};
@@ -61,8 +61,18 @@ impl ProxiedRoutes {
             });
         let faults: Vec<_> = faults.collect();
 
+        let is_http = |link: &Link| {
+            faults
+                .iter()
+                .any(|(spec, network)| network.is_http() && link.may_be_hit(network, &spec.selector.among))
+        };
+        let http_links = service.declared_links().into_iter().filter(is_http);
+        let mut http_ports: Vec<Port> = http_links.map(|link| link.port).collect();
+        http_ports.sort_by(|one, other| one.key.cmp(&other.key));
+        http_ports.dedup();
+
         let mut opened = Self {
-            network: switched::create(service, &faults, scope)?,
+            network: switched::create(service, &faults, &http_ports, scope)?,
             all: service.declared_links(),
             ..Self::default()
         };
@@ -74,7 +84,7 @@ impl ProxiedRoutes {
         };
         opened.all.retain(|link| {
             if is_isolated {
-                link.from == LOAD || service.nodes_of(&link.to).is_empty()
+                link.from == LOAD || service.nodes_of(&link.to).is_empty() || http_ports.contains(&link.port)
             } else {
                 link.can_redirect && may_be_hit(link)
             }
@@ -120,6 +130,8 @@ impl ProxiedRoutes {
                 listen_in: network(&link.from),
                 to,
                 connect_in,
+                listens_everywhere: false,
+                is_http: is_http(link),
             };
             if is_isolated && link.from == LOAD {
                 control.push(Route {

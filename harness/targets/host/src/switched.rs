@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use tally_config::{LOAD, LinkMode, Program, Service, node_address};
+use tally_config::{LOAD, LinkMode, Port, Program, Service, node_address};
 use tally_core::{FaultSpec, NetworkFault};
 use tally_network::{Host, Layout, NAMESPACES_NEED, Network};
 use tally_request::Scope;
@@ -12,10 +12,11 @@ use tally_trial::TrialError;
 pub(crate) const FILES_PER_NODE: usize = 40;
 
 /// Creates the network if the experiment needs it, or if it has peers and a network fault and this host has namespaces. Its nodes are
-/// in the order of the programs.
+/// in the order of the programs. The proxy takes the connections to `http_ports` in each of them.
 pub(crate) fn create(
     service: &Service,
     faults: &[(&FaultSpec, NetworkFault)],
+    http_ports: &[Port],
     scope: &Scope,
 ) -> Result<Option<Network>, TrialError> {
     if service.programs.is_empty() {
@@ -44,7 +45,7 @@ pub(crate) fn create(
     }
 
     tally_clients::reserve_files(service.programs.len() * FILES_PER_NODE);
-    match (Network::create(layout(service, scope)), needed_by) {
+    match (Network::create(layout(service, http_ports, scope)), needed_by) {
         (Ok(network), _) => Ok(Some(network)),
         (Err(error), Some(needed_by)) => Err(TrialError::Environment(format!(
             "{needed_by} needs network namespaces, which cannot be created here ({error}): {NAMESPACES_NEED}"
@@ -76,7 +77,11 @@ fn separates_peers(service: &Service, faults: &[(&FaultSpec, NetworkFault)]) -> 
         })
 }
 
-fn layout(service: &Service, scope: &Scope) -> Layout {
+fn layout(service: &Service, http_ports: &[Port], scope: &Scope) -> Layout {
+    let dependencies = service.topology.dependencies.0.iter();
+    let relayed = dependencies
+        .chain(http_ports)
+        .filter_map(|port| number(port, scope));
     let ports = service.ports();
     let host = |(index, node): (usize, &Program)| Host {
         name: node.name.clone(),
@@ -89,20 +94,14 @@ fn layout(service: &Service, scope: &Scope) -> Layout {
     };
     Layout {
         hosts: service.programs.iter().enumerate().map(host).collect(),
-        relayed: service
-            .topology
-            .dependencies
-            .0
-            .iter()
-            .filter_map(|port| port.fixed)
-            .collect(),
+        relayed: Vec::from_iter(relayed.collect::<BTreeSet<_>>()),
         aliases: Vec::new(),
         are_separate_hosts: service.separate_host().is_some(),
     }
 }
 
 /// The number on which the owner of `port` listens. The scope has the one by which the host reaches it.
-pub(crate) fn number(port: &tally_config::Port, scope: &Scope) -> Option<u16> {
+pub(crate) fn number(port: &Port, scope: &Scope) -> Option<u16> {
     port.fixed.or_else(|| tally_load::scope::port(scope, &port.key))
 }
 

@@ -15,8 +15,8 @@ use crate::service::variables::{condition, located};
 pub(super) const CERTAIN: u32 = 1_000_000;
 
 /// A share, written `0.05` or `"5%"`.
-#[derive(Clone, Copy)]
-pub(crate) struct Millionths(pub(crate) u32);
+#[derive(Clone, Copy, Debug)]
+pub struct Millionths(pub u32);
 
 impl FromValue for Millionths {
     const KIND: Kind = Kind::Custom(&CustomKind {

@@ -10,8 +10,11 @@ use h2::{Reason, RecvStream, SendStream};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tally_network::TapSpec;
+use tally_proxy::HttpFault;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+
+use super::interceptor::InterceptorSpec;
 
 /// Its name changes with the format.
 pub(super) const HEADER: &str = "tally-2";
@@ -44,7 +47,25 @@ pub(crate) enum Call {
         spec: TapSpec,
         limit: Duration,
     },
-    /// Returns the report of a tap.
+    /// Puts a proxy between a sandbox and its peers until `End`, or updates the peers of the one with this id. Returns whether
+    /// the sandbox was there.
+    Intercept {
+        id: u64,
+        sandbox: String,
+        spec: InterceptorSpec,
+    },
+    /// Begins a fault on some routes of that proxy, until `HealHttp`, `End` or `limit`.
+    InjectHttp {
+        id: u64,
+        interceptor: u64,
+        routes: Vec<usize>,
+        fault: HttpFault,
+        seed: u64,
+        limit: Duration,
+    },
+    /// Ends such a fault, and keeps its counts.
+    HealHttp(u64),
+    /// Returns the report of a tap, or the counts of a fault of requests.
     Report(u64),
     /// Ends a fault. Returns the report of a tap.
     End(u64),

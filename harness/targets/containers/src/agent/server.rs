@@ -13,6 +13,7 @@ use h2::RecvStream;
 use h2::server::SendResponse;
 use serde_json::{Value, json};
 use tally_network::Tap;
+use tally_proxy::InjectedHttp;
 use tokio::net::unix::pipe;
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::signal::unix::{SignalKind, signal};
@@ -20,6 +21,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use super::holder;
+use super::interceptor::{Interceptor, InterceptorSpec};
 use super::processes::{Container, Networks};
 use super::protocol::{Call, Failure, HEADER, SILENCE, Tunnel, WINDOWS, decode};
 use crate::lock;
@@ -31,6 +33,8 @@ const MAX_CONNECTIONS: usize = 1 << 15;
 enum Active {
     Pause(String),
     Tap(Tap),
+    Interceptor(Interceptor),
+    Http(Vec<InjectedHttp>),
 }
 
 impl Active {
@@ -38,6 +42,8 @@ impl Active {
         match self {
             Self::Pause(container) => Container::new(&container).resume().map(|_| Value::Null),
             Self::Tap(tap) => Ok(json!(tap.close(stale)?)),
+            // Dropping ends them.
+            Self::Interceptor(_) | Self::Http(_) => Ok(Value::Null),
         }
     }
 }
@@ -183,13 +189,69 @@ impl Server {
                         .is_some()
                 )
             }
+            Call::Intercept { id, sandbox, spec } => json!(self.intercept(id, &sandbox, &spec)?),
+            Call::InjectHttp {
+                id,
+                interceptor,
+                routes,
+                fault,
+                seed,
+                limit,
+            } => {
+                let mut faults = lock(&self.faults);
+                let Some(Active::Interceptor(Interceptor { proxy, .. })) = faults.get(&interceptor) else {
+                    return Err("there is no such proxy".into());
+                };
+                let injected = routes
+                    .iter()
+                    .map(|route| proxy.inject_http(*route, fault.clone(), seed))
+                    .collect();
+                faults.insert(id, Active::Http(injected));
+
+                let server = Arc::clone(&self);
+                tokio::spawn(async move {
+                    sleep(limit).await;
+                    server.heal_http(id);
+                });
+                Value::Null
+            }
+            Call::HealHttp(id) => {
+                self.heal_http(id);
+                Value::Null
+            }
             Call::Report(id) => match lock(&self.faults).get(&id) {
                 Some(Active::Tap(tap)) => json!(tap.report()),
+                Some(Active::Http(injected)) => {
+                    json!(injected.iter().map(InjectedHttp::counts).collect::<Vec<_>>())
+                }
                 _ => return Err("there is no such fault".into()),
             },
             Call::End(id) => self.end(id, Vec::new())?,
             Call::Close { id, stale } => self.end(id, stale)?,
         })
+    }
+
+    /// Returns whether the sandbox was there.
+    fn intercept(&self, id: u64, sandbox: &str, spec: &InterceptorSpec) -> io::Result<bool> {
+        let mut faults = lock(&self.faults);
+        if let Some(Active::Interceptor(open)) = faults.get(&id) {
+            return Ok(self
+                .networks
+                .enter(sandbox, || open.follow_clients(spec))?
+                .is_some());
+        }
+
+        let Some(opened) = self.networks.enter(sandbox, || Interceptor::open(spec))? else {
+            return Ok(false);
+        };
+        faults.insert(id, Active::Interceptor(opened));
+        Ok(true)
+    }
+
+    fn heal_http(&self, id: u64) {
+        if let Some(Active::Http(injected)) = lock(&self.faults).get(&id) {
+            injected.iter().for_each(InjectedHttp::heal);
+        }
     }
 
     fn end(&self, id: u64, stale: Vec<IpAddr>) -> io::Result<Value> {

@@ -112,6 +112,7 @@ impl<'a> LinkFault<'a> {
             NetworkFailure::Refuse => tally_proxy::NetworkFault::Refuse,
             NetworkFailure::Reset => tally_proxy::NetworkFault::Reset,
             NetworkFailure::HalfOpen => tally_proxy::NetworkFault::HalfOpen,
+            NetworkFailure::Http(_) => unreachable!("it is a `RequestFault`"),
         }
     }
 
@@ -128,6 +129,13 @@ impl<'a> LinkFault<'a> {
 
     /// A clause that names the affected nodes that never talked to each other, if there are any.
     fn unused(&self) -> String {
+        // For an HTTP fault, the proxy relays connections between nodes, whose packets the switch then never sees.
+        let service = &self.service.client.service;
+        let is_between_nodes = |link: &Link| link.from != LOAD && !service.nodes_of(&link.to).is_empty();
+        if self.used_links().any(|(_, link)| is_between_nodes(link)) {
+            return String::new();
+        }
+
         let unused = self.packets.as_ref().and_then(PacketFault::unused);
         unused.map_or_else(String::new, |unused| format!("; {unused}"))
     }
@@ -148,6 +156,7 @@ impl<'a> LinkFault<'a> {
                 format!("{connections} connection(s) were reset")
             }
             NetworkFailure::HalfOpen => format!("{connections} connection(s) ended for the program alone"),
+            NetworkFailure::Http(_) => return None,
         };
         (connections > 0).then_some(what)
     }

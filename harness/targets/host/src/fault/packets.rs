@@ -246,5 +246,6 @@ pub fn packet_action(fault: &NetworkFault) -> Action {
         NetworkFailure::Refuse => Action::Refuse,
         NetworkFailure::Reset => Action::Reset,
         NetworkFailure::HalfOpen => Action::HalfOpen,
+        NetworkFailure::Http(_) => unreachable!("it is a `RequestFault`, which affects no packets"),
     }
 }

@@ -58,6 +58,19 @@ pub(crate) fn rows() -> Vec<(String, String, String)> {
             listed("setup = ['/b']"),
         ),
     ];
+    let http = |line: &str| file("fault", line).replace("'partition'", "'http'\ndelay = '1s'");
+    for (key, value) in [
+        ("status", "503"),
+        ("share", "'30%'"),
+        ("method", "'GET'"),
+        ("path", "'/a'"),
+    ] {
+        rows.push((
+            format!("fault.{key}"),
+            http(""),
+            http(&format!("{key} = {value}")),
+        ));
+    }
     let mut add = |table: &str, key: &str, one: &str, other: &str| {
         rows.push((
             format!("{}.{key}", table.replace("first", "program")),

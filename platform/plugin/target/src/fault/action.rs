@@ -92,7 +92,10 @@ impl Action {
                 })
             }
             NetworkFailure::Blackhole | NetworkFailure::Partition => Link::Held,
-            NetworkFailure::Refuse | NetworkFailure::Reset | NetworkFailure::HalfOpen => return None,
+            NetworkFailure::Refuse
+            | NetworkFailure::Reset
+            | NetworkFailure::HalfOpen
+            | NetworkFailure::Http(_) => return None,
         };
         let flow = match fault.direction {
             Direction::Both => Flow::Both,

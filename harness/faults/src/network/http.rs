@@ -1,0 +1,181 @@
+//! The keys of `kind = "http"`, and the links on which it cannot work.
+
+use tally_config::{Diagnostics, FaultTable, Feature, LOAD, Link, Service, format_duration};
+use tally_core::{HttpFault, NetworkFault};
+
+use super::Keys;
+use super::links::{check_links, nodes_named, read_ports};
+
+const ALL_REQUESTS: u32 = 1_000_000;
+
+pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<HttpFault> {
+    if keys.status.is_none() && keys.delay.is_none() {
+        fault.lacks(
+            "nothing happens to the requests",
+            "add `status = 503` or `delay = \"2s\"`",
+            diagnostics,
+        );
+        return None;
+    }
+
+    let share = keys.share.map_or(ALL_REQUESTS, |share| share.0);
+    let is_path = |path: &String| {
+        path.starts_with(['/', '*'])
+            && path
+                .bytes()
+                .all(|byte| byte.is_ascii_graphic() && !b"?#{".contains(&byte))
+    };
+    let (key, message, help) = if share == 0 {
+        (
+            "share",
+            "no request would be affected",
+            "write a share such as `\"30%\"`",
+        )
+    } else if !keys.path.iter().all(is_path) {
+        (
+            "path",
+            "no request has such a path",
+            "write it as it is sent, percent-encoded and without the query. `*` stands for any text: `/stock/*`",
+        )
+    } else if matches!(keys.status, Some(404 | 410)) && fault.service.is_some_and(checks_for_losses) {
+        (
+            "status",
+            "this status says that data is gone, and a correct service may pass that on",
+            "the checks of this experiment would report a loss: use another status, such as 503",
+        )
+    } else {
+        return Some(HttpFault {
+            status: keys.status,
+            delay: keys.delay.unwrap_or_default(),
+            share,
+            methods: keys
+                .method
+                .iter()
+                .map(|method| method.to_ascii_uppercase())
+                .collect(),
+            path: keys.path.clone(),
+        });
+    };
+    fault
+        .invalid(key, "F0205", message, diagnostics)
+        .label("here")
+        .help(help);
+    None
+}
+
+fn checks_for_losses(service: &Service) -> bool {
+    service.checks.iter().any(|check| check.after.is_some())
+        || service
+            .loads
+            .iter()
+            .any(|load| load.register.is_some() || load.model.is_some())
+}
+
+/// Completes `network` with its links. Those of the load are never among them: the service would be blamed for errors that
+/// Tally gave itself.
+pub(super) fn read_links(
+    network: &mut NetworkFault,
+    keys: &Keys,
+    service: &Service,
+    fault: &FaultTable<'_>,
+    diagnostics: &mut Diagnostics,
+) {
+    let victims = fault.candidates();
+    let Some(first) = victims.first() else { return };
+    let before = diagnostics.count();
+
+    network.links.peers = nodes_named(&keys.from, "from", service, fault, diagnostics);
+    if keys.from.is_empty() {
+        let others = service.nodes().filter(|node| *victims != [node.name.clone()]);
+        network.links.peers = others.map(|node| node.name.clone()).collect();
+    }
+    let has_undeclared_port = read_ports(network, keys, service, fault, diagnostics);
+    if diagnostics.count() > before {
+        return;
+    }
+
+    let mut links = service.links();
+    links.retain(|link| link.may_be_hit(network, victims));
+    let peers = &network.links.peers;
+    let is_loaded = |name: &String| service.targets().iter().any(|node| node.name == *name);
+    let has_only_clients = peers.iter().all(|peer| *victims == [peer.clone()])
+        || links.is_empty() && !has_undeclared_port && victims.iter().all(is_loaded);
+
+    let (key, message, help) = if has_only_clients || peers.iter().any(|peer| peer == LOAD) {
+        (
+            if fault.has("from") { "from" } else { "kind" },
+            "`http` spares Tally's own clients: an error that Tally gives itself says nothing about the service".to_owned(),
+            "aim it at a server that your service calls, with `program`; `dependencies` in [target] names one that already runs",
+        )
+    } else if service.kind().has(Feature::AnyPort) && keys.ports.is_none() && !victims.iter().all(is_loaded) {
+        (
+            "kind",
+            format!("the port on which `{first}` serves HTTP is not known"),
+            "add the port inside its container: `ports = 8080`",
+        )
+    } else if service.separate_host().is_some() && !service.nodes_of(first).is_empty() {
+        (
+            "kind",
+            "`http` cannot get between nodes that have addresses of their own".to_owned(),
+            "let them find each other by `{{ port.NAME }}` instead of `{{ host }}`, or run them with Compose",
+        )
+    } else if let Some(protocol) = links.iter().find_map(|link| other_protocol(service, link)) {
+        (
+            "kind",
+            format!(
+                "`http` needs plain HTTP/1.1, and the port of `{first}` that gets the load speaks {protocol}"
+            ),
+            "choose another port with `ports`, or use `slow` or `reset`, which work with any protocol",
+        )
+    } else {
+        if !has_undeclared_port {
+            check_links(network, first, service, fault, diagnostics);
+        }
+        return;
+    };
+    fault
+        .invalid(key, "F0701", message, diagnostics)
+        .label("here")
+        .help(help);
+}
+
+/// What the port of `link` speaks instead of plain HTTP/1.1, if the load shows that.
+fn other_protocol<'a>(service: &'a Service, link: &Link) -> Option<&'a str> {
+    let targets = service.targets();
+    let mut loaded_ports = targets
+        .iter()
+        .map(|node| node.port_key(service.topology.port.as_deref()));
+    if service.url.is_some()
+        || service.client.driver.is_some()
+        || !loaded_ports.any(|key| key == link.port.key)
+    {
+        None
+    } else if service.client.is_secure {
+        Some("TLS")
+    } else if service.is_grpc() {
+        Some("gRPC")
+    } else {
+        service.client.protocol.as_deref()
+    }
+}
+
+/// `status 503 for 30 % of GET /stock/*`.
+pub(super) fn describe(fault: &HttpFault) -> String {
+    let mut effects = Vec::new();
+    if !fault.delay.is_zero() {
+        effects.push(format!("a delay of {}", format_duration(fault.delay)));
+    }
+    effects.extend(fault.status.map(|status| format!("status {status}")));
+
+    let requests = format!(
+        "{} {}",
+        fault.methods.join(" or "),
+        fault.path.as_deref().unwrap_or("requests")
+    );
+    let percent = f64::from(fault.share) / 10_000.0;
+    format!(
+        "{} for {percent} % of {}",
+        effects.join(" and "),
+        requests.trim_start()
+    )
+}

@@ -1,0 +1,80 @@
+//! Opens a connection from the proxy to the program.
+
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::task::JoinSet;
+
+use crate::fault::NetworkFault;
+use crate::link::Link;
+use crate::relay::Lane;
+use crate::route::socket;
+
+/// How long one address of the program may take to be reached.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// A local program accepts a connection within this time unless its listen queue is full.
+const SOON: Duration = Duration::from_millis(10);
+
+/// Connects to the program, after any delay that the active faults add.
+pub(crate) async fn reach(link: &Link, number: u64) -> io::Result<TcpStream> {
+    let mut state = link.state();
+    let blocks = |fault: NetworkFault| fault.blocks(true);
+    state.borrow().only(blocks).count(number, 0);
+    let now = state
+        .wait_for(|now| !now.any(blocks))
+        .await
+        .map(|now| now.clone())
+        .unwrap_or_default();
+    // The delays of SYN and SYN-ACK.
+    let takes = [true, false].map(|upstream| {
+        let lane = Lane {
+            upstream,
+            connection: number,
+        };
+        now.slowdown(upstream)
+            .map_or(0, |(slowdown, seed)| slowdown.connecting(&mut lane.rng(!seed)))
+    });
+    let takes = takes[0].saturating_add(takes[1]);
+    if takes > 0 {
+        now.only(|fault| matches!(fault, NetworkFault::Slow(..)))
+            .count(number, 0);
+        tokio::select! {
+            () = link.clock.until(link.now().saturating_add(takes)) => {}
+            _healed = state.changed() => {}
+        }
+    }
+    let mut last_error = io::Error::other("the program has no address");
+    for address in &link.route.to {
+        match connect(link, *address).await {
+            Ok(program) => return Ok(program),
+            Err(error) => last_error = error,
+        }
+    }
+    Err(last_error)
+}
+
+async fn connect(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
+    let program = tokio::time::timeout(CONNECT_TIMEOUT, first(link, address)).await??;
+    program.set_nodelay(true)?;
+    Ok(program)
+}
+
+/// Connects; to a local address, starts another attempt whenever the previous one is not answered soon. If a program accepts too
+/// slowly, the kernel drops some connections and retries them a second later. Without the proxy the client would wait before it
+/// sends, but here it is connected already.
+async fn first(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
+    let mut tries = JoinSet::new();
+    let mut pause = SOON;
+    let is_local = address.ip().is_loopback() || link.route.connect_in.is_some();
+    loop {
+        let socket = std::net::TcpStream::from(socket(link.route.connect_in.as_deref(), address)?);
+        socket.set_nonblocking(true)?;
+        tries.spawn(TcpSocket::from_std_stream(socket).connect(address));
+        tokio::select! {
+            Some(Ok(connected)) = tries.join_next() => return connected,
+            () = tokio::time::sleep(pause), if is_local => pause *= 2,
+        }
+    }
+}

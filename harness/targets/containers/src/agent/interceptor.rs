@@ -1,0 +1,65 @@
+//! A proxy in the network of a container, through which the HTTP requests of its peers pass.
+
+use std::io;
+use std::net::Ipv4Addr;
+
+use serde::{Deserialize, Serialize};
+use tally_network::{Redirect, Redirection};
+use tally_proxy::{Proxy, Route};
+
+/// The connections of one peer to one port.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct InterceptedLink {
+    /// The addresses of the peer.
+    pub(crate) client: Vec<Ipv4Addr>,
+    pub(crate) port: u16,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct InterceptorSpec {
+    /// The addresses of the container.
+    pub(crate) addresses: Vec<Ipv4Addr>,
+    /// In the order of the proxy's routes.
+    pub(crate) links: Vec<InterceptedLink>,
+}
+
+pub(super) struct Interceptor {
+    /// It is dropped first, so that no connection is led to a closed port.
+    redirect: Redirect,
+    pub(super) proxy: Proxy,
+}
+
+impl Interceptor {
+    /// Call it in the network of the container, which the proxy's threads then inherit.
+    pub(super) fn open(spec: &InterceptorSpec) -> io::Result<Self> {
+        let route = |link: &InterceptedLink| Route {
+            to: spec
+                .addresses
+                .iter()
+                .map(|address| (*address, link.port).into())
+                .collect(),
+            listens_everywhere: true,
+            is_http: true,
+            ..Route::default()
+        };
+        let interceptor = Self {
+            redirect: Redirect::open()?,
+            proxy: Proxy::start(spec.links.iter().map(route).collect())?,
+        };
+        interceptor.follow_clients(spec)?;
+        Ok(interceptor)
+    }
+
+    /// Takes the present addresses of the peers. Call it in the network of the container.
+    pub(super) fn follow_clients(&self, spec: &InterceptorSpec) -> io::Result<()> {
+        let mut redirections = Vec::new();
+        for (route, link) in spec.links.iter().enumerate() {
+            redirections.extend(link.client.iter().map(|client| Redirection {
+                client: *client,
+                port: link.port,
+                to_port: self.proxy.port(route),
+            }));
+        }
+        self.redirect.set(&redirections)
+    }
+}

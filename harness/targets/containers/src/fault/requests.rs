@@ -1,0 +1,278 @@
+//! Faults of HTTP requests between containers: which proxy goes where, also after a node has restarted.
+//!
+//! The proxies are there from before the load, because a connection cannot be led through one once it is open.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::{Arc, Mutex};
+
+use tally_config::{Link, Plan, Port, Service};
+use tally_core::{FaultError, Injection, Primitive};
+use tally_host::{ActiveHttpFault, HttpLinks};
+use tally_proxy::{HttpCounts, HttpFault};
+
+use super::OVERTIME;
+use crate::agent::{Agent, Call, InterceptedLink, InterceptorSpec};
+use crate::engine::Instance;
+use crate::fleet::Fleet;
+use crate::lock;
+
+pub(crate) struct Interceptors {
+    fleet: Arc<Fleet>,
+    /// Those that a fault of the plan may hit.
+    links: Vec<Link>,
+    /// By node.
+    open: Mutex<BTreeMap<usize, OpenInterceptor>>,
+}
+
+struct OpenInterceptor {
+    id: u64,
+    agent: Arc<Agent>,
+    incarnation: String,
+    spec: InterceptorSpec,
+}
+
+impl Interceptors {
+    /// Opens none yet.
+    pub(crate) fn new(fleet: Arc<Fleet>, service: &Service, plan: &Plan) -> Self {
+        let mut links = Vec::new();
+        for fault in &plan.faults {
+            let Some(Primitive::Network(network)) = fault.kind.primitive() else {
+                continue;
+            };
+            if !network.is_http() {
+                continue;
+            }
+
+            for to in service.nodes() {
+                let is_declared = |name: &&String| to.ports.iter().any(|port| port.name == **name);
+                let undeclared = network.links.ports.iter().filter(|name| !is_declared(name));
+                let undeclared = undeclared.map(|number| Port {
+                    name: number.clone(),
+                    key: String::new(),
+                    fixed: number.parse().ok(),
+                });
+                for port in to.ports.iter().cloned().chain(undeclared) {
+                    for from in service.nodes().filter(|from| from.name != to.name) {
+                        let link = Link {
+                            from: from.name.clone(),
+                            to: to.name.clone(),
+                            port: port.clone(),
+                            can_redirect: false,
+                        };
+                        if link.may_be_hit(&network, &fault.selector.among) && !links.contains(&link) {
+                            links.push(link);
+                        }
+                    }
+                }
+            }
+        }
+
+        Self {
+            fleet,
+            links,
+            open: Mutex::default(),
+        }
+    }
+
+    /// The indices of the links to `node`, in the order of its proxy's routes.
+    fn links_to(&self, node: usize) -> impl Iterator<Item = usize> {
+        (0..self.links.len()).filter(move |index| self.links[*index].to == self.fleet.names[node])
+    }
+
+    /// Opens the proxies that are missing or outdated.
+    pub(crate) fn update(&self) -> Result<(), String> {
+        if self.links.is_empty() {
+            return Ok(());
+        }
+
+        let instances = self.fleet.instances();
+        let mut open = lock(&self.open);
+        for (node, instance) in instances.iter().enumerate() {
+            let addresses = ipv4_addresses(instance);
+            if self.links_to(node).next().is_none() || !instance.is_running() || addresses.is_empty() {
+                continue;
+            }
+            let is_outdated = |proxy: &OpenInterceptor| {
+                proxy.incarnation != instance.incarnation || proxy.spec.addresses != addresses
+            };
+            if open.get(&node).is_some_and(is_outdated)
+                && let Some(old) = open.remove(&node)
+            {
+                old.agent.call::<()>(&Call::End(old.id))?;
+            }
+
+            let current = open.get(&node);
+            let spec = InterceptorSpec {
+                links: self.intercepted_links(node, &instances, current.map(|proxy| &proxy.spec)),
+                addresses,
+            };
+            if current.is_some_and(|proxy| proxy.spec == spec) {
+                continue;
+            }
+
+            let id = current.map_or_else(|| self.fleet.next_id(), |proxy| proxy.id);
+            let agent = self.fleet.agent(instance, &|| false)?;
+            let call = Call::Intercept {
+                id,
+                sandbox: instance.sandbox.clone(),
+                spec: spec.clone(),
+            };
+            let is_open: bool = agent
+                .call(&call)
+                .map_err(|why| format!("no proxy can be put before `{}`: {why}", self.fleet.names[node]))?;
+            if is_open {
+                let incarnation = instance.incarnation.clone();
+                open.insert(
+                    node,
+                    OpenInterceptor {
+                        id,
+                        agent,
+                        incarnation,
+                        spec,
+                    },
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// A peer that is down keeps the addresses that it had `before`, while nobody else takes them: it mostly gets them back.
+    fn intercepted_links(
+        &self,
+        node: usize,
+        instances: &[Instance],
+        before: Option<&InterceptorSpec>,
+    ) -> Vec<InterceptedLink> {
+        let is_taken = |address: &Ipv4Addr| {
+            instances
+                .iter()
+                .any(|other| other.addresses.contains(&IpAddr::V4(*address)))
+        };
+        let intercepted = |(route, index): (usize, usize)| {
+            let link = &self.links[index];
+            let peer = self.fleet.index(&link.from).map(|peer| &instances[peer]);
+            let mut client = peer.map(ipv4_addresses).unwrap_or_default();
+            if let (true, Some(before)) = (client.is_empty(), before) {
+                client.extend(
+                    before.links[route]
+                        .client
+                        .iter()
+                        .filter(|address| !is_taken(address)),
+                );
+            }
+            InterceptedLink {
+                client,
+                port: link.port.fixed.unwrap_or_default(),
+            }
+        };
+        self.links_to(node).enumerate().map(intercepted).collect()
+    }
+}
+
+/// None for a node on the network of another, whose addresses are that one's.
+fn ipv4_addresses(instance: &Instance) -> Vec<Ipv4Addr> {
+    let own = instance.addresses.iter().filter_map(|address| match address {
+        IpAddr::V4(address) if !instance.shares_network => Some(*address),
+        _ => None,
+    });
+    own.collect()
+}
+
+impl HttpLinks for Interceptors {
+    fn links(&self) -> &[Link] {
+        &self.links
+    }
+
+    fn inject(
+        &self,
+        links: &[usize],
+        fault: &HttpFault,
+        injection: &Injection<'_>,
+    ) -> Result<Box<dyn ActiveHttpFault + '_>, FaultError> {
+        self.update()?;
+        let mut injected = Injected {
+            fleet: &self.fleet,
+            parts: Vec::new(),
+        };
+
+        for (node, name) in self.fleet.names.iter().enumerate() {
+            let routes = self
+                .links_to(node)
+                .enumerate()
+                .filter(|(_, index)| links.contains(index));
+            let routes: Vec<usize> = routes.map(|(route, _)| route).collect();
+            if routes.is_empty() {
+                continue;
+            }
+
+            let open = lock(&self.open);
+            let proxy = open
+                .get(&node)
+                .ok_or_else(|| format!("the agent cannot enter the network of `{name}`"))?;
+            let id = self.fleet.next_id();
+            proxy.agent.call::<()>(&Call::InjectHttp {
+                id,
+                interceptor: proxy.id,
+                routes,
+                fault: fault.clone(),
+                seed: injection.seed.wrapping_add((node as u64) << 32),
+                limit: injection.duration + OVERTIME,
+            })?;
+            injected.parts.push(Part {
+                id,
+                node,
+                agent: Arc::clone(&proxy.agent),
+                incarnation: proxy.incarnation.clone(),
+            });
+        }
+        Ok(Box::new(injected))
+    }
+}
+
+/// A fault at one victim.
+struct Part {
+    id: u64,
+    node: usize,
+    agent: Arc<Agent>,
+    incarnation: String,
+}
+
+struct Injected<'a> {
+    fleet: &'a Fleet,
+    parts: Vec<Part>,
+}
+
+impl ActiveHttpFault for Injected<'_> {
+    fn counts(&self) -> Result<Vec<HttpCounts>, FaultError> {
+        let mut all = Vec::new();
+        for part in &self.parts {
+            all.extend(part.agent.call::<Vec<HttpCounts>>(&Call::Report(part.id))?);
+        }
+        Ok(all)
+    }
+
+    fn heal(&self) -> Result<(), FaultError> {
+        for part in &self.parts {
+            part.agent.call::<()>(&Call::HealHttp(part.id))?;
+        }
+
+        let has_restarted =
+            |part: &&Part| self.fleet.engine.instance(part.node).incarnation != part.incarnation;
+        match self.parts.iter().find(has_restarted) {
+            Some(part) => Err(FaultError(format!(
+                "it ended early, because `{}` restarted",
+                self.fleet.names[part.node]
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Drop for Injected<'_> {
+    fn drop(&mut self) {
+        for part in &self.parts {
+            let _ends_by_itself = part.agent.call::<()>(&Call::End(part.id));
+        }
+    }
+}
