@@ -87,7 +87,7 @@ keys! {
         direction: &'static str = DIRECTIONS, default "both", alias "way";
         /// slow: how much longer a round trip takes. http: how long a request is held.
         delay: Option<Duration> = Kind::duration(1, HOUR);
-        /// slow: the largest deviation from `delay`, drawn uniformly. Default: none.
+        /// slow: the largest deviation of a round trip from `delay`, drawn uniformly. On Tally's own platform, each direction draws half of it. Default: none.
         jitter: Option<Duration> = Kind::duration(1, HOUR);
         /// slow: bytes per second in each direction, for all connections together: `64KiB`.
         bandwidth: Option<u64> = Kind::size(1, 1 << 40);

@@ -142,10 +142,17 @@ impl Fault {
         let (Action::Slow(slow), Some(rule)) = (self.action, self.rule(path)) else {
             return Some(due);
         };
-        let ways = u32::from(rule.upstream) + u32::from(rule.downstream);
+        // The sum of two uniform draws is not uniform, so one direction has all the jitter of a round trip. It goes by the nodes and
+        // not by who connected, because two nodes may each send on a connection of their own.
+        let steady = slow.delay.saturating_sub(slow.jitter) / 2;
+        let (delay, jitter) = match (rule.upstream && rule.downstream, path.from < path.to) {
+            (false, _) => (slow.delay, slow.jitter),
+            (true, true) => (slow.delay.saturating_sub(steady), slow.jitter),
+            (true, false) => (steady, Duration::ZERO),
+        };
         let one_way = Slow {
-            delay: slow.delay / ways,
-            jitter: slow.jitter / ways,
+            delay,
+            jitter,
             ..slow
         };
         let line = self.lines.entry((path.from, path.to)).or_insert_with(|| {

@@ -26,11 +26,17 @@ pub(crate) struct Slowdown {
 impl Slowdown {
     /// The slowdown towards the program (`upstream`) or from it; none if that direction is not affected.
     pub(crate) fn of(slow: &Slow, direction: Direction, upstream: bool) -> Option<Self> {
-        let parts = if direction == Direction::Both { 2 } else { 1 };
-        let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX) / parts;
+        // The sum of two uniform draws is not uniform, so one direction has all the jitter of a round trip.
+        let steady = slow.delay.saturating_sub(slow.jitter) / 2;
+        let (delay, jitter) = match direction {
+            Direction::Both if upstream => (steady, Duration::ZERO),
+            Direction::Both => (slow.delay.saturating_sub(steady), slow.jitter),
+            Direction::Upstream | Direction::Downstream => (slow.delay, slow.jitter),
+        };
+        let nanos = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         direction.includes(upstream).then(|| Self {
-            delay: nanos(slow.delay),
-            jitter: nanos(slow.jitter),
+            delay: nanos(delay),
+            jitter: nanos(jitter),
             bandwidth: slow.bandwidth.map_or(0, u64::from),
             loss: slow.loss.clamp(0.0, 0.9),
         })
@@ -140,6 +146,26 @@ mod tests {
             };
             assert_eq!(one_way(true) + one_way(false), 50 * MS, "{direction:?}");
         }
+    }
+
+    #[test]
+    fn the_jitter_of_a_round_trip_is_uniform() {
+        let slow = Slow {
+            delay: Duration::from_millis(100),
+            jitter: Duration::from_millis(40),
+            ..Slow::default()
+        };
+        let ways = [true, false].map(|upstream| Slowdown::of(&slow, Direction::Both, upstream).unwrap());
+        let mut rng = ChaCha8Rng::seed_from_u64(1);
+        let mut quarters = [0; 4];
+        for _ in 0..4_000 {
+            let round_trip: u64 = ways.iter().map(|way| way.takes(RTO, &mut rng)).sum();
+            quarters[((round_trip - 60 * MS) / (20 * MS)) as usize] += 1;
+        }
+        assert!(
+            quarters.iter().all(|count| (900..1_100).contains(count)),
+            "{quarters:?}"
+        );
     }
 
     /// Jitter is drawn by the seed, stays within its bounds, and no chunk overtakes another.

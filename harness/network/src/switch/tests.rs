@@ -95,7 +95,7 @@ fn jitter_stays_within_its_bounds_and_keeps_the_order() {
         switch.receive(now, 0, &mut frame(40_000, sequence, 100));
         delays.push(switch.advance(now).unwrap().saturating_sub(now).as_millis());
     }
-    assert_eq!((delays.iter().min(), delays.iter().max()), (Some(&5), Some(&14)));
+    assert_eq!((delays.iter().min(), delays.iter().max()), (Some(&5), Some(&24)));
     for sequence in 500..1_000 {
         switch.receive(MS * 50_000, 0, &mut frame(40_000, sequence, 100));
     }
