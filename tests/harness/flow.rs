@@ -402,3 +402,59 @@ fn errors_do_not_raise_the_request_rate() {
         assert!((1..=3).contains(&sent), "{sent} requests of {scenario}");
     }
 }
+
+#[test]
+fn a_group_is_timed_once_for_each_pass() {
+    let steps = "steps = [\
+        { name = 'page', parallel = true, steps = [{ request = '/a' }, { request = '/b' }] }, \
+        { name = 'twice', repeat = 2, steps = [{ request = '/a', think = '300ms' }, { name = 'own', request = '/b' }] }, \
+        { name = 'poll', steps = [{ request = '/a', repeat = 3 }] }]";
+    let expect = |group: &str, that: &str| format!("\n[[expect]]\nload = 'shop.{group}'\nthat = '{that}'");
+    let expectations = [
+        expect("page", "max(group_duration) < 1m"),
+        expect("twice", "min(group_duration) >= 300ms"),
+        expect("poll", "max(group_duration) < 1m"),
+        expect("page", "max(latency) < 1m"),
+    ];
+    let load = format!("iterations = 2\n{steps}{}", expectations.concat());
+    let sandbox = Sandbox::new();
+    let done = run(&sandbox, &shop(), &load, UNHURRIED).expect(0);
+    says(&done, "of each request; `group_duration` is that of the group");
+    let metrics = summary(&sandbox)["breakdown"]["metrics"].take();
+    let passes = [0, 1, 2].map(|index| format!("{} {}", metrics[index]["name"], metrics[index]["count"]));
+    assert_eq!(
+        passes,
+        ["\"group.page\" 2", "\"group.poll\" 2", "\"group.twice\" 4"]
+    );
+
+    let load = format!(
+        "iterations = 2\n{steps}{}",
+        expect("own", "max(group_duration) < 1s")
+    );
+    says(
+        &run(&Sandbox::new(), &shop(), &load, &[]).expect(2),
+        "there is no group of steps `shop.own`",
+    );
+}
+
+#[test]
+fn a_limit_on_an_optional_step_applies_only_if_it_is_reached() {
+    for (status, that, code, shown) in [
+        (
+            201,
+            "max(latency) < 1m",
+            0,
+            "not tested: no user reached this optional step",
+        ),
+        (200, "offered == 0", 1, "offered"),
+    ] {
+        let load = format!(
+            "iterations = 2\nsteps = [{{ request = '/' }}, {{ name = 'rare', optional = true, if = 'status == {status}', request = '/' }}]\n\
+             [[expect]]\nload = 'shop.rare'\nthat = '{that}'"
+        );
+        says(
+            &run(&Sandbox::new(), &shop(), &load, UNHURRIED).expect(code),
+            shown,
+        );
+    }
+}

@@ -38,6 +38,7 @@ mod lateness;
 mod lifecycle;
 mod live_figures;
 mod load;
+mod logins;
 #[path = "../support/mock_server.rs"]
 mod mock_server;
 mod models;
@@ -75,6 +76,7 @@ mod soak;
 mod streams;
 mod supervisor;
 mod teardown;
+mod users;
 mod validity;
 mod verdicts;
 mod wire;

@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 
 use tally_history::{
-    Cause, CheckResult, Doubt, FINAL_READS, Lapse, Line, Promises, RequestRecord, Result, SETTLING, Status,
-    Timeline, Unrecovered,
+    Cause, CheckResult, Doubt, FINAL_READS, Lapse, Line, Promises, RequestRecord, Result, SETTLING, Timeline,
+    Unrecovered,
 };
 
 use crate::checker::{Checker, Trial, step};
@@ -250,11 +250,7 @@ impl Checker for Availability {
 
                     let last = self.last.failure.entry(op.load).or_default();
                     *last = (op.intended, op.id).max(*last);
-                } else if done.cause.is_some()
-                    && done
-                        .status
-                        .is_some_and(|status| status.is_unauthenticated() || status == Status::Http(403))
-                {
+                } else if done.is_denial() {
                     let last = self.last.denial.entry(op.load).or_default();
                     *last = op.intended.max(*last);
                 }

@@ -83,6 +83,10 @@ pub(crate) struct Connection {
     pub(crate) is_blocked: bool,
     /// Whether it takes no more requests, and is closed after the last response.
     pub(crate) is_draining: bool,
+    /// Whether it has carried a request, other than one to warm it up.
+    pub(crate) is_used: bool,
+    /// The user that it belongs to; none if it is shared.
+    pub(crate) owner: Option<u32>,
     /// The index of its address.
     pub(crate) address: usize,
     /// Counts uses of the slot, so that an event of an earlier connection is recognised.

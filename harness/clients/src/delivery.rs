@@ -30,8 +30,8 @@ pub(crate) type Check<'a> = dyn Fn(Exchange) -> bool + Sync + 'a;
 struct ResultBatch {
     bytes: Vec<u8>,
     items: Vec<(Sent, Option<Message>)>,
-    /// The request lines that redirects led to, by the index of the item.
-    redirected: BTreeMap<usize, Vec<u8>>,
+    /// The [trails](Response::trail) of redirects, by the index of the item.
+    redirected: BTreeMap<usize, Vec<String>>,
 }
 
 /// The sending thread's end of the channel.
@@ -74,10 +74,9 @@ pub(crate) fn delivery() -> (Delivery, ResponseBuilder) {
 }
 
 impl Delivery {
-    /// Notes that redirects led the request that is resolved next to `request`.
-    pub(crate) fn redirected(&mut self, request: &[u8]) {
-        let line = request.split(|byte| *byte == b'\r').next().unwrap_or_default();
-        self.open.redirected.insert(self.open.items.len(), line.to_vec());
+    /// Notes where redirects led the request that is resolved next.
+    pub(crate) fn redirected(&mut self, trail: Vec<String>) {
+        self.open.redirected.insert(self.open.items.len(), trail);
     }
 
     /// Records a resolved request, with its response and the buffer that holds it.
@@ -142,9 +141,8 @@ impl ResponseBuilder {
         let mut unwanted = 0;
         while let Ok(mut batch) = self.from.recv() {
             for (index, (sent, message)) in batch.items.drain(..).enumerate() {
-                let last = batch.redirected.remove(&index);
-                let response = message
-                    .map(|message| Response::new(&batch.bytes, &message).after_redirect(last.as_deref()));
+                let trail = batch.redirected.remove(&index);
+                let response = message.map(|message| Response::new(&batch.bytes, &message).with_trail(trail));
                 unwanted += u64::from(!check(Exchange { sent, response }));
             }
             batch.bytes.clear();

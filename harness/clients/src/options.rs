@@ -1,10 +1,13 @@
 //! How the generator behaves; what it sends is in [`crate::RequestList`].
 
+use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 use std::time::{Duration, Instant};
 
 use crate::endpoint::Endpoint;
 use crate::limits::Limits;
+use crate::origins::Origins;
+use crate::redirect::RedirectCookies;
 use crate::routing::{Membership, Routing};
 use crate::sent::{Exchange, Sent};
 
@@ -82,12 +85,12 @@ pub enum Loop {
 pub struct Options {
     /// Where the requests go.
     pub endpoint: Endpoint,
-    /// Further servers, each at one address, to which a [script](crate::Script::origin) may send.
-    pub origins: Vec<Endpoint>,
+    /// Further servers, to which a [script](crate::Script::origin) may send and a redirect may lead.
+    pub origins: Arc<Origins>,
     /// None if any address of the endpoint may get any request.
     pub routing: Option<Routing>,
     /// With `routing`: what is known of the nodes.
-    pub membership: Option<std::sync::Arc<Membership>>,
+    pub membership: Option<Arc<Membership>>,
     /// Sending threads; each has its own connections. One is enough for 50,000 requests a second. A closed loop uses one.
     pub threads: usize,
     /// Connections each thread opens before the run; it then also keeps a few in reserve. A server that serves one connection at
@@ -95,6 +98,8 @@ pub struct Options {
     pub connections_min: usize,
     /// Connections each thread may have open. A multiplexed one is shared before another is opened. When all are full, due requests wait.
     pub connections_max: usize,
+    /// Whether each user of a script has connections of its own. At the limit, the one that has been idle longest is closed.
+    pub connects_per_user: bool,
     /// Whether waiting for a connection is latency, because the limit models the client. Otherwise it is lag of the generator.
     pub queues: bool,
     /// The limits that this run shares with others against the same server.
@@ -139,9 +144,11 @@ pub struct Options {
     /// does not fit is forwarded later, in full. Only when more than 64 MiB of responses wait do requests wait, too, and count as
     /// [`crate::Report::starved`]. Like `live`, it has to be emptied by another thread, or dropped.
     pub exchanges: Option<SyncSender<Exchange>>,
-    /// The most redirects to follow per request. Only those to the same server are followed; the response is the last response,
+    /// The most redirects to follow per request, on the same server or to one of `origins`. The response is the last response,
     /// timed from when the first request was due.
     pub redirects: u8,
+    /// Makes the cookie jar for the redirects of a request that has no script; none if they get no cookies.
+    pub redirect_cookies: Option<fn() -> Box<dyn RedirectCookies>>,
     /// A response may be this long, head and body as they are sent; of a longer one in HTTP only the head is kept.
     pub response_limit: usize,
     /// Whether the report lists every request. In a long run that costs more memory than everything else. Without it and `live`, the
@@ -152,27 +159,25 @@ pub struct Options {
 impl Options {
     /// The server with this index among the origins, or the endpoint.
     pub(crate) fn server(&self, origin: Option<usize>) -> &Endpoint {
-        origin.map_or(&self.endpoint, |origin| &self.origins[origin])
+        origin.map_or(&self.endpoint, |origin| self.origins.endpoint(origin))
     }
 
     /// Whether any server needs TLS.
     pub(crate) fn has_tls(&self) -> bool {
-        self.origins
-            .iter()
-            .chain([&self.endpoint])
-            .any(|server| server.security.is_some())
+        self.endpoint.security.is_some() || self.origins.has_tls()
     }
 
     /// Open loop to `endpoint`, one thread, starting in 100 ms, with retries for 30 s.
     pub fn to(endpoint: impl Into<Endpoint>) -> Self {
         Self {
             endpoint: endpoint.into(),
-            origins: Vec::new(),
+            origins: Arc::default(),
             routing: None,
             membership: None,
             threads: 1,
             connections_min: 0,
             connections_max: 1024,
+            connects_per_user: false,
             queues: false,
             limits: Limits::none(),
             shares_machine: false,
@@ -190,6 +195,7 @@ impl Options {
             live: None,
             exchanges: None,
             redirects: 0,
+            redirect_cookies: None,
             response_limit: 1 << 20,
             keep: true,
         }

@@ -1,5 +1,7 @@
 //! The connections of one sending thread, and which of them gets a request.
 
+mod owned;
+
 use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::os::fd::OwnedFd;
@@ -14,8 +16,10 @@ use crate::cancel::Cancellations;
 use crate::clock::timespec;
 use crate::connection::{Connection, InFlight, Phase};
 use crate::descriptors::reserve_files;
+use crate::endpoint::Endpoint;
 use crate::limits::Quota;
 use crate::options::Options;
+use crate::tls::Tls;
 use crate::tls::handshake::Handshakes;
 
 /// A connection that was idle for longer than this many nanoseconds is checked for a close before it is used.
@@ -32,10 +36,13 @@ pub(crate) enum Choice {
     New(usize),
 }
 
-/// One address of the server.
+/// One address of a server.
 #[derive(Debug)]
 struct Address {
     socket: SocketAddr,
+    /// The index of its server in [`Options::origins`]; none for the endpoint.
+    origin: Option<usize>,
+    security: Option<Arc<Tls>>,
     /// Its idle connections. The most recently used one is taken first, so that the server can time out those that are not needed.
     idle: Vec<u32>,
     /// Its connections that have requests in flight and room for more.
@@ -43,7 +50,7 @@ struct Address {
     avoided_until: u64,
 }
 
-/// The list of its address that a connection is in.
+/// The list of its address that a connection is in. One with an owner is in none, and only has this state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum List {
     Idle,
@@ -51,6 +58,20 @@ enum List {
 }
 
 impl Address {
+    /// All addresses of `server`, each with room for this many `idle` connections.
+    fn all(server: &Endpoint, origin: Option<usize>, idle: usize) -> impl Iterator<Item = Self> {
+        let security = server.tls().map(Arc::new);
+        let sockets = std::iter::once(&server.address).chain(&server.others);
+        sockets.map(move |socket| Self {
+            socket: *socket,
+            origin,
+            security: security.clone(),
+            idle: Vec::with_capacity(idle),
+            shared: Vec::new(),
+            avoided_until: 0,
+        })
+    }
+
     const fn list(&mut self, list: List) -> &mut Vec<u32> {
         match list {
             List::Idle => &mut self.idle,
@@ -67,8 +88,9 @@ pub(crate) struct Pool {
     /// By slot.
     listed: Vec<Option<List>>,
     addresses: Vec<Address>,
-    /// How many of them are the endpoint's. Those of [`Options::origins`] follow.
+    /// How many of them are the endpoint's. Those of [`Options::origins`] follow, as far as they have been used.
     pub(crate) own: usize,
+    owned: owned::Owned,
     codec: crate::codec::CodecFactory,
     /// The index of the address that got the last request.
     turn: usize,
@@ -89,14 +111,6 @@ impl Pool {
         let most = options.connections_max;
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
         reserve_files(most);
-        let sockets = std::iter::once(&options.endpoint.address).chain(&options.endpoint.others);
-        let sockets = sockets.chain(options.origins.iter().map(|origin| &origin.address));
-        let addresses = sockets.map(|socket| Address {
-            socket: *socket,
-            idle: Vec::with_capacity(most),
-            shared: Vec::new(),
-            avoided_until: 0,
-        });
         if let Some(handshakes) = &handshakes {
             handshakes.register(&epoll)?;
         }
@@ -104,7 +118,8 @@ impl Pool {
             epoll: Arc::new(epoll),
             slots: (0..most).map(|_| Connection::default()).collect(),
             listed: vec![None; most],
-            addresses: addresses.collect(),
+            addresses: Address::all(&options.endpoint, None, most).collect(),
+            owned: owned::Owned::default(),
             own: 1 + options.endpoint.others.len(),
             codec: options.endpoint.codec.clone(),
             turn: 0,
@@ -152,16 +167,43 @@ impl Pool {
         if let Some(slot) = self.take_idle(address, now).or_else(|| self.least_busy(address)) {
             return Some(Choice::Open(slot));
         }
+        self.make_room().then_some(Choice::New(address))
+    }
+
+    /// Takes the right to open a connection. At the limit it closes an idle one for that, or drains the busy ones and fails.
+    fn make_room(&mut self) -> bool {
         while self.vacant.is_empty() || !self.quota.acquire(self.room() == 0) {
-            if let Some(&slot) = self.addresses.iter().find_map(|other| other.idle.first()) {
+            if let Some(slot) = self.oldest(List::Idle) {
                 self.close(slot);
-            } else {
-                let slot = *self.addresses.iter().find_map(|other| other.shared.first())?;
+            } else if let Some(slot) = self.oldest(List::Shared) {
                 self.slots[slot as usize].is_draining = true;
                 self.relist(slot, None);
+            } else {
+                return false;
             }
         }
-        Some(Choice::New(address))
+        true
+    }
+
+    /// The connection that has been in `list` longest, as far as one address goes. One without an owner comes first.
+    fn oldest(&self, list: List) -> Option<u32> {
+        let unowned = self.addresses.iter().find_map(|address| match list {
+            List::Idle => address.idle.first(),
+            List::Shared => address.shared.first(),
+        });
+        unowned.copied().or_else(|| self.oldest_owned(list))
+    }
+
+    /// The index of an address of `server`, which is the origin with this index: the one that has not failed for longest.
+    pub(crate) fn address_of(&mut self, origin: usize, server: &Endpoint) -> usize {
+        let addresses = self.addresses.iter().enumerate();
+        let known = addresses.filter(|(_, address)| address.origin == Some(origin));
+        if let Some((index, _)) = known.min_by_key(|(_, address)| address.avoided_until) {
+            return index;
+        }
+        let first = self.addresses.len();
+        self.addresses.extend(Address::all(server, Some(origin), 0));
+        first
     }
 
     fn next_address(&mut self, now: u64) -> usize {
@@ -175,27 +217,32 @@ impl Pool {
     /// Skips an address for a while; returns whether another one is worth trying.
     pub(crate) fn avoid(&mut self, address: usize, now: u64) -> bool {
         self.addresses[address].avoided_until = now + AVOID;
-        address < self.own
-            && self.addresses[..self.own]
-                .iter()
-                .any(|other| other.avoided_until <= now)
+        let origin = self.addresses[address].origin;
+        self.addresses
+            .iter()
+            .any(|other| other.origin == origin && other.avoided_until <= now)
     }
 
     /// The index of a connection's server in [`Options::origins`].
     pub(crate) fn origin(&self, slot: u32) -> Option<usize> {
-        self.slots[slot as usize].address.checked_sub(self.own)
+        self.addresses[self.slots[slot as usize].address].origin
     }
 
     fn take_idle(&mut self, address: usize, now: u64) -> Option<u32> {
         while let Some(slot) = self.addresses[address].idle.pop() {
             self.listed[slot as usize] = None;
-            let connection = &self.slots[slot as usize];
-            if now < connection.idle_since + STALE || !connection.stream.as_ref().is_some_and(is_closed) {
+            if !self.is_stale(slot, now) {
                 return Some(slot);
             }
             self.close(slot);
         }
         None
+    }
+
+    /// Whether the server has closed an idle connection.
+    fn is_stale(&self, slot: u32, now: u64) -> bool {
+        let connection = &self.slots[slot as usize];
+        now >= connection.idle_since + STALE && connection.stream.as_ref().is_some_and(is_closed)
     }
 
     fn least_busy(&self, address: usize) -> Option<u32> {
@@ -205,10 +252,9 @@ impl Pool {
 
     /// How many requests can be sent at once without opening a connection, at least; a multiplexed connection counts for two.
     pub(crate) fn room(&self) -> usize {
-        self.addresses
-            .iter()
-            .map(|address| address.idle.len() + 2 * address.shared.len())
-            .sum()
+        let addresses = self.addresses.iter();
+        let unowned = addresses.map(|address| address.idle.len() + 2 * address.shared.len());
+        unowned.sum::<usize>() + self.owned.with_room
     }
 
     /// Whether asking for a new connection may succeed.
@@ -218,15 +264,17 @@ impl Pool {
 
     /// Gives up connections for other pools that are waiting; `needs` says that a request of this one is due.
     pub(crate) fn yield_connections(&mut self, needs: bool) {
-        while let Some(&slot) = self.addresses.iter().find_map(|address| address.idle.first())
+        while self.room() > 0
             && self.quota.should_yield(needs)
+            && let Some(slot) = self.oldest(List::Idle)
         {
             self.close(slot);
         }
         // A multiplexed connection may never become idle by itself. One is drained at a time.
-        if let Some(&slot) = self.addresses.iter().find_map(|address| address.shared.first())
+        if self.room() > 0
             && self.yielded.is_none_or(|token| self.slot_of(token).is_none())
             && self.quota.should_yield(true)
+            && let Some(slot) = self.oldest(List::Shared)
         {
             self.slots[slot as usize].is_draining = true;
             self.yielded = Some(self.slots[slot as usize].token(slot));
@@ -259,7 +307,13 @@ impl Pool {
 
     fn relist(&mut self, slot: u32, to: Option<List>) {
         let from = std::mem::replace(&mut self.listed[slot as usize], to);
-        let address = &mut self.addresses[self.slots[slot as usize].address];
+        let connection = &self.slots[slot as usize];
+        if connection.owner.is_some() {
+            self.owned.with_room += usize::from(to.is_some());
+            self.owned.with_room -= usize::from(from.is_some());
+            return;
+        }
+        let address = &mut self.addresses[connection.address];
         if let Some(list) = from.filter(|_| from != to) {
             address.list(list).retain(|listed| *listed != slot);
         }
@@ -280,18 +334,29 @@ impl Pool {
     }
 
     /// Begins to connect; `request` is to be sent as soon as that succeeds.
-    pub(crate) fn open(&mut self, address: usize, request: Option<u32>, now: u64) -> io::Result<()> {
-        self.connect(address, request, now)
-            .inspect_err(|_| self.quota.release())
+    pub(crate) fn open(
+        &mut self,
+        address: usize,
+        request: Option<u32>,
+        owner: Option<u32>,
+        now: u64,
+    ) -> io::Result<()> {
+        let slot = self
+            .connect(address, request, now)
+            .inspect_err(|_| self.quota.release())?;
+        if let Some(owner) = owner {
+            self.assign(slot, owner);
+        }
+        Ok(())
     }
 
     /// Opens a connection that no request is waiting for; returns false if that is not allowed or fails.
     pub(crate) fn open_ahead(&mut self, now: u64) -> bool {
         let address = self.next_address(now);
-        !self.vacant.is_empty() && self.quota.acquire(false) && self.open(address, None, now).is_ok()
+        !self.vacant.is_empty() && self.quota.acquire(false) && self.open(address, None, None, now).is_ok()
     }
 
-    fn connect(&mut self, address: usize, request: Option<u32>, now: u64) -> io::Result<()> {
+    fn connect(&mut self, address: usize, request: Option<u32>, now: u64) -> io::Result<u32> {
         let stream = connect(self.codec.destination(self.addresses[address].socket))?;
         let Some(&slot) = self.vacant.last() else {
             return Err(io::Error::other("the connection pool is full"));
@@ -305,18 +370,20 @@ impl Pool {
         connection
             .in_flight
             .extend(request.map(|id| InFlight::new(id, now, None)));
-        Ok(())
+        Ok(slot)
     }
 
     /// Hands a connected socket to the handshake thread; returns false if that fails.
     pub(crate) fn start_handshake(&mut self, slot: u32) -> bool {
-        let server = self.origin(slot).map_or(0, |origin| origin + 1);
         let connection = &mut self.slots[slot as usize];
-        let (Some(stream), Some(handshakes)) = (connection.stream.take(), &self.handshakes) else {
+        let security = self.addresses[connection.address].security.clone();
+        let (Some(stream), Some(handshakes), Some(security)) =
+            (connection.stream.take(), &self.handshakes, security)
+        else {
             return false;
         };
         epoll::delete(&self.epoll, &stream).is_ok()
-            && handshakes.begin(connection.token(slot), server, stream)
+            && handshakes.begin(connection.token(slot), security, stream)
     }
 
     /// Takes a socket back after its handshake.
@@ -369,6 +436,9 @@ impl Pool {
         self.relist(slot, None);
         let mut connection = self.slots[slot as usize].take();
         connection.stream = None;
+        if let Some(owner) = connection.owner {
+            self.owned.release(slot, owner);
+        }
         if connection.phase != Phase::Closed {
             self.connecting -= usize::from(connection.phase == Phase::Connecting);
             self.vacant.push(slot);

@@ -1,8 +1,45 @@
-//! Follows redirects on the same server: the next request is derived from the last one, and only the final response counts.
+//! Derives the request that follows a redirect from the one before. Only the final response counts.
 //!
-//! Redirects to other servers are not followed, because load may go only where the user allowed it.
+//! A redirect leads to another origin only if the user allowed that, and credentials do not follow it there.
+
+use std::fmt::Debug;
 
 use percent_encoding::{AsciiSet, CONTROLS, percent_encode};
+
+use crate::origins::{Origin, Origins};
+use crate::response::Response;
+
+/// The headers that follow a redirect to another origin, beside those of the body. Any other may hold a credential.
+const PORTABLE_HEADERS: [&str; 5] = [
+    "accept",
+    "accept-encoding",
+    "accept-language",
+    "range",
+    "user-agent",
+];
+
+/// A redirect that is being followed. An origin is its index in [`Origins`], or none for the target.
+#[derive(Debug)]
+pub struct Hop<'a> {
+    /// The request that was redirected.
+    pub request: &'a [u8],
+    /// The redirect.
+    pub response: &'a Response,
+    /// The origin that sent it.
+    pub from: Option<usize>,
+    /// Whether it came over TLS.
+    pub is_secure: bool,
+    /// The origin that it leads to.
+    pub to: Option<usize>,
+    /// The request that follows it. If `to` is another origin than `from`, it has no cookies yet.
+    pub next: &'a mut Vec<u8>,
+}
+
+/// The cookies that the redirects of one request have set.
+pub trait RedirectCookies: Debug + Send {
+    /// Stores those of the redirect, and updates those of the next request.
+    fn follow(&mut self, hop: Hop<'_>);
+}
 
 /// What cannot be part of a request target, besides all bytes above 127.
 const ILLEGAL: &AsciiSet = &CONTROLS.add(b' ');
@@ -17,18 +54,96 @@ pub(crate) fn escaped(location: &str, head: &[u8]) -> String {
     percent_encode(&bytes, ILLEGAL).to_string()
 }
 
-/// The request that follows `request` after a redirect with `status` to `location`; none if that is another server or is invalid.
-pub(crate) fn follow(request: &[u8], status: u16, location: &str, secure: bool) -> Option<Vec<u8>> {
-    let end = request.windows(4).position(|four| four == b"\r\n\r\n")?;
-    let (head, body) = (std::str::from_utf8(&request[..end]).ok()?, &request[end + 4..]);
-    let mut lines = head.split("\r\n");
-    let mut first = lines.next()?.split(' ');
-    let (method, path) = (first.next()?, first.next()?);
-    let fields: Vec<(&str, &str)> = lines.filter_map(|line| line.split_once(':')).collect();
-    let host = fields
+/// A request in HTTP/1.1 format, and the origin that it goes to.
+#[derive(Clone, Copy)]
+pub(crate) struct Addressed<'a> {
+    pub(crate) bytes: &'a [u8],
+    pub(crate) origin: Option<usize>,
+}
+
+/// The request that follows a redirect.
+pub(crate) struct Followed {
+    pub(crate) request: Vec<u8>,
+    pub(crate) origin: Option<usize>,
+    /// See [`Response::trail`].
+    pub(crate) destination: String,
+}
+
+/// The parts of a request.
+struct Parts<'a> {
+    method: &'a str,
+    path: &'a str,
+    fields: Vec<(&'a str, &'a str)>,
+    body: &'a [u8],
+}
+
+impl<'a> Parts<'a> {
+    fn of(request: &'a [u8]) -> Option<Self> {
+        let end = request.windows(4).position(|four| four == b"\r\n\r\n")?;
+        let mut lines = str::from_utf8(&request[..end]).ok()?.split("\r\n");
+        let mut words = lines.next()?.split(' ');
+        let fields = lines.filter_map(|line| line.split_once(':'));
+        Some(Self {
+            method: words.next()?,
+            path: words.next()?,
+            fields: fields.map(|(name, value)| (name, value.trim())).collect(),
+            body: &request[end + 4..],
+        })
+    }
+}
+
+fn describes_body(name: &str) -> bool {
+    name.get(..8)
+        .is_some_and(|start| start.eq_ignore_ascii_case("content-"))
+}
+
+/// The request that follows `last` after a redirect with `status` to `location`; none if that is invalid or not allowed. `first`
+/// is the request that the redirects began with, and `is_secure` says whether `last` went over TLS.
+pub(crate) fn follow(
+    [first, last]: [Addressed<'_>; 2],
+    is_secure: bool,
+    status: u16,
+    location: &str,
+    origins: &Origins,
+) -> Option<Followed> {
+    let Parts {
+        method,
+        path,
+        mut fields,
+        body,
+    } = Parts::of(last.bytes)?;
+    let (_, host) = *fields
         .iter()
         .find(|(name, _)| name.eq_ignore_ascii_case("host"))?;
-    let path = target(location.trim(), path, host.1.trim(), secure)?;
+    let (other, path) = resolve(location.trim(), path, host, is_secure)?;
+    let origin = match &other {
+        None => last.origin,
+        Some(other) if origins.target.names.contains(other) => None,
+        Some(other) => Some(origins.index(other)?),
+    };
+
+    let authority = other.as_ref().map_or_else(|| host.to_owned(), Origin::authority);
+    if origin != last.origin {
+        let mut own = if origin == first.origin {
+            Parts::of(first.bytes)?.fields
+        } else if origin.is_none() {
+            let headers = origins.target.headers.iter();
+            headers.map(|(name, value)| (&**name, &**value)).collect()
+        } else {
+            Vec::new()
+        };
+        own.retain(|(name, _)| !describes_body(name) && !name.eq_ignore_ascii_case("cookie"));
+        fields.retain(|(name, _)| {
+            describes_body(name)
+                || PORTABLE_HEADERS
+                    .iter()
+                    .any(|known| known.eq_ignore_ascii_case(name))
+        });
+        fields.insert(0, ("Host", &authority));
+        fields.retain(|(name, _)| own.iter().all(|(other, _)| !other.eq_ignore_ascii_case(name)));
+        fields.extend(own);
+    }
+
     // As browsers and curl do (RFC 9110, sections 15.4.2 to 15.4.4).
     let becomes_get = match status {
         303 => method != "HEAD",
@@ -36,48 +151,55 @@ pub(crate) fn follow(request: &[u8], status: u16, location: &str, secure: bool) 
         _ => false,
     };
     let method = if becomes_get { "GET" } else { method };
-    let mut next = format!("{method} {path} HTTP/1.1\r\n");
+    let mut head = format!("{method} {path} HTTP/1.1\r\n");
     for (name, value) in fields {
-        let is_of_the_body = name
-            .get(..8)
-            .is_some_and(|start| start.eq_ignore_ascii_case("content-"));
-        if !(becomes_get && is_of_the_body) {
-            next.push_str(&format!("{name}:{value}\r\n"));
+        if !(becomes_get && describes_body(name)) {
+            head.extend([name, ": ", value, "\r\n"]);
         }
     }
-    next.push_str("\r\n");
-    let mut next = next.into_bytes();
+    head.push_str("\r\n");
+    let mut request = head.into_bytes();
     if !becomes_get {
-        next.extend_from_slice(body);
+        request.extend_from_slice(body);
     }
-    Some(next)
+
+    let destination = match other.map_or(is_secure, |other| other.is_secure) {
+        _ if first.origin.is_none() && origin.is_none() => path,
+        true => format!("https://{authority}{path}"),
+        false => format!("http://{authority}{path}"),
+    };
+    Some(Followed {
+        request,
+        origin,
+        destination,
+    })
 }
 
-/// Path and query that `location` means after `path` of `host` (RFC 3986, section 5.2); none for another host.
-fn target(location: &str, path: &str, host: &str, secure: bool) -> Option<String> {
+/// What `location` means after `path` of `host` (RFC 3986, section 5.2): its origin if that is another, and its path and query.
+fn resolve(location: &str, path: &str, host: &str, is_secure: bool) -> Option<(Option<Origin>, String)> {
     let location = location.split('#').next()?;
-    let scheme = if secure { "https:" } else { "http:" };
-    let usual = if secure { ":443" } else { ":80" };
-    let rest = match location
-        .find(':')
-        .filter(|at| !location[..*at].contains(['/', '?']))
-    {
-        Some(at) if location[..=at].eq_ignore_ascii_case(scheme) => &location[at + 1..],
+    let scheme = location
+        .split_once(':')
+        .filter(|(scheme, _)| !scheme.contains(['/', '?']));
+    let (leads_to_tls, rest) = match scheme {
+        None => (is_secure, location),
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("https") => (true, rest),
+        Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => (false, rest),
         Some(_) => return None,
-        None => location,
     };
+
+    let mut other = None;
     let whole = match rest.strip_prefix("//") {
         Some(rest) => {
             let end = rest.find(['/', '?']).unwrap_or(rest.len());
-            let plain = |host: &str| host.strip_suffix(usual).unwrap_or(host).to_ascii_lowercase();
-            if plain(&rest[..end]) != plain(host) {
-                return None;
-            }
+            other = Some(Origin::new(leads_to_tls, &rest[..end])?);
+            other.take_if(|other| Origin::new(is_secure, host).as_ref() == Some(other));
             match &rest[end..] {
                 path if path.starts_with('/') => path.to_owned(),
                 query => format!("/{query}"),
             }
         }
+        None if leads_to_tls != is_secure => return None,
         None if rest.starts_with('/') => rest.to_owned(),
         None => {
             let before = path.split('?').next()?;
@@ -89,7 +211,7 @@ fn target(location: &str, path: &str, host: &str, secure: bool) -> Option<String
         }
     };
     let is_clean = whole.bytes().all(|byte| byte.is_ascii_graphic());
-    is_clean.then(|| without_dots(&whole))
+    is_clean.then(|| (other, without_dots(&whole)))
 }
 
 /// RFC 3986, section 5.2.4.
@@ -117,10 +239,78 @@ fn without_dots(whole: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::origins::{AllowedHost, TargetOrigin};
 
-    /// Every form of location on the same server is followed, and none on another server.
+    /// The place that a location names on the same server.
+    fn target(location: &str, path: &str, host: &str, is_secure: bool) -> Option<String> {
+        let (other, path) = resolve(location, path, host, is_secure)?;
+        other.is_none().then_some(path)
+    }
+
+    /// The last request after redirects with `status` to each of `locations`. The host `login` is allowed.
+    fn after(first: Addressed<'_>, status: u16, locations: &[&str]) -> Option<String> {
+        let target = TargetOrigin {
+            names: vec![Origin::new(false, "shop")?],
+            headers: vec![("X-Gate".to_owned(), "g".to_owned())],
+        };
+        let login = AllowedHost {
+            name: "login".to_owned(),
+            ports: None,
+            addresses: vec![[127, 0, 0, 1].into()],
+            security: None,
+        };
+        let origins = Origins::new(target, Vec::new(), vec![login]);
+        origins.index(&Origin::new(false, "login")?);
+
+        let (mut bytes, mut origin) = (first.bytes.to_vec(), first.origin);
+        for location in locations {
+            let last = Addressed {
+                bytes: &bytes,
+                origin,
+            };
+            let next = follow([first, last], false, status, location, &origins)?;
+            (bytes, origin) = (next.request, next.origin);
+        }
+        String::from_utf8(bytes).ok()
+    }
+
     #[test]
-    fn only_places_of_the_same_server_are_followed() {
+    fn an_origin_gets_only_its_own_credentials() {
+        let bytes = b"GET /a HTTP/1.1\r\nHost: shop\r\nAccept: x\r\nX-Key: k\r\nCookie: c=1\r\n\r\n";
+        let first = Addressed { bytes, origin: None };
+        for (locations, expected) in [
+            (&["http://login/b"][..], Some("Host: login\r\nAccept: x")),
+            (
+                &["http://login/", "//login:81/b"],
+                Some("Host: login:81\r\nAccept: x"),
+            ),
+            (
+                &["http://login/", "http://shop/b"],
+                Some("Host: shop\r\nAccept: x\r\nX-Key: k"),
+            ),
+            (&["http://other/b"], None),
+        ] {
+            let expected = expected.map(|head| format!("GET /b HTTP/1.1\r\n{head}\r\n\r\n"));
+            assert_eq!(after(first, 302, locations), expected, "{locations:?}");
+        }
+
+        let bytes = b"GET /a HTTP/1.1\r\nHost: login\r\nAuthorization: a\r\n\r\n";
+        let back = after(
+            Addressed {
+                bytes,
+                origin: Some(0),
+            },
+            302,
+            &["http://shop/b"],
+        );
+        assert_eq!(
+            back.unwrap(),
+            "GET /b HTTP/1.1\r\nHost: shop\r\nX-Gate: g\r\n\r\n"
+        );
+    }
+
+    #[test]
+    fn places_of_the_same_server_are_told_from_others() {
         for (location, expected) in [
             ("/b?c#d", Some("/b?c")),
             ("http://Shop:80/b", Some("/b")),
@@ -171,10 +361,18 @@ mod tests {
             "POST /b HTTP/1.1\r\nHost: shop\r\nContent-Type: x/y\r\nContent-Length: 2\r\nA: b\r\n\r\nhi";
         let bare = "GET /b HTTP/1.1\r\nHost: shop\r\nA: b\r\n\r\n";
         for (status, expected) in [(301, bare), (302, bare), (303, bare), (307, whole), (308, whole)] {
-            let next = follow(post, status, "/b", false).unwrap();
-            assert_eq!(String::from_utf8(next).unwrap(), expected, "{status}");
+            let next = after(
+                Addressed {
+                    bytes: post,
+                    origin: None,
+                },
+                status,
+                &["/b"],
+            );
+            assert_eq!(next.unwrap(), expected, "{status}");
         }
-        let head = follow(b"HEAD /a HTTP/1.1\r\nHost: shop\r\n\r\n", 303, "/b", false).unwrap();
-        assert!(head.starts_with(b"HEAD /b "));
+        let bytes = b"HEAD /a HTTP/1.1\r\nHost: shop\r\n\r\n";
+        let head = after(Addressed { bytes, origin: None }, 303, &["/b"]).unwrap();
+        assert!(head.starts_with("HEAD /b "));
     }
 }

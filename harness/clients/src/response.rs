@@ -34,7 +34,7 @@ pub struct Response {
     trailers: String,
     /// The combined values of the headers that have several lines, by lower-case name; built when one of them is asked for.
     combined: OnceLock<BTreeMap<String, String>>,
-    redirected_to: Option<Box<str>>,
+    trail: Box<[String]>,
 }
 
 impl PartialEq for Response {
@@ -101,25 +101,32 @@ impl Response {
             discarded: message.discarded,
             trailers: String::from_utf8_lossy(&bytes[end..message.end]).into_owned(),
             combined: OnceLock::new(),
-            redirected_to: None,
+            trail: Box::default(),
         }
     }
 
-    /// Notes that redirects led to `request`, if there is one.
-    pub(crate) fn after_redirect(mut self, request: Option<&[u8]>) -> Self {
-        let path = request.and_then(|request| request.split(|byte| *byte == b' ').nth(1));
-        self.redirected_to = path.map(|path| String::from_utf8_lossy(path).into());
+    /// Notes the [trail](Self::trail) that led to it, if there is one.
+    pub(crate) fn with_trail(mut self, trail: Option<Vec<String>>) -> Self {
+        if let Some(trail) = trail {
+            self.trail = trail.into();
+        }
         self
     }
 
-    /// The path that this response came from, if redirects were followed.
-    pub fn redirected_to(&self) -> Option<&str> {
-        self.redirect_target()?.split('?').next()
+    /// The destinations of the redirects that were followed, in order. Each is a whole URL, or only path and query if both it and
+    /// the first request are the target's.
+    pub fn trail(&self) -> &[String] {
+        &self.trail
     }
 
-    /// The same with its query.
+    /// The last of them, which this response came from.
     pub fn redirect_target(&self) -> Option<&str> {
-        self.redirected_to.as_deref()
+        self.trail.last().map(String::as_str)
+    }
+
+    /// The same without its query.
+    pub fn redirected_to(&self) -> Option<&str> {
+        self.redirect_target()?.split('?').next()
     }
 
     /// Parses `bytes` as an HTTP/1.1 response after which the server closes the connection.

@@ -121,11 +121,7 @@ fn start_handshakes<'scope>(
     if !options.has_tls() {
         return Ok(None);
     }
-    let servers = [&options.endpoint].into_iter().chain(&options.origins);
-    let security = servers
-        .map(|server| server.tls().map(std::sync::Arc::new))
-        .collect();
-    let (handshakes, worker) = handshakes(security, options.retry.attempt_timeout, options.connections_max)?;
+    let (handshakes, worker) = handshakes(options.retry.attempt_timeout, options.connections_max)?;
     thread::Builder::new()
         .name(format!("tally-tls-{index}"))
         .spawn_scoped(scope, move || worker.run())?;

@@ -1,6 +1,7 @@
 //! Requests that depend on earlier responses.
 
 use crate::codec::events::StreamEnd;
+use crate::redirect::Hop;
 use crate::response::Response;
 use crate::sent::Exchange;
 
@@ -22,6 +23,22 @@ pub trait Script: Send {
         None
     }
 
+    /// Whether the next request of `user` goes to a URL from a response, so that [`Self::origin`] is known only once it is taken.
+    fn follows_url(&self, _user: u32) -> bool {
+        false
+    }
+
+    /// With [`Options::connects_per_user`](crate::Options::connects_per_user): whose connections the requests of `user` take.
+    /// Owners are numbered densely from 0.
+    fn connection_owner(&self, user: u32) -> u32 {
+        user
+    }
+
+    /// An owner that is done with its connections. It is asked for after each resolved request.
+    fn take_departed(&mut self) -> Option<u32> {
+        None
+    }
+
     /// Under [`Routing::Spread`](crate::Routing::Spread), the current or next request of `user` goes to the node with this
     /// number, modulo the number of nodes.
     fn client(&self, user: u32) -> u64 {
@@ -39,8 +56,8 @@ pub trait Script: Send {
     /// An attempt of `user` has failed after this much of its response.
     fn on_partial(&mut self, _user: u32, _response: Response) {}
 
-    /// The `response` to `request` is a redirect, which is followed with `next`.
-    fn on_redirect(&mut self, user: u32, request: &[u8], response: &Response, next: &mut Vec<u8>);
+    /// The request of `user` was redirected.
+    fn on_redirect(&mut self, user: u32, hop: Hop<'_>);
 
     /// The request of `user` is resolved; `request` is the last one that was sent for it.
     fn on_resolved(&mut self, user: u32, request: &[u8], exchange: Exchange);

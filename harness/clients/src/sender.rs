@@ -5,6 +5,7 @@
 mod admission;
 mod expiry;
 mod outcome;
+mod redirects;
 mod slots;
 mod sockets;
 
@@ -81,8 +82,7 @@ pub(crate) struct Sender<'a> {
     /// Requests that are started and not resolved.
     pub(crate) in_flight: u32,
     retries: Retries,
-    /// The requests that are sent in place of redirected ones, and how many redirects led to each.
-    redirects: BTreeMap<u32, (Vec<u8>, u8)>,
+    redirects: BTreeMap<u32, redirects::Redirected>,
     moved: BTreeMap<u32, slots::Moved>,
     pub(crate) pool: Pool,
     /// Passes responses on for checking.

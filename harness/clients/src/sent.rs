@@ -88,6 +88,12 @@ pub struct Sent {
     /// How many redirects were followed.
     #[serde(default)]
     pub redirects: u8,
+    /// The index in [`crate::Origins`] of the server that the last attempt or redirect went to; none for the endpoint.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<u8>,
+    /// On how many connections to the endpoint it was the first request.
+    #[serde(skip)]
+    pub new_connections: u8,
     /// The size of the request, summed over attempts and redirects. HTTP/2 headers count as in HTTP/1.1, and TLS is left out.
     #[serde(default)]
     pub bytes_sent: u32,
@@ -134,6 +140,8 @@ impl Sent {
             indeterminate: false,
             resent: 0,
             redirects: 0,
+            origin: None,
+            new_connections: 0,
             bytes_sent: 0,
             bytes_received: 0,
             events: None,

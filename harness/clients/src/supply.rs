@@ -85,6 +85,11 @@ impl<'a> Supply<'a> {
         }
     }
 
+    /// See [`Script::follows_url`].
+    pub(crate) fn follows_url(&self, id: u32) -> bool {
+        matches!(self, Self::Scripted(scripted) if scripted.script.follows_url(id))
+    }
+
     /// Takes the request `id`, which `peek` showed.
     pub(crate) fn pop(&mut self, id: u32) {
         match self {
@@ -121,11 +126,12 @@ impl<'a> Supply<'a> {
         }
     }
 
-    /// `id` is resolved, after a redirect with the request `last`. Its user waits for a ticket's result `until` then.
+    /// `id` is resolved; if it was `redirected`, that has its last request and its trail. Its user waits for a ticket's result
+    /// `until` then.
     pub(crate) fn resolved(
         &mut self,
         id: u32,
-        last: Option<&[u8]>,
+        redirected: Option<(Vec<u8>, Vec<String>)>,
         response: Option<(Message, &[u8])>,
         until: u64,
         now: u64,
@@ -143,11 +149,12 @@ impl<'a> Supply<'a> {
                 let vacant = (Slot::new(Sent::scheduled(0, 0)), Vec::new());
                 let (Slot { sent, .. }, mut bytes) =
                     std::mem::replace(&mut scripted.slots[id as usize], vacant);
+                let (last, trail) = redirected.unzip();
                 let response =
-                    response.map(|(message, bytes)| Response::new(bytes, &message).after_redirect(last));
+                    response.map(|(message, bytes)| Response::new(bytes, &message).with_trail(trail));
                 scripted
                     .script
-                    .on_resolved(id, last.unwrap_or(&bytes), Exchange { sent, response });
+                    .on_resolved(id, last.as_ref().unwrap_or(&bytes), Exchange { sent, response });
                 scripted.unresolved -= 1;
                 bytes.clear();
                 scripted.spare.push(bytes);

@@ -97,7 +97,7 @@ pub(crate) struct Load {
     /// Skip TLS certificate verification.
     #[arg(short = 'k', long, help_heading = "Connection")]
     pub(crate) insecure: bool,
-    /// Follow redirects on the same server, up to 10 for a request.
+    /// Follow redirects on the same server or to a host of --allow-host, up to 10 for a request.
     #[arg(short = 'L', long, help_heading = "Connection")]
     pub(crate) location: bool,
     /// Connect to this address instead of the URL's host: `127.0.0.1:8443`, or as for curl `HOST:PORT:HOST:PORT`.

@@ -96,6 +96,12 @@ impl Expectation {
         metrics.any(|metric| matches!(metric, Metric::Iterations | Metric::IterationDuration))
     }
 
+    /// Whether it is about groups of steps as a whole.
+    pub fn times_groups(&self) -> bool {
+        let mut metrics = self.metrics().into_iter().flat_map(MetricRef::metrics);
+        metrics.any(|metric| metric == Metric::GroupDuration)
+    }
+
     /// The metrics it needs.
     pub fn metrics(&self) -> Vec<&MetricRef> {
         self.condition.metrics()

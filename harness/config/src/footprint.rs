@@ -134,6 +134,24 @@ impl Footprint {
             self.add(Access::Load, object, "what the requests write stays");
         }
 
+        let scenarios = service.loads.iter().flat_map(|spec| &spec.scenario);
+        for origin in scenarios
+            .flat_map(|scenario| &scenario.steps)
+            .flat_map(|step| &step.origin)
+        {
+            self.add(Access::Load, origin.text(), "a step sends to it");
+        }
+        if service.follows_urls() {
+            for host in &service.hosts {
+                let object = format!("any port of {host}");
+                self.add(
+                    Access::Load,
+                    object,
+                    "if a redirect or a captured URL leads there",
+                );
+            }
+        }
+
         for dependency in &service.topology.dependencies.0 {
             let object = format!("port {} of this machine", dependency.fixed.unwrap_or_default());
             self.add(

@@ -38,11 +38,11 @@ pub use program::{
     ConfigFile, NodeAction, NodeCall, Port, Ports, Program, SetupNodes, node_address, unknown_name,
 };
 pub(crate) use request::RequestKeys;
-pub use request::{CommandLine, Data, Register, RequestSpec, RowOrder};
+pub use request::{CommandLine, Connect, Data, Register, RequestSpec, RowOrder};
 pub use route::{LOAD, Link, LinkMode, Topology};
 pub use runtime::{Managed, Runtime};
 pub use scenario::{
-    Block, Branch, Capture, Effect, Flow, MAX_PASSES, Millionths, Repeat, Scenario, Step, Stream,
+    Block, Branch, Capture, Effect, Flow, Group, MAX_PASSES, Millionths, Repeat, Scenario, Step, Stream,
 };
 pub(crate) use target::{TargetKeys, read_target};
 pub use url::Url;
@@ -115,7 +115,7 @@ pub struct Service {
     /// A request that does not get the path of `url`, because another one repeats that.
     #[serde(skip)]
     pub outside_base_path: Option<String>,
-    /// Hosts other than this machine that may receive load.
+    /// Hosts other than this machine that may receive load, and those that responses may lead to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub hosts: Vec<String>,
     /// For a service that is no workload: the kubeconfig contexts from which agents may send the load.
@@ -154,7 +154,7 @@ keys! {
         /// The address to connect to instead of the host in `url`, which is still the name that is requested: `127.0.0.1:8443`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         connect_to: Option<Url>;
-        /// How many redirects to follow on the same server. With 0, the redirect itself is the response.
+        /// How many redirects to follow, on the same server or to [another that is allowed](../guides/logins.md#other-servers). With 0, the redirect itself is the response.
         #[serde(default)]
         redirects: u8 = Kind::integer(0, 50), default 0;
         /// How much of a response is kept: headers and body, as sent. A larger HTTP body is counted, but checks cannot read it.
@@ -264,6 +264,24 @@ impl Service {
         references
             .filter(|key| owned.iter().all(|(_, port)| port.key != *key))
             .collect()
+    }
+
+    /// The ports of its programs that a redirect or a captured URL may lead to: all but those of the nodes under load.
+    pub fn side_ports(&self) -> Vec<String> {
+        let targets = self.targets();
+        let is_beside = |owner: &str| {
+            self.programs.iter().any(|program| program.name == owner)
+                && targets.iter().all(|target| target.name != owner)
+        };
+        let ports = self.ports().into_iter().filter(|(owner, _)| is_beside(owner));
+        ports.map(|(_, port)| port.key).collect()
+    }
+
+    /// Whether a response can decide where a request goes: by a redirect that is followed, or as a URL that a step captures.
+    pub fn follows_urls(&self) -> bool {
+        let scenarios = self.loads.iter().filter(|spec| spec.scenario.is_some());
+        let mut steps = scenarios.flat_map(|spec| &spec.requests);
+        self.connection.redirects > 0 || steps.any(|request| request.path.starts_with_captured())
     }
 
     /// The workload's fingerprint, from the due times (`arrivals`) and the requests.

@@ -21,6 +21,7 @@ use hdrhistogram::Histogram;
 
 use self::classes::Classes;
 use self::rows::Rows;
+use crate::carriers::{CARRIERS, Carriers};
 use crate::cluster::RolePeriod;
 use crate::error::Result;
 use crate::frame::Tail;
@@ -49,6 +50,7 @@ pub struct Analysis {
     rows: Rows,
     classes: Classes,
     users: users::Users,
+    carriers: Vec<Carriers>,
     roles: Vec<RolePeriod>,
     programs: Vec<ProgramUsage>,
     torn: bool,
@@ -91,6 +93,7 @@ impl Analysis {
             faults,
             rows: Rows::new(trial.directory()),
             classes: Classes::new(trial.contract()?.unwrap_or_default()),
+            carriers: trial.document(CARRIERS)?.unwrap_or_default(),
             roles: failover::periods(trial.roles()?.0),
             programs: usage::summarize(trial.directory())?,
             ..Self::default()
@@ -366,7 +369,7 @@ impl Analysis {
                 function,
                 window,
             ),
-            Source::Iterations(_) | Source::Custom(_) | Source::Events => {
+            Source::Iterations(_) | Source::Custom(_) | Source::Sampled => {
                 self.of_users(selection, function, metric, spans)
             }
             Source::PluginTimes => function.of_histogram(&histogram_of(self.request_times(metric, spans)?)),

@@ -26,6 +26,7 @@
 mod aftermath;
 mod analysis;
 mod append;
+mod carriers;
 mod cluster;
 mod comparison;
 mod contract;
@@ -71,6 +72,7 @@ mod workload;
 
 pub use aftermath::{Aftermath, CrashTrace, FileLoss, INTERFERENCE, Shutdown};
 pub use analysis::{Analysis, Distribution};
+pub use carriers::{CARRIERS, Carriers};
 pub use cluster::{CLIENTS, ClusterSummary, Failover, FaultScope, Link, RoleObservation, RolePeriod, Victim};
 pub use comparison::{
     ArmRecord, ArmTrial, ComparisonReader, ComparisonRecord, ComparisonStart, ComparisonWriter,
@@ -101,7 +103,8 @@ pub use metric::{
 pub use model::{FINAL_READS, ModelContract, ModelInput, ModelOutput, ModelStep};
 pub use name::{COMPARISONS, utc_time};
 pub use op::{
-    Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, STREAM_SAMPLES, Timing, Transcript,
+    Cause, Completion, Observed, Op, Outcome, RegisterOp, RequestRecord, SIGN_IN, STREAM_SAMPLES, Timing,
+    Transcript, group_sample,
 };
 pub use plugin::{Measurements, Plugin, PluginLine};
 pub use promises::{LoadPromises, Promises};

@@ -108,8 +108,8 @@ pub enum Source {
     Pace(fn(&WindowSummary) -> Option<f64>),
     /// The number or the durations of iterations.
     Iterations(Form),
-    /// A duration of each stream of events, recorded as a [sample](crate::STREAM_SAMPLES).
-    Events,
+    /// A duration of each [stream of events](crate::STREAM_SAMPLES) or [group of steps](crate::group_sample), recorded as a sample.
+    Sampled,
     /// The samples that steps take.
     Custom(Custom),
     /// The checkers count it over the whole trial.
@@ -198,9 +198,11 @@ metrics! {
         "Iterations that began in the window and ended, with or without a failed step.";
     IterationDuration = "iteration_duration", &[Subject::Service, Subject::Workload], DuringTrial, Source::Iterations(Form::Times(DurationOf::Request)),
         "How long an iteration occupied its user, with its pauses, over iterations without a failed step.";
-    FirstEvent = "first_event", &[Subject::Service, Subject::Workload], DuringTrial, Source::Events,
+    GroupDuration = "group_duration", &[Subject::Service, Subject::Workload], DuringTrial, Source::Sampled,
+        "How long one pass through the group of steps that `load` names took, from when its first request was due to its last response, over passes without a failed step.";
+    FirstEvent = "first_event", &[Subject::Service, Subject::Workload], DuringTrial, Source::Sampled,
         "The time from when a request was due to the first server-sent event of its response.";
-    EventGap = "event_gap", &[Subject::Service, Subject::Workload], DuringTrial, Source::Events,
+    EventGap = "event_gap", &[Subject::Service, Subject::Workload], DuringTrial, Source::Sampled,
         "The longest wait of each stream for its next server-sent event.";
     Rss = "rss", ALL, DuringTrial, Source::Bytes(Sample::largest),
         "Resident memory of the largest process under test that Tally started, sampled every 200 ms. No data where processes cannot be inspected, as in a simulation or on a cluster.";
@@ -335,7 +337,7 @@ impl Metric {
             | Source::Counted(_)
             | Source::Shutdowns(_)
             | Source::Checked => Form::Counter,
-            Source::Custom(Custom::Durations) | Source::Events => Form::Times(DurationOf::Request),
+            Source::Custom(Custom::Durations) | Source::Sampled => Form::Times(DurationOf::Request),
             Source::Custom(_) => Form::Numbers,
             Source::Plugin(form) | Source::Iterations(form) => form,
         }

@@ -18,6 +18,14 @@ pub const STREAM_SAMPLES: [(&str, bool); 3] = [
     ("stream.event_gap", true),
 ];
 
+/// The name of the [samples](Completion::samples) that are the durations of a group of steps.
+pub fn group_sample(group: &str) -> String {
+    format!("group.{group}")
+}
+
+/// The [code](Completion::code) of a request that was redirected to a sign-in page.
+pub const SIGN_IN: &str = "SIGN_IN";
+
 /// What the client knows about the effect of an operation (Jepsen's ok, fail and info).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -198,7 +206,7 @@ pub struct Completion {
     /// Whether the response passed each of its checks, in the order of the contract; none for one that was not evaluated. Empty if
     /// it passed them all, or if there is no response.
     pub checks: Vec<Option<bool>>,
-    /// The response is a 401, after which the user logs in again and repeats the request.
+    /// The response [denies access](Self::is_denial) to a login that may have expired, so the user logs in again.
     pub session_expired: bool,
     /// The result of a read of a key; none if the response does not show one.
     pub observed: Option<Observed>,
@@ -272,6 +280,13 @@ impl Completion {
     pub fn is_refused(&self) -> bool {
         self.outcome == Outcome::Fail
             || (self.status.map(Status::meaning) == Some(Meaning::Refused) && !self.may_repeat)
+    }
+
+    /// Whether it failed in one of the ways in which services turn away a user whose login has expired: with a 401, a 403, or a
+    /// redirect to a sign-in page.
+    pub fn is_denial(&self) -> bool {
+        let denies = |status: Status| status.is_unauthenticated() || status.is_forbidden();
+        self.cause.is_some() && (self.status.is_some_and(denies) || self.code.as_deref() == Some(SIGN_IN))
     }
 
     /// Whether the service confirmed that the request took effect.

@@ -27,6 +27,21 @@ impl Selection {
         status: None,
     };
 
+    /// The name of the step or group that it selects.
+    pub fn step(&self) -> Option<&str> {
+        Some(self.load.as_ref()?.split_once('.')?.1)
+    }
+
+    /// The same for all steps of its load.
+    #[must_use]
+    pub fn whole_load(&self) -> Self {
+        let load = self.load.as_ref().and_then(|name| name.split('.').next());
+        Self {
+            load: load.map(str::to_owned),
+            ..self.clone()
+        }
+    }
+
     /// Whether it selects all requests.
     pub fn is_all(&self) -> bool {
         self == Self::ALL

@@ -168,6 +168,11 @@ impl Status {
         matches!(self, Self::Http(401) | Self::Grpc(Code::UNAUTHENTICATED))
     }
 
+    /// Whether it refuses a client that has logged in, or that many services take for one whose login has expired.
+    pub fn is_forbidden(self) -> bool {
+        !matches!(self, Self::Named(..)) && self.http() == 403
+    }
+
     /// Whether it is an error that a service may give for an expired session.
     pub fn may_deny_access(self) -> bool {
         match self {

@@ -156,7 +156,7 @@ pub struct Counts {
     /// Followed one or more redirects.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub followed_redirect: u64,
-    /// Of those refused: got a 401, and were repeated after a new login.
+    /// Of those that did not succeed: met an expired login, after which their user logged in again.
     #[serde(default, skip_serializing_if = "crate::is_default")]
     pub session_expired: u64,
     /// Of those that did not succeed: failed a check to which `tolerate` applies.

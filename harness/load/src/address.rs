@@ -92,7 +92,7 @@ pub fn endpoint(
     })
 }
 
-fn tls_settings(service: &Service, url: &Url) -> Result<Tls, TrialError> {
+pub(crate) fn tls_settings(service: &Service, url: &Url) -> Result<Tls, TrialError> {
     let connection = &service.connection;
     let files = TlsFiles {
         authorities: connection

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use tally_agents::{Assignment, Data, Harness, SealingKey};
-use tally_clients::Endpoint;
+use tally_clients::{Endpoint, Origins};
 use tally_config::{Connection, Plan, Service, Url};
 use tally_request::{Schema, Scope};
 use tally_supervisor::poll_until;
@@ -109,7 +109,7 @@ fn endpoints(
     service: &Service,
     details: &Details,
     address: std::net::SocketAddr,
-) -> Result<(Endpoint, Vec<Endpoint>), String> {
+) -> Result<(Endpoint, Origins), String> {
     let mut service = service.clone();
     let mut files = Vec::new();
     for (path, content) in tls_files(&mut service.connection).zip(&details.tls) {
@@ -124,9 +124,7 @@ fn endpoints(
         ports: details.ports.clone(),
         ..Scope::default()
     };
-    let others =
-        crate::requests::origins::urls(&service, &scope).and_then(|urls| origins::endpoints(&service, &urls));
-    let both = others.and_then(|others| {
+    let both = origins::resolve(&service, &details.url, &scope).and_then(|others| {
         Ok((
             address::endpoint(&service, &details.url, address, &scope)?,
             others,
@@ -201,7 +199,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     crate::routing::discover_shards(service, &endpoint, &membership);
     let mut options = tally_clients::Options {
         membership: Some(membership),
-        origins,
+        origins: loads.keep_origins(origins),
         ..sender::options(experiment, service, endpoint, Some(share))
     };
     let updates = Updates::subscribe(harness, &mut options, service.client.follow.is_some());

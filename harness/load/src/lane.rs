@@ -30,6 +30,11 @@ impl<'a> Numbers<'a> {
         }
     }
 
+    /// Whether two loads are sent by the same run.
+    pub(crate) fn share_connections(&self, one: u16, other: u16) -> bool {
+        one == other || !(self.own.contains(&one) || self.own.contains(&other))
+    }
+
     /// What number `n` is.
     pub(crate) fn which(&self, n: u64) -> RequestPosition {
         let (load, ordinal) = match self.plan.schedule.generated().get(n) {

@@ -2,14 +2,18 @@
 //!
 //! A target creates a [`ServiceClient`] with the addresses of its nodes.
 
+mod access;
 pub mod address;
 mod agent;
 mod body_files;
+mod carriers;
 mod client;
 mod contract;
+mod credential_names;
 pub mod driver;
 mod empty_reply;
 mod inputs;
+mod jars;
 mod keep_trying;
 mod lane;
 mod load;

@@ -2,17 +2,18 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tally_agents::{Data, SealingKey};
-use tally_clients::{Endpoint, Limits, Options};
+use tally_clients::{Limits, Options, Origins};
 use tally_config::Share;
 use tally_core::{Context, Silent};
-use tally_history::{Cause, Contract, FINAL_READS, FaultRecord, Line, Timeline};
+use tally_history::{CARRIERS, Cause, Contract, FINAL_READS, FaultRecord, Line, Timeline};
 use tally_trial::{Figures, LaneReport, Load, Trial, TrialError};
 
 use crate::agent;
+use crate::carriers::CarrierCounts;
 use crate::client::ServiceClient;
 use crate::contract::{contract, initial_state, outage_timeout};
 use crate::lane::Numbers;
@@ -54,7 +55,10 @@ impl ServiceClient<'_> {
                 &self.scope,
                 initial_state(&self.service),
             )?,
-            origins: crate::origins::endpoints(&self.service, &self.loads.origins)?,
+            origins: self
+                .loads
+                .keep_origins(crate::origins::resolve(&self.service, &self.url, &self.scope)?),
+            carriers: CarrierCounts::new(&self.loads),
             trial: self.trial,
             numbers: Numbers::of(self.trial.plan, &self.loads),
             limits: self.probe.options().limits,
@@ -91,7 +95,8 @@ struct ServiceLoad<'a> {
     numbers: Numbers<'a>,
     models: Vec<ModelLoad<'a>>,
     limits: Limits,
-    origins: Vec<Endpoint>,
+    origins: Arc<Origins>,
+    carriers: CarrierCounts,
     recorder: Recorder,
     contract: Contract,
     /// The requests that this process has started, including those in flight; 0 once the load is sent.
@@ -122,7 +127,7 @@ impl Drop for ServiceLoad<'_> {
 impl ServiceLoad<'_> {
     fn options(&self) -> Options {
         Options {
-            origins: self.origins.clone(),
+            origins: Arc::clone(&self.origins),
             ..self.client.options()
         }
     }
@@ -169,6 +174,7 @@ impl ServiceLoad<'_> {
 
     fn record(&self, done: Completed) {
         self.observe(&done);
+        self.carriers.add(&self.client.loads, &done);
         if let Some(flights) = &self.flights
             && !done.record.done.elsewhere
         {
@@ -216,7 +222,7 @@ impl ServiceLoad<'_> {
     ) -> T {
         let network = Network {
             options: Options {
-                origins: self.origins.clone(),
+                origins: Arc::clone(&self.origins),
                 ..self.client.read_back_options()
             },
             timeout: self.client.scope.timeout,
@@ -386,6 +392,12 @@ impl Load for ServiceLoad<'_> {
     }
 
     fn complete(&self, faults: &mut [FaultRecord]) {
+        let has_driver = self.client.service.has_driver();
+        let carriers = self
+            .carriers
+            .totals(&self.client.loads, &self.numbers, has_driver);
+        self.trial.write(|writer| writer.document(CARRIERS, &carriers));
+
         if let Some(flights) = &self.flights {
             let targets = self.client.nodes.targets().iter();
             flights.count(

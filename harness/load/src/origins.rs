@@ -1,13 +1,16 @@
-//! The servers beside the target that steps send to. They get load only under the same rules, and none of the target's credentials.
+//! The servers beside the target: those that steps name, and those that a redirect or a captured URL may lead to. They get load only
+//! under the same rules, and none of the target's credentials.
+//!
+//! A response can name any port, so it leads to this machine only if `[safety]` names that, or to a program of the experiment.
 
 use std::net::{SocketAddr, TcpStream};
 
-use tally_clients::Endpoint;
+use tally_clients::{AllowedHost, Endpoint, Origin, Origins, TargetOrigin};
 use tally_config::{Connection, Service, Url};
-use tally_request::Scope;
+use tally_request::{Scope, Within};
 use tally_trial::TrialError;
 
-use crate::address;
+use crate::{address, requests, scope};
 
 /// `service` without the settings that are only for the target.
 fn foreign(service: &Service) -> Service {
@@ -28,17 +31,99 @@ pub(crate) fn check(service: &Service, urls: &[Url]) -> Result<(), TrialError> {
         .try_for_each(|url| address::addresses(&foreign(service), url).map(drop))
 }
 
-/// The first address of each that accepts a connection. One that is down is not the fault of the service under test.
-pub(crate) fn endpoints(service: &Service, urls: &[Url]) -> Result<Vec<Endpoint>, TrialError> {
-    let endpoint = |url| {
-        let service = &foreign(service);
-        let accepts =
-            |address: &SocketAddr| TcpStream::connect_timeout(address, service.connection.deadline()).is_ok();
-        let found = address::addresses(service, url)?.into_iter().find(accepts);
-        let found = found.ok_or_else(|| {
-            TrialError::Setup(format!("{url}, which a step sends to, accepts no connection"))
-        })?;
-        address::endpoint(service, url, found, &Scope::default())
+/// The other origins of the target at `url`. Those that steps name have the indices that [`requests::origins::urls`] gives them.
+pub(crate) fn resolve(service: &Service, url: &Url, scope: &Scope) -> Result<Origins, TrialError> {
+    let foreign = &foreign(service);
+    let named = requests::origins::urls(service, scope)?.into_iter();
+    let named = named.map(|url| Ok((origin_of(&url), endpoint(foreign, &url)?)));
+    let named = named.collect::<Result<_, TrialError>>()?;
+
+    let mut allowed = Vec::new();
+    if service.follows_urls() {
+        allowed.extend(
+            service
+                .hosts
+                .iter()
+                .filter_map(|host| allowed_host(foreign, host)),
+        );
+        allowed.extend(own_programs(foreign, scope));
+    }
+    Ok(Origins::new(target(service, url, scope), named, allowed))
+}
+
+fn origin_of(url: &Url) -> Origin {
+    Origin {
+        is_secure: url.secure,
+        host: url.host.to_ascii_lowercase(),
+        port: url.port,
+    }
+}
+
+/// The first address of `url` that accepts a connection. A server that is down is not the fault of the service under test.
+fn endpoint(service: &Service, url: &Url) -> Result<Endpoint, TrialError> {
+    let accepts =
+        |address: &SocketAddr| TcpStream::connect_timeout(address, service.connection.deadline()).is_ok();
+    let found = address::addresses(service, url)?.into_iter().find(accepts);
+    let found = found
+        .ok_or_else(|| TrialError::Setup(format!("{url}, which a step sends to, accepts no connection")))?;
+    address::endpoint(service, url, found, &Scope::default())
+}
+
+/// Of the target's headers, a redirect can add only those that are the same in all requests.
+fn target(service: &Service, url: &Url, scope: &Scope) -> TargetOrigin {
+    let fixed = service.headers.iter().filter_map(|(name, value)| {
+        let value = value.bind(scope, Within::Header).ok()?.fixed()?.to_owned();
+        (!value.is_empty()).then(|| (name.clone(), value))
+    });
+    let headers: Vec<(String, String)> = fixed.collect();
+    let hosts = headers
+        .iter()
+        .filter(|(name, _)| name.eq_ignore_ascii_case("host"));
+    let hosts = hosts.filter_map(|(_, host)| Origin::new(url.secure, host));
+    TargetOrigin {
+        names: hosts.chain([origin_of(url)]).collect(),
+        headers,
+    }
+}
+
+/// None if `host` has no address. That is no error, because no response may ever lead there.
+fn allowed_host(service: &Service, host: &str) -> Option<AllowedHost> {
+    let url = Url {
+        secure: true,
+        host: host.to_owned(),
+        ..scope::loopback_url(443)
     };
-    urls.iter().map(endpoint).collect()
+    let addresses = address::addresses(service, &url).ok()?;
+    Some(AllowedHost {
+        addresses: addresses.iter().map(SocketAddr::ip).collect(),
+        security: address::tls_settings(service, &url).ok(),
+        name: url.host,
+        ports: None,
+    })
+}
+
+/// This machine by both its names, with the ports of the programs beside the target.
+fn own_programs(service: &Service, scope: &Scope) -> Vec<AllowedHost> {
+    let keys = service.side_ports();
+    let ports: Vec<u16> = keys.iter().filter_map(|key| scope::port(scope, key)).collect();
+    if ports.is_empty() {
+        return Vec::new();
+    }
+
+    let hosts = ["127.0.0.1", "localhost"]
+        .into_iter()
+        .filter_map(|name| allowed_host(service, name));
+    let with_ports = |host| AllowedHost {
+        ports: Some(ports.clone()),
+        ..host
+    };
+    hosts.map(with_ports).collect()
+}
+
+/// Why Tally does not go to `origin`.
+pub(crate) fn refusal(origin: &Origin) -> String {
+    format!(
+        "{origin} is another server: if it is yours to load, write `hosts = [\"{0}\"]` in [safety], or give --allow-host {0}",
+        origin.host
+    )
 }

@@ -8,14 +8,17 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tally_clients::{Exchange, Failure, Response, SendError, Sent};
-use tally_history::{Cause, Completion, Found, Observed, Op, Outcome, RequestRecord, Timing, Transcript};
+use tally_history::{
+    Cause, Completion, Found, Observed, Op, Outcome, RequestRecord, SIGN_IN, Timing, Transcript,
+};
 use tally_request::{BoundCheck, CheckOutcome, Meaning, ResponseView, Status, Values, canonical};
 
 use crate::empty_reply::Empty;
 use crate::protocol::{BODY_ERROR, PreparedRequest};
 use crate::requests::observations::Mismatch;
 use crate::requests::{BoundLoad, BoundLoads, ReadBackCheck, RequestPosition};
-use crate::{sign_in, stream, transcript};
+use crate::sign_in::SignIn;
+use crate::{origins, stream, transcript};
 
 /// Maximum length of a value that is captured from a response.
 const MAX_CAPTURE: usize = 1_024;
@@ -27,6 +30,8 @@ pub(crate) struct Completed {
     pub(crate) record: RequestRecord,
     /// The id that was captured from the response.
     pub(crate) captured: String,
+    /// See [`Sent::new_connections`].
+    pub(crate) new_connections: u8,
 }
 
 /// Why a response is no success.
@@ -36,8 +41,6 @@ enum Objection {
     Status,
     /// It failed the check `name`.
     Check { name: String, why: String },
-    /// A write was redirected to this sign-in page.
-    SignIn(String),
     /// Tally cannot tell.
     Undecided(String),
 }
@@ -107,8 +110,14 @@ pub(crate) fn completion(
     done.bytes_sent = sent.bytes_sent;
     done.bytes_received = sent.bytes_received;
     done.may_repeat = sent.indeterminate;
-    // A refusal speaks only for its own attempt.
-    if done.outcome == Outcome::Fail && (sent.indeterminate || sent.error == Some(SendError::Unknown)) {
+    // A redirect shows that the target is available, whatever follows it.
+    done.elsewhere = sent.origin.is_some() && (request.is_foreign || done.outcome != Outcome::Ok);
+    // A refusal speaks only for its own attempt. The way to the sign-in page is a part of that.
+    let is_turned_away = done.code.as_deref() == Some(SIGN_IN) && sent.attempts <= sent.resent + 1;
+    if done.outcome == Outcome::Fail
+        && !is_turned_away
+        && (sent.indeterminate || sent.error == Some(SendError::Unknown))
+    {
         done.outcome = Outcome::Unknown;
     }
     (done, captured)
@@ -205,6 +214,16 @@ fn responded(
     let is_redirect = matches!(status, Status::Http(300..=302 | 305..=399));
     let confirms = !is_error && (!is_redirect || is_expected);
     let examine = |took| examine(load, response, request, took, values, confirms);
+    let took = Duration::from_nanos(sent.response_ns());
+    let sign_in = SignIn::of(loads, request, response);
+    if let Some(sign_in) = &sign_in
+        && !SignIn::is_intended(load, request, is_expected, || examine(took).is_ok())
+    {
+        sign_in.fail(load, request, &mut done);
+        done.checks = vec![None; load.checks.len()];
+        return (done, String::new());
+    }
+
     let examined = if is_error && !is_expected {
         Err(Objection::Status)
     } else if let Err(why) = classified {
@@ -213,15 +232,15 @@ fn responded(
         Err(Objection::Undecided(why))
     } else if let Some(objection) = unfollowed(loads, sent, response).filter(|_| !is_expected) {
         Err(objection)
-    } else if let Some(page) = turned_away(loads, load, response) {
-        done.code = Some(sign_in::CODE.to_owned());
-        Err(Objection::SignIn(page))
     } else {
-        examine(Duration::from_nanos(sent.response_ns()))
+        examine(took)
     };
 
     let objection = match examined {
         Ok((captured, observed)) => {
+            if sign_in.is_none() {
+                load.access.note_served();
+            }
             done.unconfirmed = !confirms;
             done.needs_read_back = confirms && !load.read_backs.is_empty();
             done.observed = done.observed.or(observed);
@@ -248,10 +267,6 @@ fn responded(
             ),
         ),
         Objection::Status => (Cause::Status, format!("the status is {status}")),
-        Objection::SignIn(page) => (
-            Cause::Status,
-            format!("it was redirected to the sign-in page `{page}`"),
-        ),
         Objection::Check { why, .. } if is_error && examine(Duration::ZERO).is_err() => {
             (Cause::Status, format!("the status is {status}, and {why}"))
         }
@@ -393,32 +408,24 @@ fn apply(
     undecided.map_or(Ok(()), |why| Err(Objection::Undecided(why)))
 }
 
-/// The sign-in page that a write or a read of a key ended at. A check of the content overrules this: a registration may end there.
-fn turned_away(loads: &BoundLoads, load: &BoundLoad, response: &Response) -> Option<String> {
-    let page = (load.writes() || load.read_value().is_some()).then(|| sign_in::page(loads, response))??;
-    load.checks
-        .iter()
-        .all(|(_, check)| !check.asks_content())
-        .then_some(page)
-}
-
 /// The objection to a redirect that is left over although redirects are followed.
 fn unfollowed(loads: &BoundLoads, sent: &Sent, response: &Response) -> Option<Objection> {
     let is_redirect = loads.max_redirects > 0 && matches!(response.status(), 301..=303 | 307 | 308);
     let location = is_redirect.then(|| response.header("location"))??;
-    let place = transcript::excerpt(location);
-    Some(
-        if sent.redirects < loads.max_redirects || loads.is_elsewhere(location) {
-            Objection::Undecided(format!(
-                "it leads to `{place}`, and Tally follows no redirect to another server"
-            ))
-        } else {
-            Objection::Check {
-                name: "redirects".to_owned(),
-                why: format!("it leads to `{place}`: one redirect too many"),
-            }
-        },
-    )
+    let place = transcript::url_excerpt(location);
+    Some(if let Some(origin) = loads.forbidden_origin(location) {
+        Objection::Undecided(format!(
+            "it leads to `{place}`, and {}",
+            origins::refusal(&origin)
+        ))
+    } else if sent.redirects < loads.max_redirects {
+        Objection::Undecided(format!("it leads to `{place}`, which Tally cannot follow"))
+    } else {
+        Objection::Check {
+            name: "redirects".to_owned(),
+            why: format!("it leads to `{place}`: one redirect too many"),
+        }
+    })
 }
 
 /// What the response to a read-back shows of the write, and why. An empty reply of the kind `missing` is a miss even if it passes.
@@ -429,15 +436,10 @@ pub(crate) fn found(
     values: &Values<'_>,
     missing: Option<Empty>,
 ) -> (Found, String) {
-    if let Some(page) = exchange
-        .response
-        .as_ref()
-        .and_then(|response| sign_in::page(loads, response))
+    if let Some(response) = &exchange.response
+        && let Some(sign_in) = SignIn::of(loads, &check.request, response)
     {
-        return (
-            Found::Unknown,
-            format!("it was redirected to the sign-in page `{page}`"),
-        );
+        return (Found::Unknown, sign_in.reason());
     }
     match checked(check, exchange, values) {
         (Found::Changed, why) if Empty::of(&check.request, exchange).is_some() => (Found::Gone, why),
@@ -585,7 +587,7 @@ pub(crate) fn describe(exchange: &Exchange, request: &PreparedRequest) -> String
     } else {
         Ok(transcript::excerpt(&message))
     };
-    let location = response.header("location").map(transcript::excerpt);
+    let location = response.header("location").map(transcript::url_excerpt);
     let location = location.map(|location| format!(" [location: {location}]"));
     let followed = response.redirected_to().map(transcript::excerpt);
     let location = location.or_else(|| followed.map(|path| format!(" [redirected to {path}]")));

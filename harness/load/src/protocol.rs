@@ -11,12 +11,13 @@ mod resp;
 use std::fmt::Debug;
 use std::time::Duration;
 
-use tally_clients::{BodyError, CodecFactory, Endpoint, FetchError, Response, fetch};
+use tally_clients::{BodyError, CodecFactory, Endpoint, FetchError, Origin, Response, fetch};
 use tally_config::{Scheme, Service};
 use tally_request::{
     BoundCheck, BoundRequest, Headers, Meaning, ParseError, Request, ResponseView, Scope, Status, Values,
 };
 
+use crate::access::Purpose;
 use crate::transcript::excerpt;
 pub(crate) use body_error::BODY_ERROR;
 pub(crate) use driver::{DRIVER_KEY, DRIVER_PORT};
@@ -133,10 +134,13 @@ fn select(name: Option<&str>, is_call: bool) -> &'static dyn Protocol {
 }
 
 /// A request that is ready to be written again and again, with its protocol.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct PreparedRequest {
     pub(crate) protocol: &'static dyn Protocol,
     pub(crate) bound: BoundRequest,
+    pub(crate) purpose: Purpose,
+    /// Whether it goes to another server than the target.
+    pub(crate) is_foreign: bool,
     /// See [`Service::error`].
     error: Option<BoundCheck>,
 }
@@ -160,6 +164,8 @@ impl PreparedRequest {
                 request.is_call(),
             ),
             bound,
+            purpose: Purpose::of(request),
+            is_foreign: false,
             error: service
                 .error
                 .as_ref()
@@ -172,15 +178,33 @@ impl PreparedRequest {
     pub(crate) fn to_origin(
         request: &Request,
         scope: &Scope,
-        url: &tally_config::Url,
+        is_secure: bool,
+        authority: &str,
     ) -> Result<Self, ParseError> {
-        let mut bound = request.bind(scope, &url.authority(), &[])?;
-        bound.is_secure = url.secure;
+        let mut bound = request.bind(scope, authority, &[])?;
+        bound.is_secure = is_secure;
         Ok(Self {
             protocol: &http::Http,
             bound,
+            purpose: Purpose::of(request),
+            is_foreign: true,
             error: None,
         })
+    }
+
+    /// The same request to `origin`.
+    pub(crate) fn readdressed(&self, origin: &Origin) -> Self {
+        Self {
+            bound: self.bound.readdressed(origin.is_secure, &origin.authority()),
+            error: self.error.clone(),
+            ..*self
+        }
+    }
+
+    /// The origin of the captured URL that it follows with these values, if that is not its own.
+    pub(crate) fn foreign_origin(&self, values: &Values<'_>) -> Option<Origin> {
+        let (is_secure, authority) = self.bound.foreign_origin(values)?;
+        Origin::new(is_secure, &authority)
     }
 
     pub(crate) fn write(&self, values: &Values<'_>, out: &mut Vec<u8>) {

@@ -15,24 +15,31 @@ mod steps;
 mod tolerances;
 mod variables;
 
-use std::sync::Mutex;
+use std::cell::Cell;
 use std::sync::atomic::AtomicU32;
+use std::sync::{Arc, Mutex, OnceLock};
 
 use serde::{Deserialize, Serialize};
-use tally_config::Url;
+use tally_clients::{Origin, Origins};
+use tally_config::{Connect, Url};
 use tally_history::{Doubt, RegisterOp};
 use tally_request::{BoundCheck, BoundTemplate, Call, ParseError, Values, canonical};
 use tally_trial::TrialError;
 
+use crate::access::Access;
 use crate::protocol::PreparedRequest;
 use crate::rows::Rows;
 pub(crate) use binding::model_scope;
 pub(crate) use contracts::contracts;
-pub(crate) use credentials::is_credential_name;
 pub(crate) use items::{Item, Session, Version};
 pub(crate) use read_back_check::ReadBackCheck;
 pub(crate) use steps::BoundScenario;
 pub(crate) use variables::Assignment;
+
+thread_local! {
+    /// The buffer for `{{ id }}`, kept so that the values of a request allocate nothing.
+    static ID: Cell<String> = const { Cell::new(String::new()) };
+}
 
 /// The requests of one load, with everything resolved that is the same for all of them.
 #[derive(Debug, Default)]
@@ -57,7 +64,10 @@ pub(crate) struct BoundLoad {
     pub(crate) stream: Option<tally_clients::StreamEnd>,
     /// Whether it is a step with an `effect`.
     pub(crate) has_effect: bool,
+    /// For a step: what it means if it is turned away.
+    pub(crate) access: Access,
     pub(crate) name: String,
+    pub(crate) connect: Connect,
     pub(crate) iterations: tally_config::Iterations,
     /// Whether the history records its iterations.
     pub(crate) records_iterations: bool,
@@ -138,11 +148,13 @@ pub struct BoundLoads {
     pub(crate) follows_role: bool,
     /// Host and port of the service.
     authority: String,
-    pub(crate) is_secure: bool,
+    is_secure: bool,
     pub(crate) has_faults: bool,
     pub(crate) tag: String,
     /// The other servers that steps send to.
     pub(crate) origins: Vec<Url>,
+    /// Those, and the ones that responses lead to; unset until the load is about to be sent.
+    reachable: OnceLock<Arc<Origins>>,
     pub(crate) trace: Option<crate::trace::Trace>,
     /// How many request numbers the rehearsals have taken.
     pub(crate) extra_numbers: AtomicU32,
@@ -187,17 +199,34 @@ impl BoundLoads {
         id.push_str(trial);
     }
 
-    /// Whether the `Location` of a redirect names another server or scheme than the service's.
-    pub(crate) fn is_elsewhere(&self, location: &str) -> bool {
-        let Some((scheme, rest)) = location
-            .split_once("//")
-            .filter(|(scheme, _)| !scheme.contains(['/', '?']))
-        else {
-            return false;
+    /// Keeps the other origins for all that is sent from now on.
+    pub(crate) fn keep_origins(&self, origins: Origins) -> Arc<Origins> {
+        Arc::clone(self.reachable.get_or_init(|| Arc::new(origins)))
+    }
+
+    /// The index of another origin; none if requests may not go there.
+    pub(crate) fn origin_index(&self, origin: &Origin) -> Option<usize> {
+        self.reachable.get()?.index(origin)
+    }
+
+    /// Whether another origin, or the target, is reached over TLS.
+    pub(crate) fn is_secure_at(&self, origin: Option<usize>) -> bool {
+        let other = origin.zip(self.reachable.get());
+        other.map_or(self.is_secure, |(index, origins)| origins.is_secure(index))
+    }
+
+    /// The origin that the `Location` of a redirect names, if that is neither the service's nor an allowed one.
+    pub(crate) fn forbidden_origin(&self, location: &str) -> Option<Origin> {
+        let (scheme, rest) = location.split_once("//")?;
+        let is_secure = match &*scheme.to_ascii_lowercase() {
+            "" => self.is_secure,
+            "http:" => false,
+            "https:" => true,
+            _ => return None,
         };
-        let host = rest.split(['/', '?', '#']).next().unwrap_or_default();
-        let other = if self.is_secure { "http:" } else { "https:" };
-        scheme.eq_ignore_ascii_case(other) || !host.eq_ignore_ascii_case(&self.authority)
+        let origin = Origin::new(is_secure, rest.split(['/', '?', '#']).next()?)?;
+        let is_own = Origin::new(self.is_secure, &self.authority).as_ref() == Some(&origin);
+        (!is_own && self.origin_index(&origin).is_none()).then_some(origin)
     }
 
     pub(crate) fn load(&self, load: u16) -> &BoundLoad {
@@ -225,17 +254,19 @@ impl BoundLoads {
         {
             return with(&session.values(&load.rows));
         }
-        // Sized at once: `format!` would grow it twice.
-        let mut id = String::with_capacity(self.tag.len() + 11);
+        let mut id = ID.take();
+        id.clear();
         self.write_id(which.n.into(), &mut id);
-        with(&Values {
+        let result = with(&Values {
             id: &id,
             n: u64::from(which.n),
             draw: u64::from(which.ordinal),
             row: load.rows.row(u64::from(which.ordinal)),
             captured,
             ..Values::NONE
-        })
+        });
+        ID.set(id);
+        result
     }
 
     /// Runs `describe` with the credentials in a request's row masked. A table may have millions, too many to mask everywhere.

@@ -161,16 +161,23 @@ impl Rows {
         is_spare.then(|| self.last_ordinal() - earlier)
     }
 
-    /// The row of the load's request number `ordinal`.
-    pub(crate) fn row(&self, ordinal: u64) -> &[Cell] {
-        if self.rows.is_empty() {
-            return &[];
-        }
+    /// How many rows it has.
+    pub(crate) const fn count(&self) -> usize {
+        self.rows.len()
+    }
+
+    /// The index of the row that the load's request, iteration or user with this number takes; none without a table.
+    pub(crate) fn index(&self, ordinal: u64) -> Option<usize> {
         let place = match self.order {
             RowOrder::Circular | RowOrder::Queue => ordinal,
             RowOrder::Random => Random::new(self.seed, ordinal).word(),
         };
-        &self.rows[(place % self.rows.len() as u64) as usize]
+        Some(place.checked_rem(self.rows.len() as u64)? as usize)
+    }
+
+    /// That row.
+    pub(crate) fn row(&self, ordinal: u64) -> &[Cell] {
+        self.index(ordinal).map_or(&[], |index| &self.rows[index])
     }
 }
 

@@ -1,6 +1,7 @@
 //! Takes the users of a load through its scenario: the login, then the steps of each iteration.
 
 mod cursor;
+mod groups;
 pub(crate) mod iterate;
 pub(crate) mod read_back;
 mod step;
@@ -10,7 +11,7 @@ pub(crate) mod walk;
 
 use std::time::Duration;
 
-use tally_clients::{Exchange, Response};
+use tally_clients::{Exchange, Hop, Response};
 use tally_config::Think;
 use tally_history::{Completion, Ending, Op, RequestRecord};
 
@@ -62,7 +63,13 @@ impl Behavior for ScenarioUsers<'_> {
     }
 
     fn origin(&self, user: u32, lane: usize) -> Option<usize> {
-        self.steps.scenario.steps[self.users[user as usize].iteration.step(lane)].origin
+        let iteration = &self.users[user as usize].iteration;
+        self.steps.origin(iteration.step(lane), iteration.origins[lane])
+    }
+
+    fn follows_url(&self, user: u32, lane: usize) -> bool {
+        self.steps
+            .follows_url(self.users[user as usize].iteration.step(lane))
     }
 
     fn stream_end(&self, user: u32, lane: usize) -> Option<tally_clients::StreamEnd> {
@@ -82,7 +89,7 @@ impl Behavior for ScenarioUsers<'_> {
             self.steps.set(&step.set, session);
         }
         if iteration.stuck.is_none() {
-            step.request().write(&self.steps.values_of(index, session), out);
+            iteration.origins[turn.lane] = self.steps.write(index, session, out);
         }
     }
 
@@ -90,18 +97,27 @@ impl Behavior for ScenarioUsers<'_> {
         std::mem::take(&mut self.users[user as usize].iteration.forks)
     }
 
+    fn on_redirect(&mut self, (user, lane): (u32, usize), hop: Hop<'_>) {
+        let user = &mut self.users[user as usize];
+        self.steps
+            .on_redirect(user.iteration.step(lane), &mut user.session, hop);
+    }
+
     fn observe(
         &mut self,
         (user, lane): (u32, usize),
         request: &[u8],
-        response: Option<&Response>,
-        next: Option<&mut Vec<u8>>,
+        exchange: &Exchange,
+        partial: Option<&Response>,
     ) {
-        let User {
-            session, iteration, ..
-        } = &mut self.users[user as usize];
-        self.steps
-            .observe(iteration.step(lane), session, request, response, next);
+        let user = &mut self.users[user as usize];
+        self.steps.observe(
+            user.iteration.step(lane),
+            &mut user.session,
+            request,
+            exchange,
+            partial,
+        );
     }
 
     fn complete(&mut self, turn: Turn, exchange: &Exchange) -> (Completed, Next) {
@@ -116,7 +132,9 @@ impl Behavior for ScenarioUsers<'_> {
             Next::End(Some(AFTER_STUCK))
         } else {
             user.note_effect(steps, turn, exchange, &mut done);
-            user.next(steps, turn.lane, exchange, &mut done, is_complete, self.think)
+            let next = user.next(steps, turn.lane, exchange, &mut done, is_complete, self.think);
+            user.time_groups(steps, (step, is_complete), sent, next);
+            next
         };
 
         let samples = std::mem::take(&mut user.session.samples);
@@ -138,6 +156,7 @@ impl Behavior for ScenarioUsers<'_> {
             which,
             record: RequestRecord { op, done },
             captured: String::new(),
+            new_connections: sent.new_connections,
         };
         (completed, next)
     }

@@ -10,6 +10,7 @@ use tally_config::{Connection, Experiment, Plan, Service, Share};
 use tally_core::{Context, Silent};
 use tally_trial::{Lane, LaneReport, TrialError, run_lanes};
 
+use crate::jars::Jars;
 use crate::lane::{Numbers, Requests};
 use crate::model::{ModelLoad, ModelUsers};
 use crate::outcome::{Completed, complete};
@@ -50,6 +51,7 @@ pub(crate) fn options(
         routing: (!service.routed_nodes().is_empty()).then_some(Routing::Spread),
         keep: false,
         redirects: connection.redirects,
+        redirect_cookies: Some(Jars::for_redirects),
         response_limit: connection.max_response as usize,
         ..Options::to(endpoint)
     }
@@ -120,6 +122,9 @@ impl Sender<'_> {
             mode,
             seed: self.plan.seed,
             connections_min: self.share.len(connection.preconnect.into()) as usize,
+            connects_per_user: requests
+                .load()
+                .is_some_and(|load| !self.loads.load(load).connect.is_shared()),
             life: self.service.is_balanced().then_some(LIFE),
             deadline: connection.deadline() + grace,
             retry: RetryPolicy {
@@ -167,7 +172,7 @@ impl Sender<'_> {
             return Box::new(ModelUsers::new(model));
         }
         let users = self.plan.loads[usize::from(load)].pattern.users();
-        Box::new(Single::new(self.loads, load, users.unwrap_or(0)))
+        Box::new(Single::new(self.loads, load, users.is_none()))
     }
 
     fn on_response(&self, requests: &Requests<'_>, exchange: &Exchange) {
@@ -182,6 +187,7 @@ impl Sender<'_> {
             which,
             record,
             captured,
+            new_connections: exchange.sent.new_connections,
         });
     }
 }

@@ -2,68 +2,97 @@
 //! session has expired, so only the destination tells them apart.
 
 use tally_clients::Response;
+use tally_history::{Cause, Completion, Outcome, SIGN_IN};
 
-use crate::requests::BoundLoads;
+use crate::access::{Purpose, is_sign_in_url, path_of, without_query};
+use crate::protocol::PreparedRequest;
+use crate::requests::{BoundLoad, BoundLoads};
 
-/// The status by which reports count such a response.
-pub(crate) const CODE: &str = "SIGN_IN";
-/// The last segment of a sign-in page's path, without punctuation and extension.
-const NAMES: [&str; 5] = ["login", "logon", "signin", "wplogin", "authorize"];
+/// A request was sent to a sign-in page.
+#[derive(Debug)]
+pub(crate) struct SignIn {
+    /// The page's URL, without its query.
+    page: String,
+    /// Whether the request's own response led there, and not a later redirect.
+    is_direct: bool,
+}
 
-/// The sign-in page that `response` came from or redirects to: one with a usual name, or one that a scenario posts its login to.
-pub(crate) fn page(loads: &BoundLoads, response: &Response) -> Option<String> {
-    let is_redirect = (300..400).contains(&response.status());
-    let location = is_redirect.then(|| response.header("location")).flatten();
-    let path = path(location.or_else(|| response.redirected_to())?);
+impl SignIn {
+    /// Finds the sign-in page among the redirects of `response`: one with a usual name, a request for single sign-on, or the path that
+    /// a scenario posts its login to.
+    ///
+    /// A provider that still knows the user sends it back at once. A read has then been served, but any other request has not.
+    pub(crate) fn of(loads: &BoundLoads, request: &PreparedRequest, response: &Response) -> Option<Self> {
+        let is_redirect = (300..400).contains(&response.status());
+        if !is_redirect && response.trail().is_empty() {
+            return None;
+        }
+        let mut places: Vec<&str> = response.trail().iter().map(String::as_str).collect();
+        if is_redirect {
+            places.extend(response.header("location"));
+        }
+
+        let is_page = |url: &&str| is_sign_in_url(url) || is_login_form(loads, url);
+        let last = places.iter().rposition(is_page)?;
+        let has_gone_on = match &places[last + 1..] {
+            [] => false,
+            _ if request.is_foreign => true,
+            later => request.purpose != Purpose::Other && later.iter().any(|place| place.starts_with('/')),
+        };
+        (!has_gone_on).then(|| Self {
+            page: crate::transcript::excerpt(without_query(places[last]).trim_end_matches('/')),
+            is_direct: is_page(&places[0]),
+        })
+    }
+
+    /// Whether the experiment means `request` to end there. `is_expected` says that a check expects the status of its response, and
+    /// `passes` whether that passes all checks.
+    pub(crate) fn is_intended(
+        load: &BoundLoad,
+        request: &PreparedRequest,
+        is_expected: bool,
+        passes: impl FnOnce() -> bool,
+    ) -> bool {
+        let access = &load.access;
+        let mut checks = load.checks.iter();
+        let checks_page = checks.any(|(_, check)| check.asks_content() || check.asks_url());
+        if load.writes() || load.read_value().is_some() {
+            // A registration may end there.
+            return checks_page && !access.was_served() && passes();
+        }
+        if access.is_anonymous || request.purpose == Purpose::Session {
+            return true;
+        }
+        let is_examined =
+            checks_page || access.has_captures || (is_expected && request.purpose == Purpose::Read);
+        is_examined && !access.was_served() && passes()
+    }
+
+    pub(crate) fn reason(&self) -> String {
+        format!("it was redirected to the sign-in page `{}`", self.page)
+    }
+
+    /// Makes `done` a failure. A read has had no effect, and neither has a request that was sent straight there instead of to its
+    /// usual place. Any other may have been carried out before its confirmation was turned away.
+    pub(crate) fn fail(&self, load: &BoundLoad, request: &PreparedRequest, done: &mut Completion) {
+        let is_refused = request.purpose == Purpose::Read || (self.is_direct && load.access.was_served());
+        done.outcome = if is_refused {
+            Outcome::Fail
+        } else {
+            Outcome::Unknown
+        };
+        done.cause = Some(Cause::Status);
+        done.code = Some(SIGN_IN.to_owned());
+        done.reason = Some(self.reason());
+        done.unconfirmed = false;
+        done.observed = None;
+    }
+}
+
+/// Whether a scenario posts its login to the path of `url`.
+fn is_login_form(loads: &BoundLoads, url: &str) -> bool {
     let scenarios = loads.loads.iter().filter_map(|load| load.scenario.as_deref());
     let logins = scenarios.flat_map(|scenario| &scenario.steps[scenario.spec.login.clone()]);
     let mut forms = logins.filter_map(|step| step.line().strip_prefix("POST "));
-    let is_page = has_usual_name(path) || (!path.is_empty() && forms.any(|form| self::path(form) == path));
-    is_page.then(|| crate::transcript::excerpt(path))
-}
-
-/// The path of a URL, without a slash at its end.
-fn path(url: &str) -> &str {
-    let url = url.split(['?', '#']).next().unwrap_or_default();
-    let path = match url.split_once("//") {
-        Some((_, rest)) => rest.find('/').map_or("", |at| &rest[at..]),
-        None => url,
-    };
-    path.trim_end_matches('/')
-}
-
-fn has_usual_name(path: &str) -> bool {
-    let last = path.rsplit('/').next().unwrap_or_default();
-    let name = last
-        .split(['.', ';'])
-        .next()
-        .unwrap_or_default()
-        .replace(['-', '_'], "");
-    NAMES.iter().any(|known| name.eq_ignore_ascii_case(known)) || path.ends_with("/session/new")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn sign_in_pages_are_told_from_confirmations() {
-        for url in [
-            "/accounts/login/?next=/a",
-            "https://shop/users/sign_in",
-            "/wp-login.php",
-            "/session/new",
-        ] {
-            assert!(has_usual_name(path(url)), "{url}");
-        }
-        for url in [
-            "/notes/7/",
-            "/logins/7",
-            "/?from=/login",
-            "http://login",
-            "/login/done",
-        ] {
-            assert!(!has_usual_name(path(url)), "{url}");
-        }
-    }
+    !path_of(url).is_empty() && forms.any(|form| path_of(form) == path_of(url))
 }

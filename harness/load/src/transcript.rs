@@ -11,3 +11,11 @@ pub(crate) fn excerpt(text: &str) -> String {
         .truncating(EXCERPT, "...")
         .apply(tally_secrets::mask(text).trim_end())
 }
+
+/// Like [`excerpt`], for a URL that a service has issued: without the signatures in its query.
+pub(crate) fn url_excerpt(url: &str) -> String {
+    let signatures = crate::credential_names::signatures(url).filter(|value| !value.is_empty());
+    excerpt(&signatures.fold(url.to_owned(), |url, value| {
+        url.replace(&format!("={value}"), "=***")
+    }))
+}

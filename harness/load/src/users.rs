@@ -1,11 +1,13 @@
 //! Virtual users: when each begins an iteration, and when its next request is due. A [`Behavior`] says what they send.
 //!
-//! In an open loop an iteration begins at each arrival, with the user that has been idle longest, or with a new one. In a closed loop
-//! each user iterates while the stages include it. Iterations begin until the end of the measure phase, and may finish in the drain.
+//! In an open loop an iteration begins at each arrival, with a new user until every account has one, and then with the user that has
+//! been idle longest. In a closed loop each user iterates while the stages include it. Iterations begin until the end of the measure
+//! phase, and may finish in the drain.
 
 mod behavior;
 mod outbox;
 mod single;
+mod start;
 mod status;
 
 use std::cmp::Reverse;
@@ -14,11 +16,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tally_base::nanos;
-use tally_clients::{Control, Exchange, LoadError, Loop, Options, Report, Response, Script, Source as _};
-use tally_config::{Arrival, Generated, MAX_USERS, Think};
+use tally_clients::{
+    Control, Exchange, Hop, LoadError, Loop, Options, Report, Response, Script, Source as _,
+};
+use tally_config::{Arrival, Connect, Generated, MAX_USERS, Think};
 use tally_history::Iteration;
 use tally_request::Random;
-use tally_workloads::{Pattern, Stream, next_active};
+use tally_workloads::Stream;
 
 use crate::lane::Requests;
 use crate::outcome::Completed;
@@ -77,6 +81,8 @@ struct User {
     /// Whether that request is the first of its iteration, and is yet to be sent.
     is_prepared: bool,
     is_active: bool,
+    /// How long after the others it starts.
+    offset: u64,
     /// When its latest iteration began.
     began: u64,
     iterations: u32,
@@ -102,6 +108,10 @@ struct Users<'a> {
     due: BinaryHeap<Reverse<(u64, u32)>>,
     /// In an open loop: the users without an iteration, and the next arrival.
     idle: VecDeque<u32>,
+    /// How many users an open loop has before any is used again: one for each row that its login takes.
+    accounts: usize,
+    /// The user whose connections are to be closed.
+    departed: Option<u32>,
     arrival: Option<Arrival>,
     arrivals: Generated,
     /// No request is due from then on.
@@ -162,6 +172,15 @@ impl<'a> Users<'a> {
             partial: BTreeMap::new(),
             due: BinaryHeap::new(),
             idle: VecDeque::new(),
+            accounts: if bound.has_login() {
+                requests
+                    .share
+                    .len(bound.rows.count() as u64)
+                    .min(MAX_USERS.into()) as usize
+            } else {
+                0
+            },
+            departed: None,
             arrival: None,
             arrivals: plan.schedule.generated().of_loads(&[load]),
             end: requests.overtime.map_or_else(
@@ -179,16 +198,17 @@ impl<'a> Users<'a> {
         match requests.mode() {
             Loop::Open => users.find_arrival(users.iterations),
             Loop::Closed { users: count, .. } => {
+                let all = pattern.users().unwrap_or(count);
+                let iterations = fixed.map(|(iterations, _)| iterations);
+                let spread = start::spread(bound, users.think, all, iterations, plan.measure_end());
                 for user in 0..count {
                     users.add_user();
-                    // Users that think start spread over their shortest pause, or half the longest, instead of all at once.
-                    let spread = nanos(users.think.min.max(users.think.max / 2)).min(plan.measure_end() / 2);
                     let start = users.users[user as usize].random.up_to(spread);
+                    users.users[user as usize].offset = start;
                     let start = match requests.overtime {
                         // The first user begins at once, because the time until its success counts as time to recover.
                         Some(overtime) if user == 0 => overtime.from,
                         Some(overtime) => overtime.from + start,
-                        None if fixed.is_some() => 0,
                         None => start,
                     };
                     users.begin_from(user, start);
@@ -204,6 +224,7 @@ impl<'a> Users<'a> {
             turn: None,
             is_prepared: false,
             is_active: false,
+            offset: 0,
             began: 0,
             iterations: 0,
             random,
@@ -222,12 +243,12 @@ impl<'a> Users<'a> {
     /// Schedules the next iteration of a closed loop's user, at `earliest` or when the stages next include it.
     fn begin_from(&mut self, user: u32, earliest: u64) {
         let plan = self.requests.numbers.plan;
-        let due = match &plan.loads[usize::from(self.load)].pattern {
-            Pattern::Users { stages } => {
-                next_active(stages, self.requests.share.nth(user.into()) as u32, earliest)
-            }
-            _ => Some(earliest),
-        };
+        let due = start::next_start(
+            &plan.loads[usize::from(self.load)].pattern,
+            self.requests.share.nth(user.into()) as u32,
+            earliest,
+            self.users[user as usize].offset,
+        );
         let is_done = self.bound.iterations.per_user == Some(self.users[user as usize].iterations);
         let mut due = match self.requests.overtime {
             Some(overtime) => Some(earliest).filter(|due| *due < overtime.until),
@@ -368,7 +389,10 @@ impl<'a> Users<'a> {
         let arrival = self
             .arrival
             .filter(|arrival| self.due.peek().is_none_or(|Reverse((due, _))| arrival.due < *due))?;
-        let user = self.idle.front().copied().unwrap_or(self.users.len() as u32);
+        let user = match self.idle.front() {
+            Some(idle) if self.users.len() >= self.accounts => *idle,
+            _ => self.users.len() as u32,
+        };
         (user < MAX_USERS).then_some((arrival, user))
     }
 }
@@ -385,8 +409,10 @@ impl Script for Users<'_> {
 
     fn prepare(&mut self) -> bool {
         let (user, n, due) = if let Some((arrival, user)) = self.next_arrival() {
-            if self.idle.pop_front().is_none() {
+            if user as usize == self.users.len() {
                 self.add_user();
+            } else {
+                self.idle.pop_front();
             }
             self.find_arrival(self.iterations + 1);
             self.due.push(Reverse((arrival.due, user << self.lane_bits)));
@@ -424,6 +450,19 @@ impl Script for Users<'_> {
     fn origin(&self, id: u32) -> Option<usize> {
         let (user, lane) = self.split(id);
         self.behavior.origin(user, lane)
+    }
+
+    fn follows_url(&self, id: u32) -> bool {
+        let (user, lane) = self.split(id);
+        self.behavior.follows_url(user, lane)
+    }
+
+    fn connection_owner(&self, id: u32) -> u32 {
+        id >> self.lane_bits
+    }
+
+    fn take_departed(&mut self) -> Option<u32> {
+        self.departed.take()
     }
 
     fn client(&self, id: u32) -> u64 {
@@ -474,9 +513,8 @@ impl Script for Users<'_> {
         self.partial.insert(id, response);
     }
 
-    fn on_redirect(&mut self, id: u32, request: &[u8], response: &Response, next: &mut Vec<u8>) {
-        self.behavior
-            .observe(self.split(id), request, Some(response), Some(next));
+    fn on_redirect(&mut self, id: u32, hop: Hop<'_>) {
+        self.behavior.on_redirect(self.split(id), hop);
     }
 
     fn on_resolved(&mut self, id: u32, request: &[u8], exchange: Exchange) {
@@ -499,12 +537,8 @@ impl Script for Users<'_> {
         }
 
         let partial = self.partial.remove(&id);
-        self.behavior.observe(
-            (user, lane),
-            request,
-            exchange.response.as_ref().or(partial.as_ref()),
-            None,
-        );
+        self.behavior
+            .observe((user, lane), request, &exchange, partial.as_ref());
         let (mut completed, next) = self.behavior.complete(turn, &exchange);
         self.reschedule();
         match next {
@@ -521,6 +555,9 @@ impl Script for Users<'_> {
                     let done = &mut completed.record.done;
                     let ending = self.behavior.ending(user, goes_on, done);
                     let free = self.end(user, due);
+                    if self.bound.connect == Connect::PerIteration || !self.users[user as usize].is_active {
+                        self.departed = Some(user);
+                    }
                     let took = if self.is_open { now } else { free }.saturating_sub(began);
                     done.iteration = self.bound.records_iterations.then_some(Iteration {
                         user: turn.global_user,

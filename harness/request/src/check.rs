@@ -283,6 +283,11 @@ impl BoundCheck {
         })
     }
 
+    /// Whether it reads `response.url`.
+    pub fn asks_url(&self) -> bool {
+        self.root.any(&mut |node| matches!(node, Node::Url))
+    }
+
     /// Whether it reads the body.
     pub fn asks_body(&self) -> bool {
         self.root.any(&mut |node| {

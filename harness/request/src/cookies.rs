@@ -1,4 +1,4 @@
-//! The cookies of one user (RFC 6265). All its requests go to one server, so only name, value, path and expiry are stored.
+//! The cookies that one user has from one server (RFC 6265). Only name, value, path and expiry are stored.
 
 use std::time::SystemTime;
 
@@ -37,6 +37,9 @@ impl Expiry {
 }
 
 impl CookieJar {
+    /// A jar without cookies.
+    pub const EMPTY: Self = Self { cookies: Vec::new() };
+
     /// Applies a `Set-Cookie` header of the response to `request`, which is in HTTP/1.1 format. Like a browser, it ignores a cookie
     /// that is malformed, is for another domain, or is `Secure` on plain HTTP to another machine.
     pub fn store(&mut self, header: &str, request: &[u8], is_secure: bool) {
@@ -88,6 +91,11 @@ impl CookieJar {
         if let Some((next, before)) = next {
             self.refresh(&before, next);
         }
+    }
+
+    /// Adds the cookies to a `request` that has come from another server.
+    pub fn add_to(&self, request: &mut Vec<u8>) {
+        self.refresh(&Self::default(), request);
     }
 
     /// The values of all cookies.

@@ -62,7 +62,7 @@ impl Draws {
     }
 
     /// A copy that yields the same seeds without using them up.
-    pub(crate) fn fork(&self) -> Self {
+    pub fn fork(&self) -> Self {
         Self {
             seed: self.seed,
             bound: Arc::new(self.bound.load(Ordering::Relaxed).into()),

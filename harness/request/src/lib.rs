@@ -32,7 +32,7 @@ pub use cookies::CookieJar;
 pub use decode::url_decode;
 pub use error::ParseError;
 pub use generated::{Draws, Generator, Random, TimeFormat};
-pub use location::split_url;
+pub use location::{absolute_url, split_url};
 pub use number::canonical;
 pub use path::Path;
 pub use request::{

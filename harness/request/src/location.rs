@@ -102,15 +102,41 @@ pub(crate) fn resolve(
         let url = agreed.ok_or("is relative, and the load's requests have different paths")?;
         url.clone()
     };
-    // A server behind a TLS proxy often reports the wrong scheme, so only host and port count.
-    let is_same = |authority: &String| {
-        let own = Url::parse(&format!("{}://{authority}", url.scheme()));
-        own.is_ok_and(|own| own.origin() == url.origin())
-    };
-    if !matches!(url.scheme(), "http" | "https") || !authorities.iter().any(is_same) {
+    if !matches!(url.scheme(), "http" | "https") || !is_among(&url, authorities) {
         return Err(format!("is not on {authority}"));
     }
     Ok(url[Position::BeforePath..Position::AfterQuery].to_owned())
+}
+
+/// A server behind a TLS proxy often reports the wrong scheme, so only host and port count.
+fn is_among(url: &Url, authorities: &[String]) -> bool {
+    authorities.iter().any(|authority| {
+        let own = Url::parse(&format!("{}://{authority}", url.scheme()));
+        own.is_ok_and(|own| own.origin() == url.origin())
+    })
+}
+
+/// Whether `reference` is `https`, and its host and port, if it is a URL on another server than `authorities` name. One without a
+/// scheme `is_secure` like that server.
+pub(crate) fn foreign_origin(
+    reference: &str,
+    authorities: &[String],
+    is_secure: bool,
+) -> Option<(bool, String)> {
+    let url = match reference.trim_start() {
+        rest if rest.starts_with("//") && is_secure => Url::parse(&format!("https:{rest}")),
+        rest if rest.starts_with("//") => Url::parse(&format!("http:{rest}")),
+        whole => Url::parse(whole),
+    };
+    let url = url.ok()?;
+    let authority = &url[Position::BeforeHost..Position::AfterPort];
+    (matches!(url.scheme(), "http" | "https") && !is_among(&url, authorities))
+        .then(|| (url.scheme() == "https", authority.to_owned()))
+}
+
+/// The URL that `reference` means in a response from `base`.
+pub fn absolute_url(base: &str, reference: &str) -> Option<String> {
+    Some(Url::parse(base).ok()?.join(reference).ok()?.into())
 }
 
 #[cfg(test)]

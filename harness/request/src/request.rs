@@ -352,7 +352,7 @@ impl Request {
             let is_optional = Self::OPTIONAL_HEADERS
                 .iter()
                 .any(|known| known.eq_ignore_ascii_case(name));
-            !is_optional || value.fixed() != Some("")
+            !(is_optional || has_value(common, name)) || value.fixed() != Some("")
         });
 
         let commands = self.bind_commands(scope)?;
@@ -466,6 +466,13 @@ fn is_grpc_method(word: &str) -> bool {
             && (last != service || method.starts_with(char::is_uppercase));
         is_service && is_name(method) && service.split('.').all(is_name)
     })
+}
+
+/// Whether one of `headers` has this name, and is not empty.
+fn has_value(headers: &[(String, Template)], name: &str) -> bool {
+    headers
+        .iter()
+        .any(|(own, value)| own.eq_ignore_ascii_case(name) && !value.text().is_empty())
 }
 
 /// Whether `name` is a valid header name (RFC 9110, section 5.1).

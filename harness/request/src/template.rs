@@ -264,6 +264,17 @@ impl Template {
         Self::parse(&fields.iter().map(field).collect::<Vec<_>>().join("&"))
     }
 
+    /// Whether it begins with `{{ captured }}` or a variable.
+    pub fn starts_with_captured(&self) -> bool {
+        matches!(
+            self.parts.first(),
+            Some(Part::Value {
+                name: Name::Captured | Name::Variable(_),
+                ..
+            })
+        )
+    }
+
     /// Whether it begins with a value that can be a whole path or URL.
     pub(crate) fn starts_with_url(&self) -> bool {
         match self.parts.first() {

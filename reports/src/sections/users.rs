@@ -1,6 +1,6 @@
-//! Virtual users, their iterations, and custom metrics.
+//! Virtual users, their iterations, connections and rows, and custom metrics.
 
-use tally_history::{Breakdown, CustomSummary, UserSummary};
+use tally_history::{Breakdown, Carriers, CustomSummary, UserSummary};
 
 use crate::chart::{self, Timeline};
 use crate::document::Document;
@@ -10,8 +10,8 @@ use crate::unit;
 const FUNCTIONS: [&str; 6] = ["sum", "min", "avg", "median", "p95", "max"];
 
 pub(super) fn users(doc: &mut Document, breakdown: &Breakdown, time: &Timeline) {
-    for load in &breakdown.users {
-        doc.paragraph(line(load));
+    for line in load_lines(breakdown) {
+        doc.paragraph(line);
     }
     doc.chart(|| chart::users(time, &breakdown.users));
     let row = |metric: &CustomSummary| {
@@ -30,10 +30,12 @@ pub(super) fn users(doc: &mut Document, breakdown: &Breakdown, time: &Timeline) 
 /// The same in a few lines, for the summary.
 pub(super) fn lines(doc: &mut Document, breakdown: &Breakdown) {
     const MOST: usize = 3;
-    for load in breakdown.users.iter().take(MOST) {
-        doc.paragraph(line(load));
+    let loads = load_lines(breakdown);
+    let more = loads.len().saturating_sub(MOST);
+    for line in loads.into_iter().take(MOST) {
+        doc.paragraph(line);
     }
-    doc.more(breakdown.users.len().saturating_sub(MOST), "load");
+    doc.more(more, "load");
 
     let named = |(name, _)| breakdown.metrics.iter().find(|metric| metric.name == name);
     if let [Some(events), Some(first), Some(gap)] = tally_history::STREAM_SAMPLES.map(named) {
@@ -71,15 +73,55 @@ fn value(metric: &CustomSummary, function: &str) -> String {
     }
 }
 
+/// A line for each load: first those with users, then the others as far as it is known what carried them.
+fn load_lines(breakdown: &Breakdown) -> Vec<String> {
+    let mut lines = Vec::new();
+    for load in &breakdown.users {
+        let carriers = breakdown.carriers.iter().find(|own| own.load == load.load);
+        lines.push(match carriers.and_then(|own| carried_by(own, load.users)) {
+            Some(carriers) => format!("{}; {carriers}", line(load)),
+            None => line(load),
+        });
+    }
+    for carriers in &breakdown.carriers {
+        if breakdown.users.iter().all(|load| load.load != carriers.load) {
+            lines.extend(carried_by(carriers, 0).map(|text| format!("{}: {text}", carriers.load)));
+        }
+    }
+    lines
+}
+
+/// `2 shared connections, 60 of 100 rows`. They are called shared if there are fewer than `users`.
+fn carried_by(carriers: &Carriers, users: u64) -> Option<String> {
+    let mut parts = Vec::new();
+    if let Some(count) = carriers.connections {
+        let is_shared = (1..users).contains(&count);
+        parts.push(counted(
+            count,
+            if is_shared {
+                "shared connection"
+            } else {
+                "connection"
+            },
+        ));
+    }
+    if carriers.rows > 0 {
+        let used = unit::count(carriers.rows_used);
+        parts.push(format!("{used} of {}", counted(carriers.rows, "row")));
+    }
+    (!parts.is_empty()).then(|| parts.join(", "))
+}
+
+fn counted(count: u64, noun: &str) -> String {
+    format!(
+        "{} {noun}{}",
+        unit::count(count),
+        if count == 1 { "" } else { "s" }
+    )
+}
+
 /// `shopper: 50 users, 1,200 iterations (3 with an error), median 2.1 s each`.
 fn line(load: &UserSummary) -> String {
-    let counted = |count: u64, noun| {
-        format!(
-            "{} {noun}{}",
-            unit::count(count),
-            if count == 1 { "" } else { "s" }
-        )
-    };
     let mut line = format!(
         "{}: {}, {}",
         load.load,

@@ -95,12 +95,15 @@ impl Sender<'_> {
                 break;
             }
 
-            if self.supply.is_scripted() && self.shards().is_some() && self.can_send() {
+            let follows_url = !self.options.origins.is_empty() && self.supply.follows_url(id);
+            let has_key = self.supply.is_scripted() && self.shards().is_some();
+            if (follows_url || has_key) && self.can_send() {
                 sent += 1;
-                self.start_by_key(id, now);
+                self.take_and_start(id, now);
                 continue;
             }
-            let Some(choice) = self.choose(id, now) else {
+            let choice = if follows_url { None } else { self.choose(id, now) };
+            let Some(choice) = choice else {
                 self.blocked_since.get_or_insert(now);
                 self.counters.mark_starved(id);
                 break;
@@ -123,8 +126,8 @@ impl Sender<'_> {
         sent
     }
 
-    /// Starts a script's request to a sharded cluster. Its key, and so its node, is known only once it has been taken.
-    fn start_by_key(&mut self, id: u32, now: u64) {
+    /// Starts a script's request whose server is known only once it has been taken: by its URL, or by its key in a sharded cluster.
+    fn take_and_start(&mut self, id: u32, now: u64) {
         self.supply.pop(id);
         self.begin_attempt(id, now);
         if let Some(choice) = self.choose(id, now) {
@@ -179,14 +182,37 @@ impl Sender<'_> {
 
     /// Finds the connection for an attempt of `id`.
     fn choose(&mut self, id: u32, now: u64) -> Option<Choice> {
-        if !self.options.origins.is_empty()
-            && let Some(origin) = self.supply.origin(id)
-        {
-            return self.pool.choose_at(self.pool.own + origin, now);
+        let address = self.address(id);
+        match (self.connection_owner(id), address) {
+            (Some(owner), _) => self.pool.choose_owned(owner, address, now),
+            (None, Some(address)) => self.pool.choose_at(address, now),
+            (None, None) => self.pool.choose(now, self.unflushed),
         }
-        let Some(routing) = &self.options.routing else {
-            return self.pool.choose(now, self.unflushed);
-        };
+    }
+
+    /// The user whose own connections `id` must take; none if connections are shared.
+    pub(super) fn connection_owner(&self, id: u32) -> Option<u32> {
+        match &self.supply {
+            Supply::Scripted(scripted) if self.options.connects_per_user => {
+                Some(scripted.script.connection_owner(id))
+            }
+            _ => None,
+        }
+    }
+
+    /// The index of the address that an attempt of `id` must go to; none if any of the endpoint's will do.
+    fn address(&mut self, id: u32) -> Option<usize> {
+        if !self.options.origins.is_empty() {
+            let origin = self.origin(id);
+            self.supply.slot_mut(id).sent.origin = origin.map(|index| index as u8);
+            if let Some(origin) = origin {
+                return Some(
+                    self.pool
+                        .address_of(origin, self.options.origins.endpoint(origin)),
+                );
+            }
+        }
+        let routing = self.options.routing.as_ref()?;
         let client = match &self.supply {
             Supply::Scripted(scripted) => scripted.script.client(id),
             supply @ Supply::Planned(_) => draw(self.options.seed, supply.slot(id).sent.n),
@@ -202,7 +228,7 @@ impl Sender<'_> {
         }
         let node = self.owner(id).unwrap_or(node);
         self.supply.slot_mut(id).sent.node = Some(node as u16);
-        self.pool.choose_at(node, now)
+        Some(node)
     }
 
     /// Counts an attempt of `id` that begins `at`; the first one is what lag is measured on.

@@ -3,8 +3,6 @@
 use super::Sender;
 use crate::codec::Message;
 use crate::options::Loop;
-use crate::redirect;
-use crate::response::Response;
 use crate::sent::{Failure, SendError};
 use crate::supply::Supply;
 
@@ -60,38 +58,6 @@ impl Sender<'_> {
             slot.sent.error = Some(SendError::Unknown);
         }
         self.resolve(id, Some((message, bytes)), now);
-    }
-
-    /// Prepares the next request if `message` is a redirect to follow.
-    fn follow_redirect(&mut self, id: u32, message: &Message, bytes: &[u8]) -> Option<()> {
-        let hops = self.redirects.get(&id).map_or(0, |(_, hops)| *hops);
-        if hops >= self.options.redirects || !matches!(message.status, 301 | 302 | 303 | 307 | 308) {
-            return None;
-        }
-
-        let response = Response::new(bytes, message);
-        let (_, location) = response
-            .headers()
-            .find(|(name, _)| name.eq_ignore_ascii_case("location"))?;
-        let request = Self::bytes(self.options, &self.supply, &self.redirects, id);
-        let mut next = redirect::follow(
-            request,
-            message.status,
-            &redirect::escaped(location, &bytes[message.start..message.body]),
-            self.options.server(self.supply.origin(id)).security.is_some(),
-        )?;
-        let request = self.supply.is_scripted().then(|| request.to_vec());
-        if let (Supply::Scripted(scripted), Some(request)) = (&mut self.supply, request) {
-            scripted.script.on_redirect(id, &request, &response, &mut next);
-        }
-
-        self.redirects.insert(id, (next, hops + 1));
-        // A redirect shows that the server has processed the original request.
-        let slot = self.supply.slot_mut(id);
-        slot.exposed = true;
-        slot.continues = true;
-        slot.sent.redirects = hops + 1;
-        Some(())
     }
 
     /// An attempt got no response.
@@ -188,14 +154,21 @@ impl Sender<'_> {
         if let Some(live) = &self.options.live {
             slot.forwarded = live.try_send(slot.sent).is_ok();
         }
+        let mut redirected = self.redirects.remove(&id).map(|last| (last.request, last.trail));
         if let Some(delivery) = &mut self.delivery {
-            if let Some((last, _)) = self.redirects.get(&id) {
-                delivery.redirected(last);
+            if let Some((_, trail)) = redirected.take() {
+                delivery.redirected(trail);
             }
             delivery.resolved(&slot.sent, response, now);
         }
-        let last = self.redirects.remove(&id).map(|(bytes, _)| bytes);
-        self.supply.resolved(id, last.as_deref(), response, until, now);
+        self.supply.resolved(id, redirected, response, until, now);
+
+        if self.options.connects_per_user
+            && let Supply::Scripted(scripted) = &mut self.supply
+            && let Some(owner) = scripted.script.take_departed()
+        {
+            self.pool.close_owned(owner);
+        }
     }
 
     pub(super) fn deadline(&self, id: u32) -> u64 {

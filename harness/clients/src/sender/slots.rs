@@ -1,6 +1,7 @@
 //! Sends the requests of a Redis Cluster to the nodes that serve their keys, and follows `MOVED` and `ASK`.
 
 use super::Sender;
+use super::redirects::Redirected;
 use crate::codec::Message;
 use crate::codec::commands::{ASKED, CommandError};
 use crate::response::Response;
@@ -52,8 +53,11 @@ impl<'a> Sender<'a> {
         );
         self.redirects.remove(&id);
         if redirect.is_once {
-            self.redirects
-                .insert(id, ([&ASKED, self.supply.bytes(id)].concat(), 0));
+            let asked = Redirected {
+                request: [&ASKED, self.supply.bytes(id)].concat(),
+                ..Redirected::default()
+            };
+            self.redirects.insert(id, asked);
         }
         self.supply.slot_mut(id).continues = true;
         Some(at)

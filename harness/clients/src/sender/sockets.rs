@@ -8,6 +8,7 @@ use rustix::io::Errno;
 use rustix::net::{RecvFlags, recv};
 
 use super::Sender;
+use super::redirects::Redirected;
 use crate::codec::{DecodeError, Event};
 use crate::connection::{InFlight, Phase, UNSCHEDULED};
 use crate::endpoint::is_self_connected;
@@ -25,7 +26,7 @@ const KEEP_ALIVE: u64 = 900_000_000;
 impl Sender<'_> {
     /// Opens a connection for `id`, as `Pool::choose` allowed.
     pub(super) fn open_for(&mut self, address: usize, id: u32, now: u64) {
-        if let Err(error) = self.pool.open(address, Some(id), now) {
+        if let Err(error) = self.pool.open(address, Some(id), self.connection_owner(id), now) {
             self.last_refused = now;
             match Errno::from_io_error(&error) {
                 // Running out of file descriptors or local ports is not the server's doing.
@@ -42,7 +43,8 @@ impl Sender<'_> {
     /// Goes on to the server's next address, as other clients do; the attempt has failed if there is none.
     fn connect_failed(&mut self, address: usize, id: u32) {
         let now = self.clock.now();
-        if self.options.routing.is_none() && self.pool.avoid(address, now) && now < self.deadline(id) {
+        let is_routed = self.options.routing.is_some() && address < self.pool.own;
+        if !is_routed && self.pool.avoid(address, now) && now < self.deadline(id) {
             self.supply.slot_mut(id).continues = true;
             self.retries.push(now, id);
         } else {
@@ -116,11 +118,11 @@ impl Sender<'_> {
     pub(super) fn bytes<'b>(
         options: &'b Options,
         supply: &'b Supply<'_>,
-        redirects: &'b BTreeMap<u32, (Vec<u8>, u8)>,
+        redirects: &'b BTreeMap<u32, Redirected>,
         id: u32,
     ) -> &'b [u8] {
         match redirects.get(&id) {
-            Some((bytes, _)) => bytes,
+            Some(redirected) => &redirected.request,
             None if id == UNSCHEDULED => options.warm_up.as_deref().unwrap_or_default(),
             None => supply.bytes(id),
         }
@@ -142,8 +144,11 @@ impl Sender<'_> {
             match encoded {
                 Ok(_) if id == UNSCHEDULED => {}
                 Ok(length) => {
-                    let sent = &mut self.supply.slot_mut(id).sent.bytes_sent;
-                    *sent = sent.saturating_add(length);
+                    let sent = &mut self.supply.slot_mut(id).sent;
+                    sent.bytes_sent = sent.bytes_sent.saturating_add(length);
+                    if !std::mem::replace(&mut connection.is_used, true) && sent.origin.is_none() {
+                        sent.new_connections = sent.new_connections.saturating_add(1);
+                    }
                     if let Supply::Scripted(scripted) = &self.supply
                         && let Some(end) = scripted.script.stream_end(id)
                     {

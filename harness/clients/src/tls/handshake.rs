@@ -28,7 +28,7 @@ pub(crate) type HandshakeResult = Result<(TcpStream, Option<Box<ClientConnection
 /// The sending thread's end of the channel.
 #[derive(Debug)]
 pub(crate) struct Handshakes {
-    to: SyncSender<(u64, usize, TcpStream)>,
+    to: SyncSender<(u64, Arc<Tls>, TcpStream)>,
     from: Receiver<(u64, HandshakeResult)>,
     requested: Arc<OwnedFd>,
     done_event: Arc<OwnedFd>,
@@ -37,11 +37,9 @@ pub(crate) struct Handshakes {
 /// The handshake thread's end of the channel.
 #[derive(Debug)]
 pub(crate) struct HandshakeWorker {
-    /// By server.
-    security: Vec<Option<Arc<Tls>>>,
     timeout: Duration,
     epoll: OwnedFd,
-    from: Receiver<(u64, usize, TcpStream)>,
+    from: Receiver<(u64, Arc<Tls>, TcpStream)>,
     to: SyncSender<(u64, HandshakeResult)>,
     /// Kept open for as long as it is watched.
     _requested: Arc<OwnedFd>,
@@ -55,11 +53,7 @@ pub(crate) struct HandshakeWorker {
 ///
 /// # Errors
 /// When the process may open no more files.
-pub(crate) fn handshakes(
-    security: Vec<Option<Arc<Tls>>>,
-    timeout: Duration,
-    most: usize,
-) -> io::Result<(Handshakes, HandshakeWorker)> {
+pub(crate) fn handshakes(timeout: Duration, most: usize) -> io::Result<(Handshakes, HandshakeWorker)> {
     let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
     let (requested, done_event) = (Arc::new(eventfd(0, flags)?), Arc::new(eventfd(0, flags)?));
     let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
@@ -73,7 +67,6 @@ pub(crate) fn handshakes(
         done_event: Arc::clone(&done_event),
     };
     let worker = HandshakeWorker {
-        security,
         timeout,
         epoll,
         from,
@@ -106,8 +99,8 @@ impl Handshakes {
     }
 
     /// Hands a connected socket to the handshake thread; returns false if its queue is full.
-    pub(crate) fn begin(&self, token: u64, server: usize, stream: TcpStream) -> bool {
-        let given = self.to.try_send((token, server, stream)).is_ok();
+    pub(crate) fn begin(&self, token: u64, security: Arc<Tls>, stream: TcpStream) -> bool {
+        let given = self.to.try_send((token, security, stream)).is_ok();
         wake(&self.requested);
         given
     }
@@ -170,14 +163,10 @@ impl HandshakeWorker {
     /// Starts the queued handshakes; returns false once the sending thread has closed the channel.
     fn take_new(&mut self) -> bool {
         loop {
-            let (token, server, stream) = match self.from.try_recv() {
+            let (token, security, stream) = match self.from.try_recv() {
                 Ok(requested) => requested,
                 Err(TryRecvError::Empty) => return true,
                 Err(TryRecvError::Disconnected) => return false,
-            };
-            let Some(security) = self.security[server].clone() else {
-                self.report(token, Ok((stream, None)));
-                continue;
             };
             let connection = security
                 .connection(stream.peer_addr().ok())

@@ -14,8 +14,8 @@ use rcgen::{
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig, ServerConnection, StreamOwned};
 use tally_clients::{
-    CodecFactory, Control, Endpoint, Exchange, FetchError, Options, RequestList, Response, RetryPolicy,
-    Script, Tls, TlsFiles, fetch, run, run_script,
+    CodecFactory, Control, Endpoint, Exchange, FetchError, Hop, Options, Origin, Origins, RequestList,
+    RetryPolicy, Script, TargetOrigin, Tls, TlsFiles, fetch, run, run_script,
 };
 
 use crate::options;
@@ -332,7 +332,7 @@ impl Script for Tour {
         0
     }
 
-    fn on_redirect(&mut self, _: u32, _: &[u8], _: &Response, _: &mut Vec<u8>) {}
+    fn on_redirect(&mut self, _: u32, _: Hop<'_>) {}
 
     fn on_resolved(&mut self, _: u32, _: &[u8], exchange: Exchange) {
         self.is_waiting = false;
@@ -349,10 +349,17 @@ fn each_origin_has_its_own_tls_settings() {
         certificate: Some(authority.folder.join("client.pem")),
         ..authority.files()
     };
-    let anonymous = |address| endpoint(address, Tls::new("127.0.0.1", &authority.files()).unwrap());
+    let anonymous = |address: SocketAddr| {
+        let tls = Tls::new("127.0.0.1", &authority.files()).unwrap();
+        (
+            Origin::new(true, &address.to_string()).unwrap(),
+            endpoint(address, tls),
+        )
+    };
+    let named = vec![anonymous(demanding), anonymous(open)];
     let options = Options {
         endpoint: endpoint(demanding, Tls::new("127.0.0.1", &identity).unwrap()),
-        origins: vec![anonymous(demanding), anonymous(open)],
+        origins: Origins::new(TargetOrigin::default(), named, Vec::new()).into(),
         retry: RetryPolicy::ONCE,
         ..options(demanding)
     };

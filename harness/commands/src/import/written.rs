@@ -65,6 +65,7 @@ pub(super) fn experiment(
                 text(&steps::iteration_rate(&args.rate, all.len())),
             );
             load.insert("clear_cookies".to_owned(), Value::Boolean(true));
+            load.insert("connect".to_owned(), text("per-user"));
             load.insert("steps".to_owned(), Value::Array(all));
             // The last step is first reached after all the pauses.
             let [warmup, drain] = [0, 10].map(|more| text(&format!("{}s", thinking.as_secs() + more)));

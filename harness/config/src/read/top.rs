@@ -53,7 +53,8 @@ keys! {
     pub(crate) struct SafetyKeys in "[safety]" {
         /// The limits of every experiment.
         limits: Flat<Safety>;
-        /// Hosts other than this machine that may receive load. Default: none.
+        /// Hosts other than this machine that may receive load. A redirect or a captured URL may lead to any port of them; for that,
+        /// name this machine too: `127.0.0.1`. Default: none.
         hosts: Vec<String>;
         /// compose: the paths, volumes, networks, ports and containers [outside the project](../guides/compose.md#your-data-and-your-running-stack)
         /// that a trial may use and change: `["./cache", "proxy"]`. Default: none; it gets copies.

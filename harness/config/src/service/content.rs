@@ -15,8 +15,8 @@ pub(super) const BODIES: [&str; 4] = ["body", "body_file", "form", "multipart"];
 keys! {
     #[derive(Default)]
     pub(crate) struct Content in "a request" {
-        /// Request headers, in addition to those of `[target]`. A list repeats a header. An empty `accept`, `user-agent` or
-        /// `content-type` is not sent.
+        /// Request headers, in addition to those of `[target]`. A list repeats a header. An empty one removes a header of that
+        /// name that `[target]`, the load or Tally would send: `authorization = ""`.
         headers: Vec<(String, Template)> = Kind::Headers;
         /// The request body. A table or a list is sent as JSON.
         body: Option<Structured>;

@@ -296,7 +296,7 @@ impl ModelKeys {
             .all_keys(&[])
             .iter()
             .map(|key| key.name)
-            .filter(|key| !foreign.contains(key))
+            .filter(|key| !foreign.contains(key) && *key != "connect")
             .collect();
         load.no_effect(
             &others,

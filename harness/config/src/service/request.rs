@@ -50,6 +50,9 @@ pub struct RequestSpec {
     /// How many of a million checked responses may fail their checks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerate: Option<u32>,
+    /// Whose its connections are.
+    #[serde(default, skip_serializing_if = "Connect::is_shared")]
+    pub connect: Connect,
     /// Whether every exchange is kept in full, for `--once`.
     #[serde(skip)]
     pub is_traced: bool,
@@ -114,6 +117,10 @@ impl RequestSpec {
     /// What the fingerprint covers of it.
     pub(super) fn fingerprinted(&self) -> String {
         let mut spec = self.clone();
+        // Groups change nothing that is sent.
+        if let Some(scenario) = &mut spec.scenario {
+            scenario.groups.clear();
+        }
         if spec.contents.is_some() {
             let bodies = spec.requests.iter_mut().flat_map(|request| {
                 request
@@ -177,6 +184,33 @@ choices! {
     }
 }
 
+choices! {
+    /// Whose the connections of a load are.
+    #[derive(Serialize, Deserialize)]
+    #[serde(rename_all = "kebab-case")]
+    pub enum Connect {
+        /// A request takes any idle connection, so users that think need few of them.
+        Shared = "shared",
+        /// Each user has its own, as a browser or a phone does. At a rate, they are closed after each iteration.
+        PerUser = "per-user",
+        /// Each iteration opens its own, and closes them at its end.
+        PerIteration = "per-iteration",
+    }
+}
+
+impl Default for Connect {
+    fn default() -> Self {
+        crate::defaults::<RequestKeys>().connect
+    }
+}
+
+impl Connect {
+    /// Whether requests take any connection.
+    pub const fn is_shared(&self) -> bool {
+        matches!(self, Self::Shared)
+    }
+}
+
 impl Default for RowOrder {
     fn default() -> Self {
         crate::defaults::<RequestKeys>().rows
@@ -194,6 +228,8 @@ keys! {
         response: Flat<ResponseKeys>;
         /// The limits on its iterations.
         iterations: Flat<Iterations>;
+        /// Whether users share their connections. A balancer that picks a server per connection sees only as many clients as there are connections.
+        connect: Connect, default "shared";
         /// Several requests that are sent in rotation, instead of `request`.
         requests: Vec<Table<ListedRequest>>;
         /// A scenario.
@@ -276,6 +312,7 @@ impl RequestKeys {
             return model.map(|(model, requests)| RequestSpec {
                 requests,
                 model: Some(model),
+                connect: self.connect,
                 ..RequestSpec::default()
             });
         }
@@ -322,6 +359,7 @@ impl RequestKeys {
         Some(RequestSpec {
             data,
             iterations: self.iterations.0,
+            connect: self.connect,
             tolerate: self.response.0.tolerate.map(|share| share.0),
             ..spec
         })

@@ -39,13 +39,16 @@ pub struct Scenario {
     /// Those of [`COUNTERS`](crate::COUNTERS) that it uses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub counters: Vec<String>,
+    /// The groups of an iteration that have a name.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<Group>,
     /// The first step of the teardown.
     pub teardown: usize,
     /// The variables that are set at the start of each iteration.
     pub set: Vec<(String, Template)>,
     /// Whether each iteration begins without cookies.
     pub clear_cookies: bool,
-    /// Whether a 401 is an error like any other, instead of leading to a new login.
+    /// Whether an expired login is an error like any other, instead of being renewed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub logs_in_once: bool,
     /// The load's headers. Its requests have them already; its read-backs get them too.
@@ -56,6 +59,17 @@ pub struct Scenario {
     /// Whether a variable replaces the built-in `id`. Agents do not get this either.
     #[serde(skip)]
     pub(crate) declares_id: bool,
+}
+
+/// An entry with `steps` or `one_of`, and a name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Group {
+    /// Groups of one name count together.
+    pub name: String,
+    /// Its steps.
+    pub steps: Range<usize>,
+    /// Whether it is a loop, or is in one.
+    pub is_repeated: bool,
 }
 
 /// What a step does besides its request.
@@ -139,7 +153,7 @@ impl Scenario {
         }
     }
 
-    /// Whether a 401 leads to a new login.
+    /// Whether an expired login is renewed.
     pub fn logs_in_again(&self) -> bool {
         !self.login.is_empty() && !self.logs_in_once
     }
@@ -241,6 +255,26 @@ impl Scenario {
     pub fn pauses(&self, think: Duration) -> Duration {
         let step = |index: usize| self.steps[index].think.map_or(think, |own| own.max).as_secs_f64();
         Duration::try_from_secs_f64(flow::mean(&self.flow, &step, 1.0)).unwrap_or(Duration::MAX)
+    }
+
+    /// The pauses that the steps and groups of an iteration have of their own.
+    pub fn own_pauses(&self) -> impl Iterator<Item = Think> {
+        let steps = self.steps[self.login.end..self.teardown].iter();
+        let blocks = flow::blocks(&self.flow).into_iter();
+        steps
+            .filter_map(|step| step.think)
+            .chain(blocks.filter_map(|block| block.think))
+    }
+
+    /// The measured steps that have this name, or are in a group that has it.
+    pub fn steps_named<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a Step> {
+        let is_in_group = move |index: usize| {
+            (self.groups.iter()).any(|group| group.name == name && group.steps.contains(&index))
+        };
+        let steps = (self.login.start..).zip(self.measured());
+        steps
+            .filter(move |(index, step)| step.name == name || is_in_group(*index))
+            .map(|(_, step)| step)
     }
 
     /// The `request` of a read-back, with the load's headers as far as every write knows their variables.

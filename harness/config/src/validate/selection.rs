@@ -2,8 +2,9 @@
 
 use super::Places;
 use crate::diagnose::{Diagnostics, Place, one_of};
+use crate::keys::Reader;
 use crate::service::NEEDS_TARGET;
-use crate::{Experiment, Metric, MetricRef, Service};
+use crate::{Expectation, Experiment, Group, Metric, MetricRef, Scenario, Service};
 
 impl Experiment {
     /// The names of a service's loads, and `LOAD.STEP` for each of their steps.
@@ -23,6 +24,63 @@ impl Experiment {
         }
         names
     }
+
+    /// The scenario of the load that `name` or `name.STEP` selects.
+    pub fn scenario_of(&self, name: &str) -> Option<&Scenario> {
+        let load = name.split('.').next()?;
+        let index = self.loads.iter().position(|own| own.name == load)?;
+        self.service()?.loads.get(index)?.scenario.as_ref()
+    }
+
+    /// The groups of the load `name` whose duration an expectation needs.
+    pub fn timed_groups(&self, name: &str) -> Vec<Group> {
+        let is_timed = |group: &&Group| {
+            let selected = Some(format!("{name}.{}", group.name));
+            (self.expectations.iter()).any(|one| one.times_groups() && one.selection.load == selected)
+        };
+        let groups = self
+            .scenario_of(name)
+            .into_iter()
+            .flat_map(|scenario| &scenario.groups);
+        groups.filter(is_timed).cloned().collect()
+    }
+}
+
+/// Checks that an expectation on `group_duration` selects a group, and has no metric of single requests.
+fn check_group(
+    experiment: &Experiment,
+    expectation: &Expectation,
+    table: &Reader,
+    diagnostics: &mut Diagnostics,
+) {
+    let mut metrics = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
+    let Some(selected) = expectation.selection.load.as_deref() else {
+        let help = "add `load = \"LOAD.GROUP\"`, where GROUP is the `name` of an entry with `steps`";
+        return table.lacks("`group_duration` needs a group", help, diagnostics);
+    };
+    if let Some(other) = metrics.find(|metric| *metric != Metric::GroupDuration) {
+        let message = format!("`{}` is not measured for a group as a whole", other.name());
+        table
+            .invalid("that", "F0210", message, diagnostics)
+            .label("beside `group_duration`")
+            .help("move it to an [[expect]] of its own");
+    }
+
+    let groups = experiment.loads.iter().flat_map(|load| {
+        let groups = experiment
+            .scenario_of(&load.name)
+            .into_iter()
+            .flat_map(|scenario| &scenario.groups);
+        groups.map(|group| format!("{}.{}", load.name, group.name))
+    });
+    let groups: Vec<String> = groups.collect();
+    must_exist(
+        "group of steps",
+        Some(selected),
+        &groups,
+        &table.place_of("load"),
+        diagnostics,
+    );
 }
 
 pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
@@ -56,13 +114,17 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 .help("name its load");
         }
 
-        must_exist(
-            "load or step",
-            selection.load.as_deref(),
-            &loads,
-            &table.place_of("load"),
-            diagnostics,
-        );
+        if expectation.times_groups() {
+            check_group(experiment, expectation, table, diagnostics);
+        } else {
+            must_exist(
+                "load or step",
+                selection.load.as_deref(),
+                &loads,
+                &table.place_of("load"),
+                diagnostics,
+            );
+        }
         must_exist(
             "target node",
             selection.node.as_deref(),
@@ -167,7 +229,9 @@ fn is_measured_by(key: &str, metric: Metric) -> bool {
         | M::Refused
         | M::Failed => true,
         M::SendLag | M::AnswerGap | M::TimeToFirstWrite => key != "status",
-        M::TimeToRecover | M::TimeToNewLeader | M::Iterations | M::IterationDuration => key == "load",
+        M::TimeToRecover | M::TimeToNewLeader | M::Iterations | M::IterationDuration | M::GroupDuration => {
+            key == "load"
+        }
         _ if metric.as_custom().is_some() => true,
         _ => metric.is_safety() && key == "load" || metric.is_of_requests() && key != "status",
     }

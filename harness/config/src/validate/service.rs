@@ -4,7 +4,7 @@ use tally_workloads::Rate;
 
 use super::{Places, as_requests};
 use crate::diagnose::{Diagnostics, Place};
-use crate::{Experiment, Service};
+use crate::{Connect, Experiment, Service};
 
 /// Checks what was read.
 pub(super) fn check(
@@ -13,6 +13,8 @@ pub(super) fn check(
     places: &Places,
     diagnostics: &mut Diagnostics,
 ) {
+    check_own_connections(experiment, service, places, diagnostics);
+
     let peak = (0..service.loads.len())
         .map(|index| as_requests(experiment, index, experiment.loads[index].pattern.peak().micro()));
     let peak = Rate::from_micro(peak.fold(0, u64::saturating_add));
@@ -30,5 +32,31 @@ pub(super) fn check(
                 "at most {} are allowed: lower the rate, or raise `max_rate` in [safety]",
                 experiment.safety.max_rate
             ));
+    }
+}
+
+/// Refuses more users with a connection of their own than there may be connections.
+fn check_own_connections(
+    experiment: &Experiment,
+    service: &Service,
+    places: &Places,
+    diagnostics: &mut Diagnostics,
+) {
+    let most = service.connection.max_connections;
+    let mut users = 0;
+    for ((load, spec), place) in experiment.loads.iter().zip(&service.loads).zip(&places.loads) {
+        if spec.connect == Connect::PerUser {
+            users += load.pattern.users().unwrap_or(0);
+        }
+        if users > most {
+            let message = format!("{users} users would each hold a connection");
+            diagnostics
+                .at(&place.place_of("connect"), "F0901", message)
+                .label("here")
+                .help(format!(
+                    "at most {most} may be open: raise `connections` in [target]"
+                ));
+            return;
+        }
     }
 }

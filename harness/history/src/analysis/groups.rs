@@ -88,6 +88,7 @@ impl Analysis {
         let (users, metrics) = self.summarize_users(&window.spans, &loads);
         Some(Breakdown {
             users,
+            carriers: self.carriers.clone(),
             metrics,
             checks: classes.check_counter.counts.clone(),
             url: classes.contract.url.clone(),

@@ -8,7 +8,7 @@ use super::{Analysis, LAST_SECOND, SECOND};
 use crate::contract::Contract;
 use crate::iteration::{Ending, Iteration};
 use crate::metric::{Function, Metric};
-use crate::op::{RequestRecord, STREAM_SAMPLES};
+use crate::op::{RequestRecord, STREAM_SAMPLES, group_sample};
 use crate::row::{End, Row};
 use crate::selection::Selection;
 use crate::summary::{CustomSummary, Group, Quantiles, UserSummary, growing_histogram};
@@ -119,7 +119,7 @@ impl Users {
 }
 
 impl Analysis {
-    /// A function of `iterations`, of `iteration_duration` or of a custom metric.
+    /// A function of `iterations`, of `iteration_duration` or of a metric that is sampled.
     pub(super) fn of_users(
         &self,
         selection: &Selection,
@@ -129,10 +129,16 @@ impl Analysis {
     ) -> Option<f64> {
         let tag = match metric {
             Metric::FirstEvent | Metric::EventGap => self.users.tag(&format!("stream.{}", metric.name()))?,
+            Metric::GroupDuration => self.users.tag(&group_sample(selection.step()?))?,
             _ if let Some((name, _)) = metric.as_custom() => self.users.tag(name)?,
             _ => ITERATION,
         };
-        let selected = self.classes.select(selection);
+        // The sample of a group is with its last request, which may have a name of its own.
+        let selected = if metric == Metric::GroupDuration {
+            self.classes.select(&selection.whole_load())
+        } else {
+            self.classes.select(selection)
+        };
         let mut values = Values::default();
         let is_count = metric == Metric::Iterations;
         self.users.rows.scan(spans, |row| {

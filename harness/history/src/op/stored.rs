@@ -76,7 +76,7 @@ struct Stored<'a> {
     /// The iteration that ended with it: its `user`, when it `began`, how long it `took`, and its `ending` unless it completed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     iteration: Option<crate::iteration::Iteration>,
-    /// The samples of custom metrics and of a stream (`stream.events`, `stream.first_event`, `stream.event_gap`), as pairs of name and value.
+    /// The samples of custom metrics and of a stream (`stream.events`, `stream.first_event`, `stream.event_gap`), and the duration of a group (`group.NAME`), as pairs of name and value.
     #[serde(default, skip_serializing_if = "<[_]>::is_empty")]
     samples: Cow<'a, [(String, serde_json::Number)]>,
     /// It went to another origin than the target.
@@ -94,7 +94,7 @@ struct Stored<'a> {
     /// For a response that is no success: whether it passed each of its checks in `contract.json`, or `null` if that was not evaluated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     checks: Vec<Option<bool>>,
-    /// The user logged in again after this response, and repeated the request.
+    /// The user took this response for an expired login, and logged in again.
     #[serde(default, skip_serializing_if = "Not::not")]
     session_expired: bool,
     /// With `reads` or `writes`: the `key`, the `value`, and whether it is a `write`.

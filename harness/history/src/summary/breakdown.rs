@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::{Counts, Quantiles};
+use crate::carriers::Carriers;
 use crate::failures::FailureCount;
 
 /// The requests of a trial, divided in three ways.
@@ -26,6 +27,9 @@ pub struct Breakdown {
     /// The loads that have virtual users.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub users: Vec<UserSummary>,
+    /// The connections and rows of each load; empty in older summaries.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub carriers: Vec<Carriers>,
     /// The custom metrics.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metrics: Vec<CustomSummary>,

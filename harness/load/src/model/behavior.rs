@@ -89,6 +89,7 @@ impl Behavior for ModelUsers<'_> {
                 which: turn.which,
                 record,
                 captured: String::new(),
+                new_connections: exchange.sent.new_connections,
             },
             next,
         )

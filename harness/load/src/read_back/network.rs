@@ -87,7 +87,6 @@ impl Transport for Network {
             standby: false,
             exchanges: Some(sender),
             keep: false,
-            origins: Vec::new(),
             ..self.options.clone()
         };
 

@@ -1,7 +1,7 @@
 //! Resolves once, before the trial, everything that is the same for all requests of a load.
 
-use std::sync::Mutex;
 use std::sync::atomic::AtomicU32;
+use std::sync::{Mutex, OnceLock};
 
 use tally_config::{Experiment, Plan, Register, RequestSpec, Service, Url};
 use tally_core::{DiskFault, Moment, Primitive};
@@ -52,7 +52,10 @@ impl BoundLoads {
         let loads = experiment.loads.iter().zip(inputs).enumerate();
         let loads = loads.map(|(index, (load, input))| {
             let spec = &service.loads[index];
-            let bound = BoundLoad::bind(index, load, input, service, plan, scope, authority)?;
+            let mut bound = BoundLoad::bind(index, load, input, service, plan, scope, authority)?;
+            if let Some(scenario) = &mut bound.scenario {
+                scenario.timed_groups = experiment.timed_groups(&load.name);
+            }
 
             let records_iterations = spec.model.is_none()
                 && (spec.scenario.is_some()
@@ -72,6 +75,7 @@ impl BoundLoads {
 
             Ok(BoundLoad {
                 name: load.name.clone(),
+                connect: spec.connect,
                 iterations: spec.iterations,
                 records_iterations,
                 // A model or a register would read a value that its history does not explain.
@@ -85,6 +89,7 @@ impl BoundLoads {
         let bound = Self {
             loads,
             origins: origins::urls(service, scope)?,
+            reachable: OnceLock::new(),
             trace: service
                 .loads
                 .iter()
@@ -192,6 +197,7 @@ impl BoundLoad {
         Ok(Self {
             has_users: spec.think.is_some()
                 || spec.model.is_some()
+                || !spec.connect.is_shared()
                 || load.pattern.users().is_some() && !service.routed_nodes().is_empty()
                 || matches!(load.pattern, Pattern::Users { .. })
                 || reads_clock(&templates, service),

@@ -1,7 +1,7 @@
 //! The part of a trial's contract that describes its loads.
 
 use tally_config::{Experiment, Register, Scenario, Service};
-use tally_history::{LoadContract, ModelContract, ReadBackContract};
+use tally_history::{LoadContract, ModelContract, ReadBackContract, group_sample};
 
 use super::{checks, tolerances};
 
@@ -18,6 +18,7 @@ pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadC
                         .is_some()
             });
 
+        let groups = experiment.timed_groups(&load.name).into_iter();
         LoadContract {
             name: load.name.clone(),
             steps: spec.step_names(),
@@ -32,6 +33,7 @@ pub(crate) fn contracts(experiment: &Experiment, service: &Service) -> Vec<LoadC
             metrics: spec
                 .samples()
                 .map(|sample| (sample.name.clone(), sample.from.is_duration()))
+                .chain(groups.map(|group| (group_sample(&group.name), true)))
                 .collect::<std::collections::BTreeSet<_>>()
                 .into_iter()
                 .collect(),

@@ -1,19 +1,10 @@
-//! Finds the credentials inside a variable that holds an object, a list or a whole header.
+//! Finds the credentials inside a variable that holds an object, a list, a whole header or a URL.
 
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use tally_secrets::{is_credential_field, is_credential_header};
 
-/// Whether the name of a variable, column or field suggests a credential.
-pub(crate) fn is_credential_name(name: &str) -> bool {
-    let name = name.to_lowercase();
-    is_credential_header(&name)
-        || is_credential_field(&name)
-        || ["csrf", "xsrf", "jwt", "session"]
-            .iter()
-            .any(|part| name.contains(part))
-}
+use crate::credential_names::{is_credential_name, signatures};
 
 /// Whether `path` is `name` or one of its fields.
 pub(super) fn is_within(path: &str, name: &str) -> bool {
@@ -50,7 +41,10 @@ impl SecretKeys {
     /// The credentials inside `text`, which is the value of the variable `name`.
     pub(super) fn find(&self, name: &str, text: &str) -> Vec<String> {
         if !text.trim_start().starts_with(['{', '[']) {
-            return Vec::from_iter(token_of(text));
+            return token_of(text)
+                .into_iter()
+                .chain(signatures(text).map(str::to_owned))
+                .collect();
         }
         let root = serde_json::from_str(text).unwrap_or(Value::Null);
 
@@ -64,6 +58,7 @@ impl SecretKeys {
                     found.push(text.clone());
                     found.extend(token_of(text));
                 }
+                Value::String(text) => found.extend(signatures(text).map(str::to_owned)),
                 Value::Number(number) if self.contains(key) => found.push(number.to_string()),
                 _ => {}
             }

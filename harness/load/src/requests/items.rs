@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 use tally_agents::SealingKey;
 use tally_config::Effect;
 use tally_history::Spill;
-use tally_request::{Cell, CookieJar, Values};
+use tally_request::{Cell, Values};
 
+use crate::jars::Jars;
 use crate::rows::Rows;
 
 /// How many items stay in memory once there is an [`Archive`].
@@ -20,10 +21,7 @@ const IN_MEMORY: usize = 4_096;
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Session {
     pub(crate) variables: Vec<Cell>,
-    #[serde(with = "shared")]
-    pub(crate) cookies: Arc<CookieJar>,
-    /// The cookies of the other origins, as far as they have set any.
-    pub(crate) other_cookies: Vec<CookieJar>,
+    pub(crate) cookies: Jars,
     /// `{{ id }}` and `{{ n }}`: those of the iteration, or during a login those of the user.
     pub(crate) id: String,
     pub(crate) n: u64,
@@ -34,19 +32,6 @@ pub(crate) struct Session {
     pub(crate) samples: Vec<(String, serde_json::Number)>,
 }
 
-/// Serialises the content of an `Arc`.
-mod shared {
-    use super::{Arc, CookieJar, Deserialize as _, Serialize as _};
-
-    pub(super) fn serialize<S: serde::Serializer>(jar: &CookieJar, to: S) -> Result<S::Ok, S::Error> {
-        jar.serialize(to)
-    }
-
-    pub(super) fn deserialize<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Arc<CookieJar>, D::Error> {
-        CookieJar::deserialize(from).map(Arc::new)
-    }
-}
-
 impl Session {
     pub(crate) fn values<'a>(&'a self, rows: &'a Rows) -> Values<'a> {
         Values {
@@ -54,7 +39,7 @@ impl Session {
             n: self.n,
             row: rows.row(self.row),
             variables: &self.variables,
-            cookies: Some(&self.cookies),
+            cookies: Some(self.cookies.of(None)),
             draw: self.draw,
             ..Values::NONE
         }

@@ -34,6 +34,8 @@ pub(crate) enum Instruction {
 
 #[derive(Debug)]
 pub(crate) struct Loop {
+    /// The steps in it.
+    pub(crate) steps: Range<usize>,
     pub(crate) repeat: Option<Repeat>,
     pub(crate) each: Option<Assignment>,
     pub(crate) as_long_as: Option<BoundCheck>,
@@ -151,10 +153,10 @@ impl Compiler<'_> {
             return Ok(());
         };
         let Some(condition) = self.condition(block.condition.as_ref())? else {
-            return self.passes(block);
+            return self.passes(block, branch);
         };
         let test = self.push(Instruction::JumpUnless(condition, 0));
-        self.passes(block)?;
+        self.passes(block, branch)?;
         let exit = self.push(Instruction::Jump(0));
         self.land(test);
         self.flow(&block.otherwise)?;
@@ -170,11 +172,12 @@ impl Compiler<'_> {
         check.bind(self.scope).map(Some)
     }
 
-    fn passes(&mut self, block: &Block) -> Result<(), ParseError> {
+    fn passes(&mut self, block: &Block, branch: &Branch) -> Result<(), ParseError> {
         let mut top = None;
         if block.is_loop() {
             self.require(block.each.as_slice(), Vec::new());
             let bound = Loop {
+                steps: branch.steps.clone(),
                 repeat: block.repeat,
                 each: assignments(block.each.as_slice(), self.scope)?.pop(),
                 as_long_as: self.condition(block.as_long_as.as_ref())?,

@@ -4,20 +4,22 @@ use std::collections::BTreeSet;
 use std::sync::OnceLock;
 
 use tally_clients::{Options, StreamEnd};
-use tally_config::{COUNTERS, Plan, Scenario, Service, Step, Url};
+use tally_config::{COUNTERS, Group, Plan, Scenario, Service, Step, Url};
 use tally_request::{
     BoundCheck, Cell, CellType, CookieJar, Name, ParseError, Request, Scope, Template, Values, url_decode,
 };
 use tally_secrets::{credential_sources, is_credential_header, with_issued};
 use tally_trial::TrialError;
 
-use super::credentials::{SecretKeys, is_credential_name, is_within};
+use super::credentials::{SecretKeys, is_within};
 use super::items::{Items, Session};
 use super::origins;
 use super::program::Program;
 use super::variables::{Assignment, assignments, indices, variable};
 use super::{BoundLoad, ReadBackCheck, RequestPosition, flawed, holds};
+use crate::access::Access;
 use crate::body_files::searchable;
+use crate::credential_names::is_credential_name;
 use crate::inputs::Input;
 use crate::protocol::PreparedRequest;
 use crate::rows::{Rows, check_rows};
@@ -28,6 +30,8 @@ pub(crate) struct BoundStep {
     pub(crate) load: BoundLoad,
     /// The index of its server among the [other origins](origins::urls).
     pub(crate) origin: Option<usize>,
+    /// If it follows a captured URL: its request for another origin, without the credentials.
+    pub(crate) foreign: Option<PreparedRequest>,
     pub(crate) set: Vec<Assignment>,
     /// Each with the name of its metric.
     pub(crate) metrics: Vec<(String, BoundCheck)>,
@@ -44,7 +48,7 @@ impl BoundStep {
     fn bind(
         (name, spec): (&str, &Scenario),
         index: usize,
-        request: &Request,
+        requests: &[Request],
         origin: Option<(usize, &Url)>,
         service: &Service,
         scope: &Scope,
@@ -53,7 +57,7 @@ impl BoundStep {
         let step = &spec.steps[index];
         let full_name = format!("{name}.{}", step.name);
 
-        let mut request = request.clone();
+        let mut request = requests[index].clone();
         let common = service.headers.iter().filter(|_| origin.is_none());
         if step.stream.is_some()
             && !common
@@ -64,11 +68,18 @@ impl BoundStep {
                 .headers
                 .push(("Accept".to_owned(), Template::literal("text/event-stream")));
         }
+        let mut foreign = None;
+        if request.path.starts_with_captured() {
+            foreign = Some(bind_foreign(&request, spec, scope, authority)?);
+        }
         let mut prepared = match origin {
-            Some((_, url)) => PreparedRequest::to_origin(&request, scope, url)?,
+            Some((_, url)) => PreparedRequest::to_origin(&request, scope, url.secure, &url.authority())?,
             None => PreparedRequest::new(&request, service, scope, authority)?,
         };
-        prepared.bound.is_stream = step.stream.is_some();
+        prepared.bound.drop_emptied(&spec.headers);
+        for request in foreign.iter_mut().chain([&mut prepared]) {
+            request.bound.is_stream = step.stream.is_some();
+        }
 
         let checks = checks_of(name, spec, index, service).map(|check| (&check.name, &check.that));
         let checks = checks.chain(step.check.iter().map(|check| (&full_name, check)));
@@ -90,6 +101,7 @@ impl BoundStep {
                 requests: vec![prepared],
                 lines: vec![line],
                 has_effect: step.effect.is_some(),
+                access: Access::of_step(spec, index, requests),
                 stream: step.stream.as_ref().map(|end| StreamEnd {
                     events: end.events,
                     last: end.last.as_deref().map(Into::into),
@@ -99,6 +111,7 @@ impl BoundStep {
                 ..BoundLoad::default()
             },
             origin: origin.map(|(index, _)| index),
+            foreign,
             captures: captures.collect::<Result<_, ParseError>>()?,
             set: assignments(&step.set, scope)?,
             metrics: metrics.collect::<Result<_, ParseError>>()?,
@@ -116,6 +129,28 @@ impl BoundStep {
     }
 }
 
+/// `request` for an origin that a response chooses. It has neither the load's headers, apart from those of its body, nor any of its
+/// own that holds a credential. `authority` stands in until that origin is known.
+fn bind_foreign(
+    request: &Request,
+    spec: &Scenario,
+    scope: &Scope,
+    authority: &str,
+) -> Result<PreparedRequest, ParseError> {
+    let mut request = request.clone();
+    request.headers.retain(|header| {
+        let name = header.0.to_ascii_lowercase();
+        let is_inherited = spec.headers.contains(header) && !name.starts_with("content-");
+        !is_inherited && name != "host" && !is_credential_header(&name)
+    });
+    // Its generated values must not change those of the requests that are bound after it.
+    let scope = &Scope {
+        draws: scope.draws.fork(),
+        ..scope.clone()
+    };
+    PreparedRequest::to_origin(&request, scope, false, authority)
+}
+
 #[derive(Debug)]
 pub(crate) struct BoundScenario {
     pub(crate) name: String,
@@ -123,6 +158,10 @@ pub(crate) struct BoundScenario {
     pub(crate) steps: Vec<BoundStep>,
     pub(crate) set: Vec<Assignment>,
     pub(crate) program: Program,
+    /// The groups whose passes are timed.
+    pub(crate) timed_groups: Vec<Group>,
+    /// The variables that steps follow as URLs.
+    pub(crate) followed: Vec<usize>,
     /// The variables of [`COUNTERS`], as far as they are used.
     pub(crate) counters: [Option<usize>; 3],
     /// The variables that outlast an iteration: those of the setup and the login.
@@ -215,7 +254,8 @@ pub(super) fn bind(
         let place = format!("the check `{}` of the load `{name}`", check.name);
         read_backs.extend(bound.map_err(|error| flawed(&place, error))?);
     }
-    for check in &read_backs {
+    for check in &mut read_backs {
+        check.request.bound.drop_emptied(&spec.headers);
         holds(&check.name, &check.that, check.request.bound.call().into_iter())?;
     }
 
@@ -247,7 +287,7 @@ impl BoundScenario {
 
         let mut steps = Vec::new();
         let urls = origins::urls(service, scope)?;
-        for (index, (step, request)) in spec.steps.iter().zip(requests).enumerate() {
+        for (index, step) in spec.steps.iter().enumerate() {
             let full_name = format!("{name}.{}", step.name);
             let url = step
                 .origin
@@ -258,7 +298,7 @@ impl BoundScenario {
                 .iter()
                 .enumerate()
                 .find(|(_, known)| Some(*known) == url.as_ref());
-            let bound = BoundStep::bind((name, spec), index, request, origin, service, scope, authority);
+            let bound = BoundStep::bind((name, spec), index, requests, origin, service, scope, authority);
             let mut bound = bound.map_err(|error| flawed(&format!("the step `{full_name}`"), error))?;
             bound.needs_response = step.variables().any(|name| key.contains(&variable(name, scope)))
                 || bound
@@ -307,8 +347,15 @@ impl BoundScenario {
         let iterated = spec.variables_of(&spec.flow);
         program.tested.retain(|variable| !lasting.contains(variable));
 
+        let following = requests
+            .iter()
+            .filter(|request| request.path.starts_with_captured());
+        let followed = indices(following.filter_map(|request| request.path.names().next()), scope).collect();
+
         Ok(Self {
             name: name.to_owned(),
+            timed_groups: Vec::new(),
+            followed,
             spec: spec.clone(),
             steps,
             set,

@@ -39,6 +39,8 @@ pub(super) struct Cursor {
     pub(super) draw: u64,
     /// The loops that it is in, the innermost last.
     frames: Vec<Frame>,
+    /// The steps of the widest loop that began another pass on the way to its current place.
+    pub(super) repeated: Range<usize>,
     /// If it is to see every branch instead of drawing one: how often each has been taken, by its first instruction.
     pub(super) branches: Option<BTreeMap<usize, u32>>,
 }
@@ -91,6 +93,7 @@ impl Cursor {
             at,
             draw,
             frames: Vec::new(),
+            repeated: 0..0,
             branches: None,
         }
     }
@@ -130,6 +133,7 @@ impl Cursor {
     ) -> Stop {
         let program = &steps.scenario.program;
         let mut passes = 0;
+        self.repeated = 0..0;
         loop {
             self.at += 1;
             match &program.instructions[self.at - 1] {
@@ -278,6 +282,9 @@ impl Cursor {
             return Ok(false);
         }
 
+        if *passes > 0 && spec.steps.len() > self.repeated.len() {
+            self.repeated = spec.steps.clone();
+        }
         *passes += 1;
         self.draw = self.random().word();
         session.draw = self.draw;

@@ -9,12 +9,11 @@ use tally_trial::TrialError;
 
 use super::step::Steps;
 use super::untimed;
+use crate::credential_names::is_credential_name;
 use crate::empty_reply::Empty;
 use crate::outcome;
 use crate::requests::observations::{Mismatch, Observations};
-use crate::requests::{
-    BoundLoads, BoundScenario, Item, ReadBackCheck, RequestPosition, Version, is_credential_name,
-};
+use crate::requests::{BoundLoads, BoundScenario, Item, ReadBackCheck, RequestPosition, Version};
 use crate::transport::Transport;
 
 /// How many users log in at once.

@@ -1,17 +1,20 @@
 //! One step of one user: its values, its cookies, its outcome and its captures.
 
-use std::sync::Arc;
+use std::borrow::Cow;
 use std::time::Duration;
 
-use tally_clients::{Exchange, Response};
-use tally_history::{Cause, Completion, Outcome, Status, Transcript};
+use tally_clients::{Exchange, Hop, RedirectCookies as _, Response};
+use tally_history::{Cause, Completion, Outcome, Transcript};
 use tally_request::{
-    BoundCheck, Cell, CellType, CookieJar, Headers, MAX_BODY, Name, Random, ResponseView, Values,
+    BoundCheck, Cell, CellType, HasUrl as _, Headers, MAX_BODY, Name, Random, ResponseView, Values,
+    absolute_url,
 };
 use tally_secrets::{mask, with_issued};
 
 use crate::outcome::{completion, describe};
+use crate::protocol::PreparedRequest;
 use crate::requests::{Assignment, BoundLoad, BoundLoads, BoundScenario, RequestPosition, Session};
+use crate::sign_in::SignIn;
 use crate::trace::Entry;
 
 /// The most bytes of a captured value.
@@ -62,7 +65,6 @@ impl<'a> Steps<'a> {
             .map_or(&scenario.blank, |(session, _)| session);
         Session {
             variables: setup.variables.clone(),
-            cookies: scenario.blank.cookies.clone(),
             ..Session::default()
         }
     }
@@ -145,13 +147,62 @@ impl<'a> Steps<'a> {
         session.values(&self.load.rows)
     }
 
-    /// The values for step `index`, with the cookies of its origin.
-    pub(super) fn values_of(self, index: usize, session: &'a Session) -> Values<'a> {
-        let mut values = self.values(session);
-        if let Some(origin) = self.scenario.steps[index].origin {
-            values.cookies = session.other_cookies.get(origin);
+    /// The values with the cookies of another origin, or of the target.
+    fn values_at(self, origin: Option<usize>, session: &'a Session) -> Values<'a> {
+        Values {
+            cookies: Some(session.cookies.of(origin)),
+            ..self.values(session)
         }
-        values
+    }
+
+    /// The request of step `index` as it is sent with the variables of `session`, and the other origin that it goes to.
+    fn addressed(self, index: usize, session: &Session) -> (Cow<'a, PreparedRequest>, Option<usize>) {
+        let step = &self.scenario.steps[index];
+        if let Some(foreign) = &step.foreign
+            && let Some(origin) = step.request().foreign_origin(&self.values(session))
+            && let Some(index) = self.loads.origin_index(&origin)
+        {
+            return (Cow::Owned(foreign.readdressed(&origin)), Some(index));
+        }
+        (Cow::Borrowed(step.request()), step.origin)
+    }
+
+    /// Whether the origin of step `index` is known only when it is written.
+    pub(super) fn follows_url(self, index: usize) -> bool {
+        self.scenario.steps[index].foreign.is_some()
+    }
+
+    /// The other origin of step `index`, given the one that [`Self::write`] last returned for its user.
+    pub(super) fn origin(self, index: usize, written: Option<usize>) -> Option<usize> {
+        if self.follows_url(index) {
+            written
+        } else {
+            self.scenario.steps[index].origin
+        }
+    }
+
+    /// Appends the request of step `index`, and returns the other origin that it goes to.
+    pub(super) fn write(self, index: usize, session: &Session, out: &mut Vec<u8>) -> Option<usize> {
+        let (request, origin) = self.addressed(index, session);
+        request.write(&self.values_at(origin, session), out);
+        origin
+    }
+
+    /// Step `index` as evidence.
+    pub(super) fn transcript(self, index: usize, session: &Session) -> String {
+        let (request, origin) = self.addressed(index, session);
+        request.transcript(&self.values_at(origin, session))
+    }
+
+    /// The request of step `index`, and its values with the cookies of the origin at which `exchange` ended.
+    fn as_answered(
+        self,
+        index: usize,
+        session: &'a Session,
+        exchange: &Exchange,
+    ) -> (Cow<'a, PreparedRequest>, Values<'a>) {
+        let origin = exchange.sent.origin.map(usize::from);
+        (self.addressed(index, session).0, self.values_at(origin, session))
     }
 
     pub(super) fn set(self, set: &[Assignment], session: &mut Session) {
@@ -163,33 +214,32 @@ impl<'a> Steps<'a> {
         }
     }
 
-    /// Stores the cookies of a response to step `index`, and updates those of the request that follows a redirect.
+    /// Stores the cookies of a redirect of step `index`, and updates those of the request that follows it.
+    pub(super) fn on_redirect(self, index: usize, session: &mut Session, hop: Hop<'_>) {
+        if let Some(trace) = &self.loads.trace {
+            trace.observe((&self.scenario.name, index), hop.request, Some(hop.response));
+        }
+        session.cookies.follow(hop);
+    }
+
+    /// Stores the cookies of the response to step `index`, or of a `partial` one.
     pub(super) fn observe(
         self,
         index: usize,
         session: &mut Session,
         request: &[u8],
-        response: Option<&Response>,
-        next: Option<&mut Vec<u8>>,
+        exchange: &Exchange,
+        partial: Option<&Response>,
     ) {
         if let Some(trace) = &self.loads.trace {
-            trace.observe((&self.scenario.name, index), request, response);
+            trace.observe(
+                (&self.scenario.name, index),
+                request,
+                exchange.response.as_ref().or(partial),
+            );
         }
-        let mut cookies = response.into_iter().flat_map(Response::set_cookies).peekable();
-        if next.is_none() && cookies.peek().is_none() {
-            return;
-        }
-        let step = &self.scenario.steps[index];
-        let jar = match step.origin {
-            None => Arc::make_mut(&mut session.cookies),
-            Some(origin) => {
-                session
-                    .other_cookies
-                    .resize_with(self.loads.origins.len(), CookieJar::default);
-                &mut session.other_cookies[origin]
-            }
-        };
-        jar.update(cookies, request, step.request().bound.is_secure, next);
+        let is_secure_at = |origin| self.loads.is_secure_at(origin);
+        session.cookies.store(is_secure_at, request, exchange, partial);
     }
 
     /// Calls `with` on the response to the `latest` step. Without one, it sees the status 0 and an empty body.
@@ -202,18 +252,11 @@ impl<'a> Steps<'a> {
         let took = Duration::from_nanos(latest.map_or(0, |(_, Exchange { sent, .. })| {
             sent.last_byte_ns.saturating_sub(sent.intended_ns)
         }));
-        if let Some((
-            index,
-            Exchange {
-                response: Some(response),
-                ..
-            },
-        )) = latest
+        if let Some((index, exchange)) = latest
+            && let Some(response) = &exchange.response
         {
-            let values = self.values_of(index, session);
-            return self.scenario.steps[index]
-                .request()
-                .decode(response, took, |view| with(view, &values));
+            let (request, values) = self.as_answered(index, session, exchange);
+            return request.decode(response, took, |view| with(view, &values));
         }
         let headers: &Headers<'_> = &|_| None;
         Ok(with(
@@ -230,14 +273,13 @@ impl<'a> Steps<'a> {
         exchange: &Exchange,
     ) -> (Completion, bool) {
         let step = &self.scenario.steps[index];
-        let values = self.values_of(index, session);
-        let (mut done, captured) = self.evaluate(index, &values, exchange);
+        let (mut done, captured) = self.evaluate(index, session, exchange);
         let is_ok = done.outcome == Outcome::Ok;
         if !is_ok {
             // Evidence is truncated as it is made, so it is made again once the response's own secrets are known.
             done = with_issued(self.secrets(index, session, &captured), || {
-                let (mut done, _) = self.evaluate(index, &values, exchange);
-                self.add_evidence(index, &values, exchange, &mut done);
+                let (mut done, _) = self.evaluate(index, session, exchange);
+                self.add_evidence(index, session, exchange, &mut done);
                 done
             });
         }
@@ -257,14 +299,13 @@ impl<'a> Steps<'a> {
             let replaces = || {
                 self.scenario.spec.steps[index].continues
                     && !self.scenario.lasting.contains(variable)
-                    && !self.may_repeat(&done)
+                    && !self.may_repeat(index, &done)
             };
             if is_ok && value.is_some() || replaces() {
                 session.variables[*variable] = value.unwrap_or_else(|| Cell::empty(CellType::Unset));
             }
         }
 
-        done.elsewhere = step.origin.is_some();
         if !step.metrics.is_empty() {
             self.sample(index, session, exchange, &mut done);
         }
@@ -283,11 +324,14 @@ impl<'a> Steps<'a> {
         }
     }
 
-    /// Whether a step that ended so may be sent again after a new login.
-    fn may_repeat(self, done: &Completion) -> bool {
-        done.status.is_some_and(Status::is_unauthenticated)
-            && done.outcome == Outcome::Fail
-            && self.scenario.spec.logs_in_again()
+    /// Whether step `index`, which ended so, may have met an expired login that its user renews.
+    pub(super) fn needs_login(self, index: usize, done: &Completion) -> bool {
+        self.scenario.steps[index].load.access.may_have_expired(done) && self.scenario.spec.logs_in_again()
+    }
+
+    /// Whether it may be sent again after that.
+    fn may_repeat(self, index: usize, done: &Completion) -> bool {
+        done.outcome == Outcome::Fail && self.needs_login(index, done)
     }
 
     /// Takes the samples of step `index`. One that cannot be evaluated leaves the step undecided, but changes neither the
@@ -393,7 +437,7 @@ impl<'a> Steps<'a> {
             (done.outcome, done.cause, done.unconfirmed, done.reason) =
                 (Outcome::Unknown, Some(Cause::Check), false, Some(why));
             with_issued(self.secrets(index, session, &[]), || {
-                self.add_evidence(index, &self.values_of(index, session), exchange, done);
+                self.add_evidence(index, session, exchange, done);
             });
         }
         if matches!(done.cause, Some(Cause::Check | Cause::Status)) {
@@ -406,13 +450,7 @@ impl<'a> Steps<'a> {
     /// The credentials of a user, with those that step `index` has just `captured`.
     fn secrets(self, index: usize, session: &Session, captured: &[Captured]) -> Vec<String> {
         let mut secrets = self.scenario.secrets(&self.values(session));
-        secrets.extend(
-            session
-                .other_cookies
-                .iter()
-                .flat_map(CookieJar::values)
-                .map(str::to_owned),
-        );
+        secrets.extend(session.cookies.values().map(str::to_owned));
         for ((variable, _), value) in self.scenario.steps[index].captures.iter().zip(captured) {
             let Ok(Some(value)) = value else { continue };
             secrets.extend(self.scenario.secrets_inside(*variable, value));
@@ -430,7 +468,7 @@ impl<'a> Steps<'a> {
             || captures.any(|(variable, _)| self.scenario.secrets.contains(variable))
     }
 
-    fn add_evidence(self, index: usize, values: &Values<'_>, exchange: &Exchange, done: &mut Completion) {
+    fn add_evidence(self, index: usize, session: &Session, exchange: &Exchange, done: &mut Completion) {
         let request = self.scenario.steps[index].request();
         let response = if let Some(status) = done
             .status
@@ -442,7 +480,7 @@ impl<'a> Steps<'a> {
         };
         done.reason = done.reason.take().map(|reason| mask(&reason).into_owned());
         done.transcript = done.timing.sent.map(|_| Transcript {
-            request: request.transcript(values),
+            request: self.transcript(index, session),
             response,
         });
     }
@@ -459,12 +497,8 @@ impl<'a> Steps<'a> {
         let spec = &self.scenario.spec.steps[index];
         let secrets = self.secrets(index, session, captured);
         let mut entry = with_issued(secrets.clone(), || {
-            Entry::of(
-                step.request(),
-                &step.load.checks,
-                &self.values_of(index, session),
-                exchange,
-            )
+            let (request, values) = self.as_answered(index, session, exchange);
+            Entry::of(&request, &step.load.checks, &values, exchange)
         });
         entry.step = Some(spec.name.clone());
         entry.issues_secrets = self.issues_secrets(index);
@@ -480,21 +514,41 @@ impl<'a> Steps<'a> {
         (entry, secrets)
     }
 
+    /// Completes the relative URLs that step `index` has `captured` at `base`, which is on an origin that a response led to.
+    fn resolve_urls(self, index: usize, base: &str, captured: &mut [Captured]) {
+        for ((variable, _), value) in self.scenario.steps[index].captures.iter().zip(captured) {
+            if let Ok(Some(value)) = value
+                && self.scenario.followed.contains(variable)
+                && matches!(value.kind(), CellType::String | CellType::Untyped)
+                && let Some(url) = absolute_url(base, value.text())
+            {
+                *value = Cell::new(url, value.kind());
+            }
+        }
+    }
+
     /// The outcome of a step, and its captures. A missing one fails it, unless a check expects the response's error status.
-    fn evaluate(self, index: usize, values: &Values<'_>, exchange: &Exchange) -> (Completion, Vec<Captured>) {
+    fn evaluate(self, index: usize, session: &Session, exchange: &Exchange) -> (Completion, Vec<Captured>) {
         let step = &self.scenario.steps[index];
         let spec = &self.scenario.spec.steps[index];
-        let (mut done, _) = completion(self.loads, &step.load, step.request(), values, exchange);
+        let (request, values) = &self.as_answered(index, session, exchange);
+        let (mut done, _) = completion(self.loads, &step.load, request, values, exchange);
         if done.cause == Some(Cause::Undecided)
-            && let Err(error) = step.request().bound.check(values)
+            && let Err(error) = request.bound.check(values)
         {
-            done.reason = Some(error.message);
+            done.reason = Some(match request.foreign_origin(values) {
+                Some(origin) => format!(
+                    "the captured URL is not followed, because {}",
+                    crate::origins::refusal(&origin)
+                ),
+                None => error.message,
+            });
         }
 
         let Some(response) = exchange.response.as_ref().filter(|_| !step.captures.is_empty()) else {
             return (done, Vec::new());
         };
-        let captured = step.request().decode(
+        let captured = request.decode(
             response,
             Duration::from_nanos(exchange.sent.response_ns()),
             |view| {
@@ -507,7 +561,14 @@ impl<'a> Steps<'a> {
                 step.captures.iter().map(capture).collect()
             },
         );
-        let captured: Vec<Captured> = captured.unwrap_or_else(|why| vec![Err(why)]);
+        let mut captured: Vec<Captured> = captured.unwrap_or_else(|why| vec![Err(why)]);
+        let origin = exchange.sent.origin.map(usize::from);
+        if origin.is_some()
+            && origin != step.origin
+            && let Some(base) = request.bound.url(values, response.redirect_target())
+        {
+            self.resolve_urls(index, &base, &mut captured);
+        }
 
         let missing = spec
             .captures
@@ -517,6 +578,12 @@ impl<'a> Steps<'a> {
         if let Some((capture, value)) = missing.filter(|_| done.outcome == Outcome::Ok)
             && let Some(status) = done.status.filter(|status| !status.is_error())
         {
+            if let Some(sign_in) = SignIn::of(self.loads, request, response)
+                && !SignIn::is_intended(&step.load, request, false, || false)
+            {
+                sign_in.fail(&step.load, request, &mut done);
+                return (done, captured);
+            }
             let (cause, why) = match value {
                 _ if done.unconfirmed => (Cause::Status, format!("the status is {status}")),
                 Err(why) => (Cause::Undecided, why.clone()),

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use tally_clients::{Control, Exchange, LoadError, Loop, Options, Response, RetryPolicy, Script};
+use tally_clients::{Control, Exchange, Hop, LoadError, Loop, Options, RetryPolicy, Script};
 use tally_core::Context;
 use tally_trial::TrialError;
 
@@ -130,6 +130,8 @@ struct Walker {
     cursor: Cursor,
     /// The current step, and those that a timed user would send beside it.
     steps: std::ops::Range<usize>,
+    /// The other origin that its latest request was written for.
+    origin: Option<usize>,
     failure: Option<String>,
 }
 
@@ -160,6 +162,7 @@ impl<'a> Sequence<'a> {
             cursor: Cursor::new(start, session.draw),
             session,
             steps: 0..0,
+            origin: None,
             failure: None,
         };
         let mut script = Self {
@@ -215,7 +218,12 @@ impl Script for Sequence<'_> {
     }
 
     fn origin(&self, user: u32) -> Option<usize> {
-        self.steps.scenario.steps[self.users[user as usize].steps.start].origin
+        let walker = &self.users[user as usize];
+        self.steps.origin(walker.steps.start, walker.origin)
+    }
+
+    fn follows_url(&self, user: u32) -> bool {
+        self.steps.follows_url(self.users[user as usize].steps.start)
     }
 
     fn stream_end(&self, user: u32) -> Option<tally_clients::StreamEnd> {
@@ -226,34 +234,31 @@ impl Script for Sequence<'_> {
     }
 
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64 {
-        if let Some(Walker { session, steps, .. }) =
-            self.ready.pop().map(|(_, user)| &mut self.users[user as usize])
+        if let Some(Walker {
+            session,
+            steps,
+            origin,
+            ..
+        }) = self.ready.pop().map(|(_, user)| &mut self.users[user as usize])
         {
             let step = &self.steps.scenario.steps[steps.start];
             self.steps.set(&step.set, session);
-            step.request()
-                .write(&self.steps.values_of(steps.start, session), bytes);
+            *origin = self.steps.write(steps.start, session, bytes);
         }
         0
     }
 
-    fn on_redirect(&mut self, user: u32, request: &[u8], response: &Response, next: &mut Vec<u8>) {
+    fn on_redirect(&mut self, user: u32, hop: Hop<'_>) {
         let Walker { session, steps, .. } = &mut self.users[user as usize];
-        self.steps
-            .observe(steps.start, session, request, Some(response), Some(next));
+        self.steps.on_redirect(steps.start, session, hop);
     }
 
     fn on_resolved(&mut self, user: u32, request: &[u8], exchange: Exchange) {
         let walker = &mut self.users[user as usize];
         let scenario = self.steps.scenario;
         let Some(step) = walker.steps.next() else { return };
-        self.steps.observe(
-            step,
-            &mut walker.session,
-            request,
-            exchange.response.as_ref(),
-            None,
-        );
+        self.steps
+            .observe(step, &mut walker.session, request, &exchange, None);
 
         let (done, is_complete) = self.steps.complete(step, &mut walker.session, &exchange);
         let spec = &scenario.spec.steps[step];

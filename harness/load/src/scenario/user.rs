@@ -4,13 +4,15 @@ use std::ops::Range;
 use std::time::Duration;
 
 use tally_base::nanos;
-use tally_clients::Exchange;
+use tally_clients::{Exchange, Sent};
 use tally_config::Think;
 use tally_history::{Cause, Completion, Ending, Outcome, Status};
 use tally_request::{Cell, CellType};
 
 use super::cursor::{Cursor, Latest, Pauses, Stop};
+use super::groups::{Passes, Sequel};
 use super::step::Steps;
+use crate::jars::Jars;
 use crate::requests::{Session, Version};
 use crate::users::{LANES, Next, Start, Turn};
 
@@ -32,13 +34,18 @@ pub(super) struct Iteration {
     cursor: Option<Cursor>,
     /// The current step of each lane.
     lanes: [u16; LANES],
+    /// The other origin that each lane's request was written for.
+    pub(super) origins: [Option<usize>; LANES],
     /// How many lanes are busy, how many of those the scheduler has yet to learn of, and the steps that wait for one.
     busy: u32,
     pub(super) forks: u32,
     waiting: Range<usize>,
     is_parallel: bool,
-    /// The step that is repeated after a 401.
+    /// The step that is repeated after a new login.
     pub(super) repeated: Option<usize>,
+    /// Whether the user has logged in during it.
+    has_new_login: bool,
+    passes: Passes,
     /// How many of its requests have ended.
     sent: u32,
     has_failed: bool,
@@ -79,8 +86,7 @@ impl User {
         let scenario = steps.scenario;
         let session = &mut self.session;
         if scenario.spec.clear_cookies {
-            session.cookies = scenario.blank.cookies.clone();
-            session.other_cookies.clear();
+            session.cookies = Jars::default();
         }
         for variable in &scenario.program.tested {
             session.variables[*variable] = Cell::empty(CellType::Unset);
@@ -116,6 +122,7 @@ impl User {
 
     fn log_in(&mut self, steps: Steps<'_>) {
         steps.act_as_user(&mut self.session, self.first.global_user);
+        self.iteration.has_new_login = true;
         self.iteration.login = Some(Cursor::new(steps.scenario.program.login, self.session.draw));
     }
 
@@ -170,20 +177,27 @@ impl User {
             return false;
         }
         let was_repeated = self.iteration.repeated.take().is_some();
-        let is_denied = done.status.is_some_and(Status::is_unauthenticated)
-            || done.code.as_deref() == Some(crate::sign_in::CODE);
-        if !is_denied || done.outcome == Outcome::Ok || !steps.scenario.spec.logs_in_again() {
+        if !steps.needs_login(step, done) {
             return false;
         }
-        self.is_logged_in = false;
-        if done.outcome != Outcome::Fail || was_repeated || self.iteration.is_parallel {
-            steps.forget(step, &mut self.session);
-            return false;
-        }
-        if done.status.is_some_and(Status::is_unauthenticated) {
-            // The step's checks apply to its repetition.
+
+        let iteration = &self.iteration;
+        let repeats = done.outcome == Outcome::Fail && !was_repeated && !iteration.is_parallel;
+        if repeats || !iteration.has_new_login {
+            // The step's checks apply once its user has logged in again.
             done.session_expired = true;
             done.failed_check = None;
+        }
+        if !done.session_expired && done.status.is_some_and(Status::is_forbidden) {
+            steps.scenario.steps[step].load.access.note_forbidden();
+            // Only a repetition shows that the login was still valid.
+            self.is_logged_in &= was_repeated;
+        } else {
+            self.is_logged_in = false;
+        }
+        if !repeats {
+            steps.forget(step, &mut self.session);
+            return false;
         }
         self.iteration.repeated = Some(step);
         self.log_in(steps);
@@ -264,6 +278,37 @@ impl User {
         } else {
             self.end_early(steps, exchange, think.unwrap_or(usual))
         }
+    }
+
+    /// Times the groups that `step` is in, now that it is known what comes `next`. `is_complete` says that the step succeeded.
+    pub(super) fn time_groups(
+        &mut self,
+        steps: Steps<'_>,
+        (step, is_complete): (usize, bool),
+        sent: &Sent,
+        next: Next,
+    ) {
+        let groups = &steps.scenario.timed_groups;
+        if groups.is_empty() {
+            return;
+        }
+
+        let iteration = &mut self.iteration;
+        let is_repeated = iteration.repeated.is_some();
+        let (sequel, is_cut_short) = match (next, &iteration.cursor) {
+            (Next::End(_), _) => (Sequel::End, iteration.has_failed || iteration.stuck.is_some()),
+            (Next::Step(_), Some(cursor)) if !is_repeated => {
+                (Sequel::Step(iteration.step(0), cursor.repeated.clone()), false)
+            }
+            _ => (Sequel::Pending, false),
+        };
+        let has_failed = is_cut_short || !(is_complete || is_repeated);
+        iteration.passes.add(
+            groups,
+            (step, sent, has_failed),
+            &sequel,
+            &mut self.session.samples,
+        );
     }
 
     /// Ends an iteration before its last entry, with a pause of at least `own`.

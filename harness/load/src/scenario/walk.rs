@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use tally_base::nanos;
-use tally_clients::{Exchange, Response, Script, StreamEnd};
+use tally_clients::{Exchange, Hop, Script, StreamEnd};
 use tally_config::{Effect, REHEARSED_REQUESTS};
 use tally_core::Context;
 use tally_history::{Op, RequestRecord};
@@ -150,6 +150,7 @@ impl<'a> Walk<'a> {
             step,
             session: &mut self.session,
             is_sent: false,
+            origin: None,
             exchange: None,
         };
         transport.run_script(1, &mut script)?;
@@ -174,11 +175,8 @@ impl<'a> Walk<'a> {
 
     /// A step as evidence.
     pub(crate) fn as_sent(&self, step: usize) -> String {
-        let scenario = self.steps.scenario;
-        let values = self.steps.values_of(step, &self.session);
-        tally_secrets::with_issued(scenario.secrets(&values), || {
-            scenario.steps[step].request().transcript(&values)
-        })
+        let secrets = self.steps.scenario.secrets(&self.steps.values(&self.session));
+        tally_secrets::with_issued(secrets, || self.steps.transcript(step, &self.session))
     }
 }
 
@@ -188,6 +186,8 @@ struct OneStep<'a> {
     step: usize,
     session: &'a mut Session,
     is_sent: bool,
+    /// The other origin that it was written for.
+    origin: Option<usize>,
     exchange: Option<Exchange>,
 }
 
@@ -197,7 +197,11 @@ impl Script for OneStep<'_> {
     }
 
     fn origin(&self, _user: u32) -> Option<usize> {
-        self.steps.scenario.steps[self.step].origin
+        self.steps.origin(self.step, self.origin)
+    }
+
+    fn follows_url(&self, _user: u32) -> bool {
+        self.steps.follows_url(self.step)
     }
 
     fn stream_end(&self, _user: u32) -> Option<StreamEnd> {
@@ -206,21 +210,17 @@ impl Script for OneStep<'_> {
 
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64 {
         self.is_sent = true;
-        let values = self.steps.values_of(self.step, self.session);
-        self.steps.scenario.steps[self.step]
-            .request()
-            .write(&values, bytes);
+        self.origin = self.steps.write(self.step, self.session, bytes);
         0
     }
 
-    fn on_redirect(&mut self, _user: u32, request: &[u8], response: &Response, next: &mut Vec<u8>) {
-        self.steps
-            .observe(self.step, self.session, request, Some(response), Some(next));
+    fn on_redirect(&mut self, _user: u32, hop: Hop<'_>) {
+        self.steps.on_redirect(self.step, self.session, hop);
     }
 
     fn on_resolved(&mut self, _user: u32, request: &[u8], exchange: Exchange) {
         self.steps
-            .observe(self.step, self.session, request, exchange.response.as_ref(), None);
+            .observe(self.step, self.session, request, &exchange, None);
         self.exchange = Some(exchange);
     }
 }

@@ -1,6 +1,6 @@
 //! What virtual users send, as their scheduler sees it.
 
-use tally_clients::{Exchange, Response};
+use tally_clients::{Exchange, Hop, Response};
 use tally_config::Think;
 use tally_history::{Completion, Ending, Outcome};
 
@@ -71,6 +71,11 @@ pub(crate) trait Behavior: Send {
         None
     }
 
+    /// See [`Script::follows_url`](tally_clients::Script::follows_url).
+    fn follows_url(&self, _user: u32, _lane: usize) -> bool {
+        false
+    }
+
     /// Where the response to the current request of a lane ends, if it is a stream of events.
     fn stream_end(&self, _user: u32, _lane: usize) -> Option<tally_clients::StreamEnd> {
         None
@@ -84,13 +89,16 @@ pub(crate) trait Behavior: Send {
         0
     }
 
-    /// Sees every request of a user and lane with its response. If that is a redirect that is followed, `next` is the following request.
+    /// Sees a redirect that the request of a user and lane follows.
+    fn on_redirect(&mut self, _from: (u32, usize), _hop: Hop<'_>) {}
+
+    /// Sees the last `request` that was sent for a user and lane. Without a response, `partial` is what had arrived of one.
     fn observe(
         &mut self,
         _from: (u32, usize),
         _request: &[u8],
-        _response: Option<&Response>,
-        _next: Option<&mut Vec<u8>>,
+        _exchange: &Exchange,
+        _partial: Option<&Response>,
     ) {
     }
 

@@ -1,10 +1,11 @@
 //! Users whose iterations are one request of a load without steps.
 
-use tally_clients::{Exchange, Response};
-use tally_request::{CookieJar, Values};
+use tally_clients::{Exchange, Hop, RedirectCookies as _, Response};
+use tally_request::Values;
 use tally_secrets::with_issued;
 
-use super::behavior::{Behavior, Next, Turn};
+use super::behavior::{Behavior, Next, Start, Turn};
+use crate::jars::Jars;
 use crate::outcome::{Completed, complete};
 use crate::requests::BoundLoads;
 use crate::trace::Entry;
@@ -12,16 +13,25 @@ use crate::trace::Entry;
 pub(crate) struct Single<'a> {
     loads: &'a BoundLoads,
     load: u16,
-    /// By user. Empty in an open loop, where each request is that of a new visitor.
-    cookies: Vec<CookieJar>,
+    /// Whether each request is that of a new visitor, whose cookies last only for its redirects.
+    is_open: bool,
+    /// By user.
+    cookies: Vec<Jars>,
 }
 
 impl<'a> Single<'a> {
-    pub(crate) fn new(loads: &'a BoundLoads, load: u16, users: u32) -> Self {
+    pub(crate) const fn new(loads: &'a BoundLoads, load: u16, is_open: bool) -> Self {
         Self {
             loads,
             load,
-            cookies: vec![CookieJar::default(); users as usize],
+            is_open,
+            cookies: Vec::new(),
+        }
+    }
+
+    fn trace_exchange(&self, request: &[u8], response: Option<&Response>) {
+        if let Some(trace) = &self.loads.trace {
+            trace.observe((&self.loads.load(self.load).name, 0), request, response);
         }
     }
 
@@ -49,8 +59,18 @@ impl<'a> Single<'a> {
 }
 
 impl Behavior for Single<'_> {
+    fn begin(&mut self, turn: Turn) -> Start {
+        let user = turn.user as usize;
+        if self.cookies.len() <= user {
+            self.cookies.resize_with(user + 1, Jars::default);
+        } else if self.is_open {
+            self.cookies[user] = Jars::default();
+        }
+        Start::After(0)
+    }
+
     fn write(&mut self, turn: Turn, out: &mut Vec<u8>) {
-        let cookies = self.cookies.get(turn.user as usize);
+        let cookies = Some(self.cookies[turn.user as usize].of(None));
         self.loads.values(turn.which, |values| {
             self.loads
                 .request(turn.which)
@@ -58,29 +78,29 @@ impl Behavior for Single<'_> {
         });
     }
 
+    fn on_redirect(&mut self, (user, _): (u32, usize), hop: Hop<'_>) {
+        self.trace_exchange(hop.request, Some(hop.response));
+        self.cookies[user as usize].follow(hop);
+    }
+
     fn observe(
         &mut self,
         (user, _): (u32, usize),
         request: &[u8],
-        response: Option<&Response>,
-        next: Option<&mut Vec<u8>>,
+        exchange: &Exchange,
+        partial: Option<&Response>,
     ) {
-        if let Some(trace) = &self.loads.trace {
-            trace.observe((&self.loads.load(self.load).name, 0), request, response);
-        }
-        if let (Some(jar), Some(response)) = (self.cookies.get_mut(user as usize), response) {
-            jar.update(response.set_cookies(), request, self.loads.is_secure, next);
-        }
+        self.trace_exchange(request, exchange.response.as_ref().or(partial));
+        let is_secure_at = |origin| self.loads.is_secure_at(origin);
+        self.cookies[user as usize].store(is_secure_at, request, exchange, partial);
     }
 
     fn complete(&mut self, Turn { which, user, .. }: Turn, exchange: &Exchange) -> (Completed, Next) {
         let (mut record, captured) = complete(self.loads, which, exchange);
-        if record.done.transcript.is_some()
-            && let Some(jar) = self.cookies.get(user as usize)
-            && jar.values().next().is_some()
-        {
+        let jars = &self.cookies[user as usize];
+        if record.done.transcript.is_some() && jars.values().next().is_some() {
             // The evidence may quote a session.
-            let secrets = jar.values().map(str::to_owned).collect();
+            let secrets = jars.values().map(str::to_owned).collect();
             record = with_issued(secrets, || {
                 let (mut record, _) = complete(self.loads, which, exchange);
                 record.done.reason = record
@@ -95,6 +115,7 @@ impl Behavior for Single<'_> {
             which,
             record,
             captured,
+            new_connections: exchange.sent.new_connections,
         };
         self.trace(&completed, exchange);
         (completed, Next::End(None))

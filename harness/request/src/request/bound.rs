@@ -2,13 +2,18 @@
 
 use super::multipart::Multipart;
 use super::row_files::BoundRowFiles;
-use super::{Binary, Method};
+use super::{Binary, Method, has_value};
 use crate::check::BoundCheck;
 use crate::error::ParseError;
-use crate::location::{encode_illegal, resolve};
+use crate::location::{encode_illegal, foreign_origin, resolve};
 use crate::schema::Call;
 use crate::scope::Values;
-use crate::template::BoundTemplate;
+use crate::template::{BoundTemplate, Template};
+
+thread_local! {
+    /// The buffer for the head of a request, kept so that writing one allocates nothing.
+    static HEAD: std::cell::Cell<String> = const { std::cell::Cell::new(String::new()) };
+}
 
 /// A request with everything resolved except the per-request values.
 #[derive(Clone, Debug)]
@@ -86,7 +91,8 @@ impl crate::response::HasUrl for BoundRequest {
         let scheme = if self.is_secure { "https" } else { "http" };
         let mut url = format!("{scheme}://{}", self.authorities.first()?);
         match redirected {
-            Some(target) => url.push_str(target),
+            Some(target) if target.starts_with('/') => url.push_str(target),
+            Some(whole) => whole.clone_into(&mut url),
             None => self.write_target(values, &mut url).ok()?,
         }
         Some(url)
@@ -134,6 +140,33 @@ impl BoundRequest {
         if self.reference.is_some() {
             self.bases = requests.into_iter().map(|request| request.path.clone()).collect();
             self.bases.dedup();
+        }
+    }
+
+    /// Leaves out its empty headers that stand in for one of those that it would have `inherited`.
+    pub fn drop_emptied(&mut self, inherited: &[(String, Template)]) {
+        self.headers
+            .retain(|(name, value)| value.fixed() != Some("") || !has_value(inherited, name));
+    }
+
+    /// If it follows a captured URL that is on another server with these values: whether that is `https`, and its host and port.
+    pub fn foreign_origin(&self, values: &Values<'_>) -> Option<(bool, String)> {
+        let (captured, rest) = self.reference.as_ref()?;
+        let mut url = String::new();
+        captured.write(values, &mut url);
+        rest.write(values, &mut url);
+        foreign_origin(&url, &self.authorities, self.is_secure)
+    }
+
+    /// The same request to another server. It must not have a `Host` header of its own.
+    #[must_use]
+    pub fn readdressed(&self, is_secure: bool, authority: &str) -> Self {
+        let (_host, others) = self.head.split_once("\r\n").unwrap_or_default();
+        Self {
+            head: format!("Host: {authority}\r\n{others}"),
+            authorities: vec![authority.to_owned()],
+            is_secure,
+            ..self.clone()
         }
     }
 
@@ -231,10 +264,17 @@ impl BoundRequest {
 
     /// Appends the request as HTTP/1.1; nothing if [`Self::check`] fails.
     pub fn write(&self, values: &Values<'_>, out: &mut Vec<u8>) {
-        let mut text = String::with_capacity(256);
+        let mut head = HEAD.take();
+        head.clear();
+        self.write_with(values, &mut head, out);
+        HEAD.set(head);
+    }
+
+    /// `text` is an empty buffer for the head.
+    fn write_with(&self, values: &Values<'_>, text: &mut String, out: &mut Vec<u8>) {
         text.push_str(self.method.name());
         text.push(' ');
-        if self.write_target(values, &mut text).is_err() {
+        if self.write_target(values, text).is_err() {
             return;
         }
         text.push_str(" HTTP/1.1\r\n");
@@ -242,11 +282,11 @@ impl BoundRequest {
         for (name, value) in &self.headers {
             text.push_str(name);
             text.push_str(": ");
-            value.write(values, &mut text);
+            value.write(values, text);
             text.push_str("\r\n");
         }
         if let Some(jar) = values.cookies {
-            jar.write(&mut text);
+            jar.write(text);
         }
         if let Some(call) = &self.call {
             return self.write_call(call, values, text, out);
@@ -255,7 +295,7 @@ impl BoundRequest {
         let parts = self
             .multipart
             .as_ref()
-            .map(|multipart| multipart.render(values, &mut text));
+            .map(|multipart| multipart.render(values, text));
         let content = match (&self.binary, &self.body) {
             _ if parts.is_some() => parts.as_deref(),
             _ if let Some(files) = &self.row_files => files.choose(values).map(|(_, content)| content),
@@ -272,8 +312,7 @@ impl BoundRequest {
             text.push_str("Content-Type: application/json\r\n");
         }
         if let (Some(content), false) = (content, self.has_length) {
-            let _ =
-                std::fmt::Write::write_fmt(&mut text, format_args!("Content-Length: {}\r\n", content.len()));
+            let _ = std::fmt::Write::write_fmt(text, format_args!("Content-Length: {}\r\n", content.len()));
         }
         text.push_str("\r\n");
         out.extend_from_slice(text.as_bytes());
@@ -281,7 +320,7 @@ impl BoundRequest {
     }
 
     /// Appends a call whose `head` is there. HTTP/2 needs no length.
-    fn write_call(&self, call: &Call, values: &Values<'_>, head: String, out: &mut Vec<u8>) {
+    fn write_call(&self, call: &Call, values: &Values<'_>, head: &str, out: &mut Vec<u8>) {
         let start = out.len();
         out.extend_from_slice(head.as_bytes());
         out.extend_from_slice(b"\r\n");

@@ -2,6 +2,7 @@
 
 mod decide;
 mod disturbance;
+mod steps;
 
 pub(super) use disturbance::Disturbance;
 
@@ -38,7 +39,8 @@ impl Evaluator<'_> {
     pub(super) fn judge(&self, experiment: &Experiment, plan: &Plan) -> Vec<ExpectationLine> {
         let applies = |one: &&Expectation| !one.is_default || self.window(&one.when, plan).counts.offered > 0;
         let expectations = experiment.expectations.iter().filter(applies);
-        expectations.map(|one| self.judge_one(one, plan)).collect()
+        let judge = |one| self.allow_for_steps(self.judge_one(one, plan), one, experiment, plan);
+        expectations.map(judge).collect()
     }
 
     /// Judges one expectation.
@@ -123,9 +125,15 @@ impl Evaluator<'_> {
 
     /// Those of them that were due in `spans`.
     fn narrowed(&self, expectation: &Expectation, spans: Vec<Window>) -> WindowSummary {
+        // The steps of a group may have names of their own.
+        let selection = if expectation.times_groups() {
+            &expectation.selection.whole_load()
+        } else {
+            &expectation.selection
+        };
         let window = self
             .analysis
-            .window_of(&expectation.selection, expectation.when.to_string(), spans);
+            .window_of(selection, expectation.when.to_string(), spans);
         without_exempt(expectation, window)
     }
 

@@ -73,6 +73,7 @@ mod tests {
                 Metric::Responses,
                 Metric::Iterations,
                 Metric::IterationDuration,
+                Metric::GroupDuration,
                 Metric::FirstEvent,
                 Metric::EventGap,
             ]

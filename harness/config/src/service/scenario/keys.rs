@@ -33,9 +33,9 @@ keys! {
     pub(crate) struct ScenarioKeys in "[[load]]" {
         /// A scenario, instead of `request`: the steps of one iteration, in order. The load's `headers` apply to each step by which their variables are set.
         steps: Vec<Table<EntryKeys>>;
-        /// One step or a list, which each user takes before its first iteration, and again after a 401.
+        /// One step or a list, which each user takes before its first iteration, and again when the login has expired.
         login: Option<Steps>;
-        /// Whether a user logs in again after a 401, and repeats that request.
+        /// Whether a user logs in again after a 401, a 403 or a redirect to the sign-in page, and repeats that request.
         relogin: bool, default true;
         /// One step or a list, taken once before the load and not measured. All users get its variables.
         setup: Option<Steps>;
@@ -51,7 +51,7 @@ keys! {
 
     pub(crate) struct EntryKeys in "[[load.steps]]" {
         /// Its name in reports, and in `load = "LOAD.STEP"` of checks and expectations. Steps of one name count together, and a group
-        /// names those of its steps that have no name. Default: `step-1` and so on.
+        /// names those of its steps that have no name; `group_duration` times the group as a whole. Default: `step-1` and so on.
         name: Option<String> = Kind::Label;
         /// Its request.
         step: Flat<StepKeys>;
@@ -99,7 +99,7 @@ keys! {
     }
 
     pub(crate) struct StepKeys in "[[load.steps]]" {
-        /// The request: `GET /items/{{ item }}`. A whole URL sends it to another server.
+        /// The request: `GET /items/{{ item }}`. A whole URL, or a captured one, sends it to another server.
         request: Option<Addressed>;
         /// Its headers and body.
         content: Flat<Content>;

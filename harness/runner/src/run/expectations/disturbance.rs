@@ -158,7 +158,9 @@ impl Disturbance {
                 Self::Tunnel { is_closed: true, .. },
                 Metric::Goodput | Metric::Offered | Metric::Iterations,
             ) => known.high / own_share(),
-            (Self::Tunnel { .. }, Metric::IterationDuration) => known.low * own_share(),
+            (Self::Tunnel { .. }, Metric::IterationDuration | Metric::GroupDuration) => {
+                known.low * own_share()
+            }
             (Self::Late { .. } | Self::Busy { .. }, Metric::Goodput) => {
                 let seconds = window.length.max(1) as f64 / 1e9;
                 let available = (1.0 - delay / seconds).max(f64::EPSILON);

@@ -83,6 +83,7 @@ pub(super) fn rows() -> Vec<(String, String, String)> {
             "request = '/', login.request = '/', relogin = #",
             ["true", "false"],
         ),
+        ("connect", "request = '/', connect = '#'", ["shared", "per-user"]),
         (
             "clear_cookies",
             "steps = [{ request = '/' }], clear_cookies = #",

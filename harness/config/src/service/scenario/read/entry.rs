@@ -9,7 +9,7 @@ use crate::document::Node;
 use crate::keys::{Field, FromValue as _, Table};
 use crate::service::scenario::keys::{EntryKeys, OnFailure, StepKeys, Steps};
 use crate::service::scenario::values::CERTAIN;
-use crate::service::scenario::{Block, Branch, Capture, Flow, MAX_PASSES, Repeat, flow};
+use crate::service::scenario::{Block, Branch, Capture, Flow, Group, MAX_PASSES, Repeat, flow};
 use crate::service::variables::require_in_conditions;
 
 /// How many levels of steps there may be.
@@ -283,6 +283,13 @@ impl Builder<'_> {
             }
             block.body = self.group(entry);
             block.parallel = keys.parallel.then_some(start..self.requests.len());
+            if let (Some(name), true, None) = (&keys.name, is_group, self.around.part) {
+                self.scenario.groups.push(Group {
+                    name: name.clone(),
+                    steps: start..self.requests.len(),
+                    is_repeated: was_unordered || block.is_loop() || entry.has("until"),
+                });
+            }
         } else {
             self.step(entry);
             block.body = vec![vec![Branch::plain(start..self.requests.len())]];

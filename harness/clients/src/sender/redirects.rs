@@ -1,0 +1,89 @@
+//! Follows the redirects of a request.
+
+use super::Sender;
+use crate::codec::Message;
+use crate::redirect::{self, Addressed, Hop, RedirectCookies};
+use crate::response::Response;
+use crate::supply::Supply;
+
+/// A request that was redirected.
+#[derive(Debug, Default)]
+pub(super) struct Redirected {
+    /// What is sent in its place.
+    pub(super) request: Vec<u8>,
+    /// The other origin that this goes to.
+    pub(super) origin: Option<usize>,
+    /// See [`Response::trail`].
+    pub(super) trail: Vec<String>,
+    /// None under a script, whose users have their own cookies.
+    pub(super) cookies: Option<Box<dyn RedirectCookies>>,
+}
+
+impl Sender<'_> {
+    /// The other origin that the next attempt of `id` goes to.
+    pub(super) fn origin(&self, id: u32) -> Option<usize> {
+        match self.redirects.get(&id) {
+            Some(redirected) => redirected.origin,
+            None => self.supply.origin(id),
+        }
+    }
+
+    /// Prepares the next request if `message` is a redirect to follow.
+    pub(super) fn follow_redirect(&mut self, id: u32, message: &Message, bytes: &[u8]) -> Option<()> {
+        let hops = self.supply.slot(id).sent.redirects;
+        if hops >= self.options.redirects || !matches!(message.status, 301 | 302 | 303 | 307 | 308) {
+            return None;
+        }
+
+        let response = Response::new(bytes, message);
+        let (_, location) = response
+            .headers()
+            .find(|(name, _)| name.eq_ignore_ascii_case("location"))?;
+        let first = Addressed {
+            bytes: self.supply.bytes(id),
+            origin: self.supply.origin(id),
+        };
+        let last = self.redirects.get(&id).map_or(first, |last| Addressed {
+            bytes: &last.request,
+            origin: last.origin,
+        });
+        let is_secure = self.options.server(last.origin).security.is_some();
+        let mut next = redirect::follow(
+            [first, last],
+            is_secure,
+            message.status,
+            &redirect::escaped(location, &bytes[message.start..message.body]),
+            &self.options.origins,
+        )?;
+
+        let mut redirected = self.redirects.remove(&id).unwrap_or_else(|| Redirected {
+            request: self.supply.bytes(id).to_vec(),
+            origin: self.supply.origin(id),
+            ..Redirected::default()
+        });
+        let hop = Hop {
+            request: &redirected.request,
+            response: &response,
+            from: redirected.origin,
+            is_secure,
+            to: next.origin,
+            next: &mut next.request,
+        };
+        if let Supply::Scripted(scripted) = &mut self.supply {
+            scripted.script.on_redirect(id, hop);
+        } else if let Some(new_cookies) = self.options.redirect_cookies {
+            redirected.cookies.get_or_insert_with(new_cookies).follow(hop);
+        }
+        redirected.request = next.request;
+        redirected.origin = next.origin;
+        redirected.trail.push(next.destination);
+        self.redirects.insert(id, redirected);
+
+        // A redirect shows that the server has processed the original request.
+        let slot = self.supply.slot_mut(id);
+        slot.exposed = true;
+        slot.continues = true;
+        slot.sent.redirects = hops + 1;
+        Some(())
+    }
+}

@@ -1,0 +1,163 @@
+//! What decides whether a request has met an expired login: what it is for, and how its step has fared so far.
+//!
+//! A service shows an expired login by a 401, a 403, or a redirect to its sign-in page. A 403 may as well be meant for every login,
+//! which shows only when a new one gets it too.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tally_config::Scenario;
+use tally_history::{Completion, SIGN_IN, Status};
+use tally_request::Request;
+
+/// The last segment of a sign-in page's path, without punctuation and extension.
+const NAMES: [&str; 5] = ["login", "logon", "signin", "wplogin", "authorize"];
+/// The same for signing out, which rightly leads to the sign-in page.
+const SIGN_OUT_NAMES: [&str; 4] = ["logout", "logoff", "signout", "endsession"];
+
+/// What a request is for, as far as its method and path say.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    /// It signs in or out.
+    Session,
+    /// A `GET` or a `HEAD`.
+    Read,
+    Other,
+}
+
+impl Purpose {
+    pub(crate) fn of(request: &Request) -> Self {
+        let url = request.path.text();
+        if is_sign_in_url(url) || is_named(path_of(url), &SIGN_OUT_NAMES) {
+            Self::Session
+        } else if matches!(request.method.name(), "GET" | "HEAD") {
+            Self::Read
+        } else {
+            Self::Other
+        }
+    }
+}
+
+/// What is known of a step's access to the service. The default is that of a load without steps.
+#[derive(Debug, Default)]
+pub(crate) struct Access {
+    /// It is a part of signing in, or comes before that.
+    pub(crate) is_anonymous: bool,
+    /// Its users have taken a `login` before it.
+    follows_login: bool,
+    pub(crate) has_captures: bool,
+    /// It has succeeded without meeting the sign-in page, so that is not where it should lead.
+    was_served: AtomicBool,
+    /// It has got a 403 right after a login.
+    was_forbidden: AtomicBool,
+}
+
+impl Access {
+    /// Of the step with this `index`; `requests` are those of all steps.
+    pub(crate) fn of_step(spec: &Scenario, index: usize, requests: &[Request]) -> Self {
+        let is_iterated = (spec.login.end..spec.teardown).contains(&index);
+        let mut later = requests.iter().take(spec.teardown).skip(index + 1);
+        let precedes_sign_in =
+            spec.login.is_empty() && later.any(|request| is_sign_in_url(request.path.text()));
+        Self {
+            is_anonymous: !is_iterated || precedes_sign_in,
+            follows_login: is_iterated && !spec.login.is_empty(),
+            has_captures: !spec.steps[index].captures.is_empty(),
+            ..Self::default()
+        }
+    }
+
+    /// Notes a success that has not met the sign-in page.
+    pub(crate) fn note_served(&self) {
+        if self.follows_login && !self.was_served() {
+            self.was_served.store(true, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn was_served(&self) -> bool {
+        self.was_served.load(Ordering::Relaxed)
+    }
+
+    /// Notes that a new login did not help against a 403.
+    pub(crate) fn note_forbidden(&self) {
+        self.was_forbidden.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a step that ended so may have met an expired login. A 403 has not if the step has never got anything else.
+    pub(crate) fn may_have_expired(&self, done: &Completion) -> bool {
+        if done.status.is_some_and(Status::is_forbidden) && done.code.as_deref() != Some(SIGN_IN) {
+            let is_always_forbidden = self.was_forbidden.load(Ordering::Relaxed) && !self.was_served();
+            return done.is_denial() && !done.elsewhere && !is_always_forbidden;
+        }
+        done.is_denial()
+    }
+}
+
+/// Whether `url` has the usual name of a sign-in page, or asks for a single sign-on by OAuth (RFC 6749, section 4.1.1) or SAML.
+pub(crate) fn is_sign_in_url(url: &str) -> bool {
+    let (_, query) = url.split_once('?').unwrap_or_default();
+    let has = |name: &str| {
+        query
+            .split('&')
+            .any(|field| field.split('=').next() == Some(name))
+    };
+    has_usual_name(path_of(url))
+        || (has("client_id") && (has("response_type") || has("request_uri")))
+        || has("SAMLRequest")
+}
+
+pub(crate) fn without_query(url: &str) -> &str {
+    url.split(['?', '#']).next().unwrap_or_default()
+}
+
+/// The path of a URL, without a slash at its end.
+pub(crate) fn path_of(url: &str) -> &str {
+    let url = without_query(url);
+    let path = match url.split_once("//") {
+        Some((_, rest)) => rest.find('/').map_or("", |at| &rest[at..]),
+        None => url,
+    };
+    path.trim_end_matches('/')
+}
+
+fn has_usual_name(path: &str) -> bool {
+    is_named(path, &NAMES) || path.ends_with("/session/new")
+}
+
+fn is_named(path: &str, names: &[&str]) -> bool {
+    let last = path.rsplit('/').next().unwrap_or_default();
+    let name = last
+        .split(['.', ';'])
+        .next()
+        .unwrap_or_default()
+        .replace(['-', '_'], "");
+    names.iter().any(|known| name.eq_ignore_ascii_case(known))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sign_in_pages_are_told_from_confirmations() {
+        for url in [
+            "/accounts/login/?next=/a",
+            "https://shop/users/sign_in",
+            "/wp-login.php",
+            "/session/new",
+            "https://id/auth?scope=openid&client_id=a&response_type=code",
+            "https://id/sso?SAMLRequest=a",
+        ] {
+            assert!(is_sign_in_url(url), "{url}");
+        }
+        for url in [
+            "/notes/7/",
+            "/logins/7",
+            "/?from=/login",
+            "http://login",
+            "/login/done",
+            "/invoices?client_id=7",
+        ] {
+            assert!(!is_sign_in_url(url), "{url}");
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Counts the connections and the rows that carry each load.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use tally_history::Carriers;
+
+use crate::lane::Numbers;
+use crate::outcome::Completed;
+use crate::requests::BoundLoads;
+
+#[derive(Debug)]
+pub(crate) struct CarrierCounts {
+    /// By load.
+    counts: Vec<Counts>,
+}
+
+#[derive(Debug)]
+struct Counts {
+    /// The connections whose first request was one of the load.
+    connections: AtomicU64,
+    /// A bit for each row that was used.
+    rows: Vec<AtomicU64>,
+}
+
+impl CarrierCounts {
+    pub(crate) fn new(loads: &BoundLoads) -> Self {
+        let counts = loads.loads.iter().map(|load| Counts {
+            connections: AtomicU64::new(0),
+            rows: (0..load.rows.count().div_ceil(64))
+                .map(|_| AtomicU64::new(0))
+                .collect(),
+        });
+        Self {
+            counts: counts.collect(),
+        }
+    }
+
+    pub(crate) fn add(&self, loads: &BoundLoads, completed: &Completed) {
+        let Completed { which, record, .. } = completed;
+        let counts = &self.counts[usize::from(which.load)];
+        if completed.new_connections > 0 {
+            counts
+                .connections
+                .fetch_add(completed.new_connections.into(), Ordering::Relaxed);
+        }
+
+        let load = loads.load(which.load);
+        let taker = if load.has_login() {
+            record.done.iteration.map(|iteration| iteration.user)
+        } else {
+            record.done.timing.sent.and(Some(which.ordinal))
+        };
+        if let Some(row) = taker.and_then(|taker| load.rows.index(taker.into())) {
+            counts.rows[row / 64].fetch_or(1 << (row % 64), Ordering::Relaxed);
+        }
+    }
+
+    /// The connections of a driver are its own affair, so they are left out if the load `has_driver`.
+    pub(crate) fn totals(
+        &self,
+        loads: &BoundLoads,
+        numbers: &Numbers<'_>,
+        has_driver: bool,
+    ) -> Vec<Carriers> {
+        let all = || (0..).zip(&self.counts);
+        let totals = all().map(|(index, counts)| {
+            let sharing = all().filter(|(other, _)| numbers.share_connections(index, *other));
+            let connections = sharing.map(|(_, counts)| counts.connections.load(Ordering::Relaxed));
+            let used = counts
+                .rows
+                .iter()
+                .map(|bits| bits.load(Ordering::Relaxed).count_ones());
+            Carriers {
+                load: loads.load(index).name.clone(),
+                connections: (!has_driver).then(|| connections.sum()),
+                rows: loads.load(index).rows.count() as u64,
+                rows_used: used.map(u64::from).sum(),
+            }
+        });
+        totals.collect()
+    }
+}

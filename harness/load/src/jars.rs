@@ -1,0 +1,86 @@
+//! The cookies of one user: a jar for the target, and one for each other origin that has set any.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use tally_clients::{Exchange, Hop, RedirectCookies, Response};
+use tally_request::CookieJar;
+
+/// A clone is a snapshot, which shares the jars until one of them changes.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(from = "Vec<CookieJar>", into = "Vec<CookieJar>")]
+pub(crate) struct Jars(Option<Arc<Vec<CookieJar>>>);
+
+impl From<Vec<CookieJar>> for Jars {
+    fn from(jars: Vec<CookieJar>) -> Self {
+        Self(Some(Arc::new(jars)))
+    }
+}
+
+impl From<Jars> for Vec<CookieJar> {
+    fn from(jars: Jars) -> Self {
+        jars.0.map(Arc::unwrap_or_clone).unwrap_or_default()
+    }
+}
+
+static EMPTY: CookieJar = CookieJar::EMPTY;
+
+/// The target's jar comes first.
+fn position(origin: Option<usize>) -> usize {
+    origin.map_or(0, |index| index + 1)
+}
+
+impl Jars {
+    /// The jar for the redirects of a request that has no user.
+    pub(crate) fn for_redirects() -> Box<dyn RedirectCookies> {
+        Box::<Self>::default()
+    }
+
+    /// The jar of another origin, or of the target.
+    pub(crate) fn of(&self, origin: Option<usize>) -> &CookieJar {
+        let jar = self.0.as_ref().and_then(|jars| jars.get(position(origin)));
+        jar.unwrap_or(&EMPTY)
+    }
+
+    fn of_mut(&mut self, origin: Option<usize>) -> &mut CookieJar {
+        let jars = Arc::make_mut(self.0.get_or_insert_default());
+        jars.resize_with(jars.len().max(position(origin) + 1), CookieJar::default);
+        &mut jars[position(origin)]
+    }
+
+    /// Stores the cookies of the final response to `request`, or of the `partial` one that stands in for it.
+    pub(crate) fn store(
+        &mut self,
+        is_secure_at: impl Fn(Option<usize>) -> bool,
+        request: &[u8],
+        exchange: &Exchange,
+        partial: Option<&Response>,
+    ) {
+        let origin = exchange.sent.origin.map(usize::from);
+        let response = exchange.response.as_ref().or(partial);
+        for header in response.into_iter().flat_map(Response::set_cookies) {
+            self.of_mut(origin).store(header, request, is_secure_at(origin));
+        }
+    }
+
+    /// The values of all cookies.
+    pub(crate) fn values(&self) -> impl Iterator<Item = &str> {
+        self.0
+            .iter()
+            .flat_map(|jars| jars.iter())
+            .flat_map(CookieJar::values)
+    }
+}
+
+impl RedirectCookies for Jars {
+    fn follow(&mut self, hop: Hop<'_>) {
+        let cookies = hop.response.set_cookies();
+        let jar = self.of_mut(hop.from);
+        if hop.to == hop.from {
+            jar.update(cookies, hop.request, hop.is_secure, Some(hop.next));
+        } else {
+            jar.update(cookies, hop.request, hop.is_secure, None);
+            self.of(hop.to).add_to(hop.next);
+        }
+    }
+}

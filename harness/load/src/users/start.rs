@@ -1,0 +1,53 @@
+//! When the users of a closed loop begin. Users that pause would otherwise send in waves, and measure the queue that they make.
+
+use tally_base::nanos;
+use tally_config::Think;
+use tally_workloads::{Pattern, next_active};
+
+use crate::requests::BoundLoad;
+
+/// The time in which users return to the same pause: its shortest, or half its longest.
+fn period(think: Think) -> u64 {
+    nanos(think.min.max(think.max / 2))
+}
+
+/// Over how many nanoseconds the `users` of `load` start, as if the trial began in their longest pause. `think` is the load's,
+/// `iterations` the number of all their iterations if that is fixed, and `end` that of the measure phase.
+pub(super) fn spread(load: &BoundLoad, think: Think, users: u32, iterations: Option<u64>, end: u64) -> u64 {
+    let pace = load.iterations.pace.map_or(0, nanos);
+    let scenario = load.scenario.as_ref().map(|scenario| &scenario.spec);
+    let pauses = nanos(scenario.map_or(think.max, |spec| spec.pauses(think.max)));
+    // A long pause that is rarely taken does not set the rhythm.
+    let longest = scenario.and_then(|spec| spec.own_pauses().map(period).max());
+    let spread = period(think).max(pace).max(longest.unwrap_or(0).min(pauses));
+
+    match iterations.map(|count| count.div_ceil(users.max(1).into())) {
+        None if users == 1 => period(think).min(end / 2),
+        None => spread.min(end / 2),
+        // One iteration for each user is a burst on purpose.
+        Some(each) if each == 1 || users == 1 => 0,
+        // The last user must still have the time for all of its iterations.
+        Some(each) => spread.min(end.saturating_sub(each.saturating_mul(pace.max(pauses))) / 2),
+    }
+}
+
+/// When the user with this number next takes part, from `earliest` on. One that a stage brings in starts at least its `offset`
+/// after that stage has begun, so that a jump is spread like the start of the trial.
+pub(super) fn next_start(pattern: &Pattern, user: u32, earliest: u64, offset: u64) -> Option<u64> {
+    let Pattern::Users { stages } = pattern else {
+        return Some(earliest);
+    };
+    let due = next_active(stages, user, earliest)?;
+    if due == earliest {
+        return Some(due);
+    }
+
+    let ends = stages.iter().scan(0_u64, |end, stage| {
+        *end = end.saturating_add(nanos(stage.length));
+        Some(*end)
+    });
+    let began = ends.take_while(|end| *end <= due).last().unwrap_or(0);
+    let delayed = due.max(began.saturating_add(offset));
+    let is_still_active = next_active(stages, user, delayed) == Some(delayed);
+    Some(if is_still_active { delayed } else { due })
+}

@@ -1,0 +1,58 @@
+//! Expectations on a step or a group of a scenario.
+
+use tally_config::{Expectation, Experiment, Metric, MetricRef, Plan, Step};
+use tally_history::Selection;
+use tally_reports::{ExpectationLine, Reason};
+
+use super::Evaluator;
+
+impl Evaluator<'_> {
+    /// Lets an expectation pass whose steps are optional and were not reached, and says what the latency of a group means.
+    pub(super) fn allow_for_steps(
+        &self,
+        mut line: ExpectationLine,
+        expectation: &Expectation,
+        experiment: &Experiment,
+        plan: &Plan,
+    ) -> ExpectationLine {
+        let Some((load, name)) = expectation
+            .selection
+            .load
+            .as_ref()
+            .and_then(|name| name.split_once('.'))
+        else {
+            return line;
+        };
+        let Some(scenario) = experiment.scenario_of(load) else {
+            return line;
+        };
+
+        let was_skipped = |step: &Step| {
+            let selection = Selection {
+                load: Some(format!("{load}.{}", step.name)),
+                ..Selection::default()
+            };
+            let spans = self.window(&expectation.when, plan).spans;
+            step.is_optional
+                && self
+                    .analysis
+                    .window_of(&selection, String::new(), spans)
+                    .counts
+                    .offered
+                    == 0
+        };
+        if line.held.is_none() && line.reason == Reason::NoData && scenario.steps_named(name).all(was_skipped)
+        {
+            line.held = Some(true);
+            "not tested: no user reached this optional step".clone_into(&mut line.shown);
+            return line;
+        }
+
+        let mut metrics = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
+        let is_group = (scenario.groups.iter()).any(|group| group.name == name && group.steps.len() > 1);
+        if is_group && metrics.any(|metric| metric == Metric::Latency) {
+            line.shown += " (of each request; `group_duration` is that of the group)";
+        }
+        line
+    }
+}
