@@ -30,6 +30,7 @@ fn every_example_is_listed_and_run() {
             Some(file) => ("tests/workload/run", file),
             None if let Some(file) = name.strip_prefix("containers/") => ("tests/nodes/run", file),
             None if name.starts_with("apps/") => ("tests/apps/run", name),
+            None if name.starts_with("logins/") => ("tests/logins/run", name),
             None => ("tests/service/run", name),
         };
         assert!(runs(&read(script), file), "{script} does not run {path}");

@@ -1,0 +1,29 @@
+"""Judges the output of `tally --json` on what a busy machine cannot change: verdict.py renewed|kept|lost FILE."""
+
+import json
+import sys
+from pathlib import Path
+
+expected, file = sys.argv[1:]
+text = Path(file).read_text()
+try:
+    report = json.loads(text)["experiments"][0]["report"]
+    (trial,) = report["trials"]
+except (ValueError, LookupError, TypeError):
+    sys.exit(f"WRONG: {file}: no trial ran: {text}")
+
+found, counts = trial["correctness"], trial["summary"]["windows"][0]["counts"]
+expired = counts.get("session_expired", 0)
+claims = {"every request succeeded, or met an expired login": counts["answered"] + expired == counts["sent"] > 0}
+if expected == "renewed":
+    claims["logins expired"] = expired > 0
+if expected == "lost":
+    claims["the loss is found"] = report["exit_code"] == 4 and found["lost"] > 0
+else:
+    claims["both checkers pass"] = [one["validity"] for one in found["checkers"]] == ["valid", "valid"]
+    claims["the run passes"] = report["exit_code"] in ([0] if trial["generator"]["valid"] else [0, 3])
+
+summary = f"{file}: {expired} logins renewed, {found['reads']} writes read back, {found['lost']} lost"
+if false := [claim for claim, holds in claims.items() if not holds]:
+    sys.exit(f"WRONG: {summary}; not true: {', '.join(false)}. {report['sentence']} {report['warnings']}")
+print(f"ok: {summary}")
