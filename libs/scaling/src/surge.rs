@@ -24,13 +24,14 @@ impl Surge {
     const THRESHOLD: f64 = 8.0;
 
     /// Takes the arrivals since the last call, and returns the rate of the surge if there is one. After two intervals the filter
-    /// has seen a whole report of it, and the sum starts again.
+    /// has seen a whole report of it, and the sum starts again. `start_delay` is how long a new set takes.
     pub(crate) fn observe(
         &mut self,
         now: Instant,
         arrivals: u64,
         load: &LoadFilter,
         interval: Duration,
+        start_delay: Duration,
     ) -> Option<f64> {
         let last = self.last.replace(now)?;
         let expected = load.rate(0, 0.0).max(1.0) * now.since(last).as_secs_f64();
@@ -46,8 +47,10 @@ impl Surge {
         }
 
         self.count += arrivals as f64;
-        // A few tasks at once would otherwise be an enormous rate.
-        let elapsed = now.since(*self.since.get_or_insert(last)).max(interval / 4);
+        // A few tasks at once would otherwise be an enormous rate. Slow starts cause such clumps, by stalling the scheduler,
+        // and the sets for one would come long after it.
+        let shortest = (start_delay / 4).clamp(interval / 4, interval);
+        let elapsed = now.since(*self.since.get_or_insert(last)).max(shortest);
         // A count that crosses a threshold is biased upwards, so half a standard deviation is taken off.
         let rate = (self.count - self.count.sqrt() / 2.0) / elapsed.as_secs_f64();
         (self.sum > Self::THRESHOLD * load.dispersion().max(1.0)).then_some(rate)
@@ -65,7 +68,7 @@ mod tests {
         (0..100).find_map(|tick| {
             let now = Instant::ZERO + Duration::from_millis(100 * tick);
             let arrivals = if tick > 57 { rate / 10 } else { 3 };
-            let seen = surge.observe(now, arrivals, &load, Duration::from_secs(1))?;
+            let seen = surge.observe(now, arrivals, &load, Duration::from_secs(1), Duration::ZERO)?;
             Some((tick - 57, seen))
         })
     }
@@ -75,5 +78,19 @@ mod tests {
         let (after, rate) = detected(90).unwrap();
         assert!(after <= 3 && (75.0..=90.0).contains(&rate), "{after} {rate}");
         assert_eq!(detected(40), None);
+    }
+
+    /// 25 tasks arrive at once, where 30 a second are usual.
+    #[test]
+    fn a_clump_is_a_higher_rate_only_if_sets_start_quickly() {
+        let rate = |start_delay| {
+            let (mut load, mut surge) = (LoadFilter::new(), Surge::default());
+            load.observe(30, 1.0);
+            let interval = Duration::from_secs(1);
+            surge.observe(Instant::ZERO, 3, &load, interval, start_delay);
+            surge.observe(Instant::ZERO + interval / 10, 25, &load, interval, start_delay)
+        };
+        assert!(rate(Duration::from_millis(60)) > Some(80.0));
+        assert!(rate(Duration::from_secs(5)) < Some(30.0));
     }
 }

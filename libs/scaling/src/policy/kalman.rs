@@ -234,9 +234,14 @@ impl Policy for Kalman {
         let slots = self.slots_of(signal.ready);
         self.saturation.observe(backlog, slots, interval.as_ref());
         let load = &self.estimator.load;
-        let surge = self
-            .surge
-            .observe(signal.now, signal.arrivals, load, self.rules.interval);
+        let start_delay = signal.start_delay.unwrap_or_default();
+        let surge = self.surge.observe(
+            signal.now,
+            signal.arrivals,
+            load,
+            self.rules.interval,
+            start_delay,
+        );
         if surge.is_some() || signal.starting > 0 {
             self.last_scale_up = Some(signal.now);
         }
