@@ -8,7 +8,8 @@ use tally_base::Instant;
 use crate::{Decision, Policy, Rules, Signal};
 
 /// Knative's pod autoscaler on the tasks of the layer that wait or are worked on, with its defaults: windows of 60 s and 6
-/// s, a decision every 2 s, and panic mode when there are twice as many tasks as the ready sets are meant for. The target
+/// s, a decision every 2 s, and panic mode when there are twice as many tasks as the ready sets are meant for. A layer
+/// without sets is decided on at its first task, as when the activator pokes the autoscaler (`MultiScaler.Poke`). The target
 /// per set is the threshold that all policies share, in place of Knative's 70 of 100 requests. Left out: the grace period
 /// and the buffer of the activator (a layer goes to zero when its stable window is empty), and starting in panic mode.
 #[derive(Clone, Debug)]
@@ -135,8 +136,10 @@ impl Policy for Kpa {
             Ok(backlog) => backlog,
             Err(reason) => return Decision::hold(self.wanted, &reason),
         };
-        self.record(signal.now, backlog);
-        if self.next_tick.is_some_and(|next| signal.now < next) {
+        // Knative also counts a request that came and went between two readings.
+        self.record(signal.now, backlog.max(signal.arrivals.min(1)));
+        let is_activated = self.wanted == 0 && backlog > 0;
+        if !is_activated && self.next_tick.is_some_and(|next| signal.now < next) {
             return Decision::new(self.wanted, self.why.clone());
         }
         self.tick(signal.now, signal.ready)
