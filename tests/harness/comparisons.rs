@@ -67,7 +67,7 @@ fn bad_arms_are_refused_before_anything_runs() {
         ("fixed-2,fixed-2", vec![], "named twice"),
         ("kalmann", vec![], "that was arm `kalmann`"),
         ("fixed-2,replicas=7", vec![], "that was arm `replicas=7`"),
-        ("max=16", vec![], "`platform.bounds.max` differs"),
+        ("in_flight=16", vec![], "`platform.limits.in_flight` differs"),
         ("fixed-2", vec!["--attach"], "--attach"),
     ] {
         let mut arguments = vec!["run", &file, "--against", arms];

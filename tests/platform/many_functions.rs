@@ -53,6 +53,26 @@ fn a_hundred_functions_each_take_their_own_time() {
     sandbox.tally(&["check", "runs/many/latest"]).expect(4);
 }
 
+/// One function is busy, and nine have one call each.
+#[test]
+fn each_function_can_have_a_layer_of_its_own() {
+    let mut functions = vec![(10, "20/m"); 9];
+    functions.push((150, "10/s"));
+    let text = experiment("protocol = 'none'\nslots = 1", &functions).replace("'3s'", "'4s'");
+    let per_function = text.replace("'shared'", "'per-function'");
+
+    simulate(&text, "pod_seconds < 16");
+    let sandbox = simulate(&per_function, "pod_seconds >= 40 && pod_seconds < 52");
+    let events = std::fs::read_to_string(sandbox.path("runs/many/latest/trials/0001/events.jsonl")).unwrap();
+    assert!(
+        events.contains("\"fn9-2\"") && !events.contains("\"fn0-2\""),
+        "only the busy function grows"
+    );
+
+    let from_zero = per_function.replace("slots = 1", "min = 0\nscaler = 'kpa'");
+    simulate(&from_zero, "min(latency) < 160ms && max(latency) < 1s");
+}
+
 /// One slow call fills the first set. A brief call that was sent there too would wait for it.
 #[test]
 fn no_call_waits_at_a_full_set() {
@@ -80,8 +100,18 @@ fn synthetic_functions_run_on_processes_beside_modules() {
     let sandbox = Sandbox::new();
     let text =
         experiment("scaler = 'fixed-1'", &[(5, "5/s"), (20, "5/s")]).replace("f1(1)", "echo(f1(2)) - 1");
+    let file = sandbox.write("many.toml", &text);
+    sandbox.tally(&["run", &file]).expect_of_run(0);
+
+    // `echo` and the subtraction have no layer at the start.
+    let per_function = [
+        "--set",
+        "platform.pools=per-function",
+        "--set",
+        "platform.protocol=direct",
+    ];
     sandbox
-        .tally(&["run", &sandbox.write("many.toml", &text)])
+        .tally(&[&["run", &file], &per_function[..]].concat())
         .expect_of_run(0);
 }
 
@@ -89,7 +119,10 @@ fn synthetic_functions_run_on_processes_beside_modules() {
 fn mistakes_about_synthetic_functions_name_their_cause() {
     let one = experiment("", &[(5, "1/s")]);
     for (text, cause) in [
-        (one.replace("pools = 'shared'", ""), "shared pool"),
+        (
+            experiment("", &[(5, "1/s"); 251]).replace("'shared'", "'per-function'"),
+            "1 to 250",
+        ),
         (
             one.replace("mean = '5ms', ", ""),
             "`mean` is missing in `functions.f0`",

@@ -51,7 +51,7 @@ impl Killer {
             let records: Vec<SetRecord> = serde_json::from_slice(&reply.body).ok()?;
             let newest: std::collections::BTreeMap<SetId, SetRecord> =
                 records.into_iter().map(|set| (set.id, set)).collect();
-            let is_there = |operation| newest.keys().any(|set| set.operation.serves(operation));
+            let is_there = |operation| newest.keys().any(|set| set.layer.serves(operation));
             Operation::ALL
                 .into_iter()
                 .all(is_there)

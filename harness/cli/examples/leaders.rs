@@ -13,8 +13,7 @@ use std::time::Duration;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use tally_model::{
-    Bounds, Instant, LeaderChange, MemberRole, Operation, Outcome, PlatformConfig, Protocol, Scaler, Step,
-    Suite,
+    Bounds, Instant, Layer, LeaderChange, MemberRole, Outcome, PlatformConfig, Protocol, Scaler, Step, Suite,
 };
 use tally_reports::{Interval, median, median_interval};
 use tally_simulated::{Options, Timeline, TimelineRequest, World};
@@ -109,10 +108,7 @@ fn world((_, protocol, leader, leader_lock): Way, replicas: u8, seed: u64) -> Wo
 
 /// The pod that leads the set for additions.
 fn leader(world: &World) -> String {
-    let record = world
-        .sets()
-        .find(|record| record.id.operation == Operation::Add)
-        .unwrap();
+    let record = world.sets().find(|record| record.id.layer == Layer::Add).unwrap();
     let leads = |pod: &&tally_model::Pod| record.role_of(pod.node) == Some(MemberRole::Leader);
     world.pods().find(leads).unwrap().name.clone()
 }
@@ -121,9 +117,7 @@ fn leader(world: &World) -> String {
 fn views(world: &mut World) -> usize {
     let mut entered: BTreeMap<Option<String>, BTreeSet<u64>> = BTreeMap::new();
     for reported in world.take_observations() {
-        if reported.step == Step::ViewEntered
-            && reported.set.is_some_and(|set| set.operation == Operation::Add)
-        {
+        if reported.step == Step::ViewEntered && reported.set.is_some_and(|set| set.layer == Layer::Add) {
             entered
                 .entry(reported.note)
                 .or_default()

@@ -9,14 +9,14 @@ use tally_consensus::{
     client, replica,
 };
 use tally_model::{
-    Epoch, Instant, Job, Member, NodeId, Operation, Outcome, PlatformConfig, Protocol, RequestId, SetId,
-    SetRecord, SetState, Suite, TaskId,
+    Epoch, Instant, Job, Layer, Member, NodeId, Operation, Outcome, PlatformConfig, Protocol, RequestId,
+    SetId, SetRecord, SetState, Suite, TaskId,
 };
 use tally_roles::packet::{Packet, TaskDone};
 
 const CLUSTER: [u8; 16] = [7; 16];
 const SET: SetId = SetId {
-    operation: Operation::Add,
+    layer: Layer::Add,
     number: 0,
 };
 const WORKER: NodeId = NodeId::Worker(SET);

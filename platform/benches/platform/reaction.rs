@@ -10,7 +10,7 @@ use std::sync::Once;
 
 use tally::Exit;
 use tally_benches::{Args, Benchmark};
-use tally_model::{Observation, Operation, SetId, Step};
+use tally_model::{Layer, Observation, SetId, Step};
 
 /// The p99 target, in nanoseconds.
 const TARGET: u64 = 100_000_000;
@@ -90,7 +90,7 @@ fn experiment(protocol: &str, episodes: usize) -> String {
 /// Nanoseconds from each time that a layer went above the threshold to the first answer of a set that was new.
 fn reactions(events: &Path) -> Vec<u64> {
     let text = std::fs::read_to_string(events).unwrap();
-    let mut over: BTreeMap<Operation, u64> = BTreeMap::new();
+    let mut over: BTreeMap<Layer, u64> = BTreeMap::new();
     let mut created_in_burst: BTreeMap<SetId, bool> = BTreeMap::new();
     let mut found = Vec::new();
     for line in text.lines() {

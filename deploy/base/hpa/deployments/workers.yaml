@@ -197,6 +197,7 @@ spec:
       - {name: tmp, emptyDir: {sizeLimit: 64Mi}}
 ---
 # Runs functions. Tally scales it up from zero when the first request of an experiment with calls is due.
+# A shared pool, and the layer of a single function, each get a copy of it: worker-shared, worker-fn0 and so on.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -8,15 +8,15 @@ use tally_consensus::{
     Client as _, ClientEvent, Item, Keys, MemberIdentity, Message, Outgoing, Replica as _,
 };
 use tally_model::{
-    Epoch, Instant, Job, Member, NodeId, Operation, PlatformConfig, Protocol, RequestId, SetId, SetRecord,
-    SetState, Suite, TaskId,
+    Epoch, Instant, Job, Layer, Member, NodeId, Operation, PlatformConfig, Protocol, RequestId, SetId,
+    SetRecord, SetState, Suite, TaskId,
 };
 
 use crate::agreement::cpu_time;
 use crate::agreement::primitives::Primitives;
 
 pub(crate) const SET: SetId = SetId {
-    operation: Operation::Add,
+    layer: Layer::Add,
     number: 1,
 };
 pub(crate) const WORKER: NodeId = NodeId::Worker(SET);

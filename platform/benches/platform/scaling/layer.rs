@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
 use std::time::Duration;
 
-use tally_model::{Instant, Operation, Scaler};
+use tally_model::{Instant, Layer, Scaler};
 use tally_platform_history::elasticity::{LayerTrace, ServedTask};
 use tally_scaling::{Interval, Reading, Signal, policy};
 
@@ -54,7 +54,7 @@ struct World {
 pub(crate) fn simulate(trace: &Trace, tasks: &[Task], scaler: Scaler, start: f64) -> Run {
     let config = trace.config(tasks);
     let rules = config.scaling_rules();
-    let mut policy = policy(scaler, rules, &config.load_forecast(Operation::Add));
+    let mut policy = policy(scaler, rules, &config.load_forecast(Layer::Add));
     let mut wanted = policy.start(None).wanted;
     let nanos = |seconds: f64| (seconds * 1e9) as u64;
     let length = trace.length * 1_000_000_000;

@@ -6,10 +6,10 @@ use std::future::Future;
 use std::task::{Context, Poll, Waker};
 
 use tally_embedded::{Embedded, Settings};
-use tally_model::{Operation, Precondition, QueueName};
+use tally_model::{Layer, Precondition, QueueName};
 use tally_ports::{MetadataStore, Queue};
 
-const LAYER: QueueName = QueueName::Layer(Operation::Add);
+const LAYER: QueueName = QueueName::Layer(Layer::Add);
 
 /// Polls the future once.
 fn poll_once<F: Future>(future: std::pin::Pin<&mut F>) -> Poll<F::Output> {

@@ -1,6 +1,6 @@
 //! Pods and services between the ports' types and the wire's.
 
-use tally_model::{Operation, Pod, PodPhase, Service};
+use tally_model::{Layer, Pod, PodPhase, Service};
 use tally_wire::services as wire;
 
 const fn phase_name(phase: PodPhase) -> &'static str {
@@ -49,14 +49,14 @@ pub fn pod_from_wire(pod: wire::Pod) -> Result<Pod, String> {
 pub(crate) fn service_to_wire(service: &Service) -> wire::Service {
     wire::Service {
         name: service.name.clone(),
-        operation: service.operation.name().into(),
+        operation: service.operation.to_string(),
         endpoints: service.endpoints.clone(),
     }
 }
 
 pub(crate) fn service_from_wire(service: wire::Service) -> Result<Service, String> {
     Ok(Service {
-        operation: Operation::from_name(&service.operation)
+        operation: Layer::from_name(&service.operation)
             .ok_or_else(|| format!("a service for operation `{}`", service.operation))?,
         name: service.name,
         endpoints: service.endpoints,

@@ -13,7 +13,7 @@ use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 
 use tally_grpc::{ClusterClient, ClusterServer, Error};
-use tally_model::{NodeId, Operation, Pod, PodEvent, PodPhase, PodSpec, Service, SetId};
+use tally_model::{Layer, NodeId, Pod, PodEvent, PodPhase, PodSpec, Service, SetId};
 use tally_ports::{BoxSource, Cluster, Failure, Source};
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -125,7 +125,7 @@ async fn start_server() -> ClusterClient {
 fn spec(number: u32) -> PodSpec {
     let node = NodeId::Replica(
         SetId {
-            operation: Operation::Div,
+            layer: Layer::Div,
             number,
         },
         2,
@@ -163,7 +163,7 @@ async fn services_are_created_found_listed_and_deleted() {
     let client = start_server().await;
     let service = Service {
         name: "div".into(),
-        operation: Operation::Div,
+        operation: Layer::Div,
         endpoints: vec!["host:1".into()],
     };
     client.create_service(&service).await.unwrap();

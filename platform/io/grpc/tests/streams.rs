@@ -10,7 +10,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use tally_grpc::{Health, Identity, NodeServer, Probe, StreamEvent, Streams, health, send_faults};
-use tally_model::{NodeId, Operation, SetId};
+use tally_model::{Layer, NodeId, SetId};
 use tally_ports::Transport;
 use tally_substrate::{Flow, LinkConditions, NetworkFailure, NodeNetworkFault};
 use tally_wire::services::harm::What;
@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 const SET: SetId = SetId {
-    operation: Operation::Add,
+    layer: Layer::Add,
     number: 1,
 };
 const WORKER: NodeId = NodeId::Worker(SET);

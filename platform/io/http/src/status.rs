@@ -3,13 +3,13 @@
 use std::pin::Pin;
 
 use serde::Serialize;
-use tally_model::{Operation, PlatformConfig, SetRecord};
+use tally_model::{Layer, PlatformConfig, SetRecord};
 
 /// One layer as of now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct LayerStatus {
     /// Which layer.
-    pub operation: Operation,
+    pub operation: Layer,
     /// Tasks that wait.
     pub visible: u64,
     /// Tasks that were received and are not done.
@@ -23,7 +23,7 @@ pub struct LayerStatus {
 /// The platform as of now.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct PlatformStatus {
-    /// The layers, in the order of [`Operation::LAYERS`]; that of calls only while it has sets.
+    /// The layers, in the order of [`PlatformConfig::layers`]; those on demand only while they have sets.
     pub layers: Vec<LayerStatus>,
     /// Sets that exist, in any state.
     pub sets: u32,

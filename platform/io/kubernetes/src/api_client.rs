@@ -14,7 +14,7 @@ use serde_json::json;
 use tally_kubernetes::{Error, Mapped, NodeInfo, in_time, watch_objects};
 
 use crate::Call;
-use crate::deployment::DeploymentSummary;
+use crate::deployment::{DeploymentCopy, DeploymentSummary};
 use crate::fact::PodSummary;
 use crate::labels::{PART_OF, PLATFORM};
 use crate::pod::Template;
@@ -105,6 +105,31 @@ impl ApiClient {
                 names.push(name);
             }
             Ok(names)
+        })
+    }
+
+    /// Creates or replaces a copy of a Deployment of workers.
+    ///
+    /// # Errors
+    /// If the original does not exist, or an API call fails.
+    pub fn copy_deployment<'a>(&'a self, namespace: &'a str, copy: &'a DeploymentCopy) -> Call<'a, ()> {
+        Box::pin(async move {
+            let api: Api<Deployment> = Api::namespaced(self.client.clone(), namespace);
+            let original = in_time(
+                format!("get {namespace}/{}", copy.original),
+                api.get(&copy.original),
+            )
+            .await?;
+
+            // Forced, because an autoscaler or an earlier stop has changed the number of pods.
+            let (parameters, patch) = (
+                PatchParams::apply(PLATFORM).force(),
+                Patch::Apply(copy.of(original)),
+            );
+            let request = api.patch(&copy.name, &parameters, &patch);
+            in_time(format!("apply {namespace}/{}", copy.name), request)
+                .await
+                .map(drop)
         })
     }
 

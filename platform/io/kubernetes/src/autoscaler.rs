@@ -18,7 +18,7 @@ use kube::core::{DynamicObject, GroupVersionKind, Object};
 use kube::{Api, Client};
 use serde_json::{Value, json};
 use tally_kubernetes::{Mapped, in_time, watch_objects};
-use tally_model::Operation;
+use tally_model::Layer;
 
 use crate::Call;
 use crate::labels::{COMPONENT, OPERATION, PART_OF, PLATFORM};
@@ -54,7 +54,7 @@ pub struct Autoscaler {
     /// Its name.
     pub name: String,
     /// What the Deployment computes, for its label.
-    pub operation: Operation,
+    pub operation: Layer,
     /// The Deployment it scales.
     pub deployment: String,
     /// Minimum number of pods; at least 1.
@@ -271,7 +271,7 @@ impl Autoscalers {
             let object = json!({
                 "apiVersion": format!("autoscaling/{}", self.version),
                 "kind": "HorizontalPodAutoscaler",
-                "metadata": { "name": name, "labels": { PART_OF: PLATFORM, COMPONENT: "hpa", OPERATION: autoscaler.operation.name() } },
+                "metadata": { "name": name, "labels": { PART_OF: PLATFORM, COMPONENT: "hpa", OPERATION: autoscaler.operation.to_string() } },
                 "spec": autoscaler.spec(),
             });
             let (parameters, patch) = (PatchParams::apply(FIELD_MANAGER).force(), Patch::Apply(&object));
@@ -298,9 +298,9 @@ impl Autoscalers {
     ///
     /// # Errors
     /// If the API call fails.
-    pub fn sampled(&self, operation: Operation) -> Call<'_, Option<String>> {
+    pub fn sampled(&self, layer: Layer) -> Call<'_, Option<String>> {
         Box::pin(async move {
-            let labels = format!("{PART_OF}={PLATFORM},{OPERATION}={}", operation.name());
+            let labels = format!("{PART_OF}={PLATFORM},{OPERATION}={layer}");
             let list = ListParams::default().labels(&labels);
             let pods = in_time("list pod metrics".into(), self.samples.list(&list)).await?;
             // All times have the same format and zone, so the smallest string is the oldest.
@@ -334,7 +334,7 @@ mod tests {
     fn specs_match_the_kubernetes_documentation() {
         let autoscaler = |metric| Autoscaler {
             name: "add".into(),
-            operation: Operation::Add,
+            operation: Layer::Add,
             deployment: "worker-add".into(),
             min: 1,
             max: 8,

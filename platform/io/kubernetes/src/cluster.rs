@@ -2,6 +2,7 @@
 
 mod spares;
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use kube::{Api, Client, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tally_kubernetes::{Error, in_time, watch_objects};
-use tally_model::{Operation, Pod, PodEvent, PodPhase, PodSpec, Service};
+use tally_model::{Layer, Pod, PodEvent, PodPhase, PodSpec, Service};
 use tally_ports::{BoxSource, Cluster, Failure};
 use tokio::sync::{Mutex, OnceCell, OwnedSemaphorePermit, Semaphore};
 
@@ -51,9 +52,9 @@ pub struct Kubernetes {
     settings: Settings,
     owner: Arc<OnceCell<Option<OwnerReference>>>,
     starting: Arc<Semaphore>,
-    /// One lock per operation, so that only one pod of each waits for `starting`. Layers take turns, and none
+    /// One lock per layer, so that only one pod of each waits for `starting`. Layers take turns, and none
     /// waits until another has all its pods.
-    layer_locks: Arc<[Mutex<()>; Operation::LAYERS.len()]>,
+    layer_locks: Arc<Mutex<BTreeMap<Layer, Arc<Mutex<()>>>>>,
     /// The number of warm spares to keep.
     spares: u32,
 }
@@ -224,8 +225,9 @@ impl Kubernetes {
                 return Ok(pod);
             }
             let desired = self.settings.template.fill(spec, self.owner().await?);
-            let layer = spec.node.set().map_or(0, |set| set.operation.index());
-            let guard = self.layer_locks[layer].lock().await;
+            let layer = spec.node.set().map_or(Layer::Add, |set| set.layer);
+            let lock = Arc::clone(self.layer_locks.lock().await.entry(layer).or_default());
+            let guard = lock.lock().await;
             // The semaphore is never closed, so a permit comes eventually.
             let permit = Arc::clone(&self.starting).acquire_owned().await.ok();
             drop(guard);

@@ -13,7 +13,7 @@ mod watch;
 pub use api_client::ApiClient;
 pub use autoscaler::{Autoscaler, AutoscalerSummary, Autoscalers, ConditionSummary, Live, Metric};
 pub use cluster::{Kubernetes, PortError, Settings};
-pub use deployment::DeploymentSummary;
+pub use deployment::{DeploymentCopy, DeploymentSummary};
 pub use fact::PodSummary;
 pub use labels::{COMPONENT, INCARNATION, NODE, OPERATION, PART_OF, PLATFORM, SET};
 pub use pod::{Template, TemplateError, read_pod, with_port};

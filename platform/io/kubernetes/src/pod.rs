@@ -176,7 +176,7 @@ pub(crate) fn labels_of(spec: &PodSpec) -> BTreeMap<String, String> {
     ]);
     if let Some(set) = spec.node.set() {
         labels.insert(SET.to_owned(), set.to_string());
-        labels.insert(OPERATION.to_owned(), set.operation.name().to_owned());
+        labels.insert(OPERATION.to_owned(), set.layer.to_string());
     }
     labels
 }
@@ -230,7 +230,7 @@ pub fn with_port(ip: &str, port: u16) -> String {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use tally_model::Operation;
+    use tally_model::Layer;
 
     use super::*;
 
@@ -255,7 +255,7 @@ mod tests {
     }
 
     const SET_ID: SetId = SetId {
-        operation: Operation::Add,
+        layer: Layer::Add,
         number: 3,
     };
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::core::v1::{Pod, Service as KubeService, ServicePort, ServiceSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
-use tally_model::{Operation, Service};
+use tally_model::{Layer, Service};
 
 use crate::PodSummary;
 use crate::labels::{COMPONENT, OPERATION, PART_OF, PLATFORM};
@@ -20,7 +20,7 @@ pub(crate) fn to_kube(service: &Service, port: u16, owner: Option<OwnerReference
         BTreeMap::from([
             (PART_OF.to_owned(), PLATFORM.to_owned()),
             (COMPONENT.to_owned(), component.to_owned()),
-            (OPERATION.to_owned(), service.operation.name().to_owned()),
+            (OPERATION.to_owned(), service.operation.to_string()),
         ])
     };
     KubeService {
@@ -49,13 +49,13 @@ pub(crate) fn from_kube(service: &KubeService) -> Option<Service> {
     let operation = service.metadata.labels.as_ref()?.get(OPERATION)?;
     Some(Service {
         name: service.metadata.name.clone()?,
-        operation: Operation::from_name(operation)?,
+        operation: Layer::from_name(operation)?,
         endpoints: Vec::new(),
     })
 }
 
 /// The label selector of the pods behind an operation's service.
-pub(crate) fn selector(operation: Operation) -> String {
+pub(crate) fn selector(operation: Layer) -> String {
     format!("{PART_OF}={PLATFORM},{COMPONENT}=worker,{OPERATION}={operation}")
 }
 
@@ -79,7 +79,7 @@ mod tests {
     fn a_service_round_trips_and_selects_workers() {
         let service = Service {
             name: "mul".into(),
-            operation: Operation::Mul,
+            operation: Layer::Mul,
             endpoints: Vec::new(),
         };
         let kube = to_kube(&service, 7000, None);

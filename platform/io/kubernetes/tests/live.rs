@@ -21,7 +21,7 @@ use kube::api::{DeleteParams, PostParams};
 use kube::{Api, Client};
 use serde_json::json;
 use tally_kubernetes::{Access, connect};
-use tally_model::{NodeId, Operation, Pod, PodPhase, PodSpec, Service, SetId};
+use tally_model::{Layer, NodeId, Pod, PodPhase, PodSpec, Service, SetId};
 use tally_platform_kubernetes::{Autoscaler, Autoscalers, Kubernetes, Metric, Settings, Template};
 use tally_ports::{Cluster, Source};
 
@@ -119,7 +119,7 @@ macro_rules! live {
 
 fn spec(incarnation: u32) -> PodSpec {
     let set = SetId {
-        operation: Operation::Add,
+        layer: Layer::Add,
         number: 1,
     };
     PodSpec {
@@ -178,7 +178,7 @@ async fn pods_and_services_are_managed_and_watched() {
     await_phase(&mut watch, "add-1-worker-0", PodPhase::Gone).await;
     let service = Service {
         name: "add".into(),
-        operation: Operation::Add,
+        operation: Layer::Add,
         endpoints: Vec::new(),
     };
     cluster.create_service(&service).await.unwrap();
@@ -220,7 +220,7 @@ async fn an_autoscaler_is_applied_by_the_newest_version() {
         up_window: None,
         down_window: None,
         name: "worker-add".into(),
-        operation: Operation::Add,
+        operation: Layer::Add,
         deployment: "worker-add".into(),
         min: 1,
         max: 8,

@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use hdrhistogram::Histogram;
 use tally_benches::Benchmark;
-use tally_model::{Delivery, Operation, QueueName};
+use tally_model::{Delivery, Layer, QueueName};
 use tally_ports::Queue;
 use tally_sqs::{Credentials, Sqs, SqsConfig};
 use tally_sqs_server::ServerConfig;
@@ -36,7 +36,7 @@ const CONCURRENCY: usize = 8;
 /// Messages of one call, as the platform's batches are when there is work.
 const BATCH: usize = 10;
 const THROUGHPUT_QUEUE: QueueName = QueueName::Inbound;
-const LATENCY_QUEUE: QueueName = QueueName::Layer(Operation::Add);
+const LATENCY_QUEUE: QueueName = QueueName::Layer(Layer::Add);
 
 /// Our server; killed on drop.
 struct TallyServer {

@@ -5,7 +5,7 @@ use tally_expression::MAX_TEXT_BYTES;
 use tally_model::function::MAX_INPUT_BYTES;
 use tally_model::http::MAX_REQUEST_JSON_BYTES;
 use tally_model::{
-    Epoch, FaultEvent, FaultType, Instant, Job, Member, NodeId, Operation, Outcome, RequestId, SetId,
+    Epoch, FaultEvent, FaultType, Instant, Job, Layer, Member, NodeId, Operation, Outcome, RequestId, SetId,
     SetRecord, SetState, TaskId, TaskMessage,
 };
 
@@ -61,7 +61,7 @@ fn bounded(text: String, max_len: usize, field: &'static str) -> Result<String, 
 
 pub(crate) fn set_id(id: SetId) -> proto::SetId {
     proto::SetId {
-        operation: id.operation.index() as u32,
+        operation: id.layer.index() as u32,
         number: id.number,
     }
 }
@@ -69,7 +69,7 @@ pub(crate) fn set_id(id: SetId) -> proto::SetId {
 pub(crate) fn to_set_id(id: Option<proto::SetId>) -> Result<SetId, Error> {
     let id = id.ok_or(Error::Missing("set"))?;
     Ok(SetId {
-        operation: from_index(&Operation::LAYERS, id.operation, "set.operation")?,
+        layer: Layer::from_index(id.operation as usize).ok_or(Error::OutOfRange("set.operation"))?,
         number: id.number,
     })
 }

@@ -12,8 +12,8 @@ use tally_consensus::{
     Vote,
 };
 use tally_model::{
-    Epoch, Failure, FaultEvent, FaultType, Instant, Job, Member, NodeId, Operation, Outcome, RequestId,
-    SetId, SetRecord, SetState, TaskId, TaskMessage,
+    Epoch, Failure, FaultEvent, FaultType, Instant, Job, Layer, Member, NodeId, Operation, Outcome,
+    RequestId, SetId, SetRecord, SetState, TaskId, TaskMessage,
 };
 use tally_roles::fleet::Led;
 use tally_roles::packet::{Packet, TaskDone};
@@ -24,8 +24,8 @@ fn operation() -> impl Strategy<Value = Operation> {
 }
 
 prop_compose! {
-    fn set_id()(operation in operation(), number: u32) -> SetId {
-        SetId { operation, number }
+    fn set_id()(layer in 0..256_usize, number: u32) -> SetId {
+        SetId { layer: Layer::from_index(layer).unwrap(), number }
     }
 }
 
@@ -303,7 +303,7 @@ fn proposal(items: usize, digits: usize, signature: usize) -> Packet {
     };
     Packet::Set(Message {
         set: SetId {
-            operation: Operation::Add,
+            layer: Layer::Add,
             number: 0,
         },
         epoch: Epoch(1),

@@ -92,7 +92,7 @@ fn check_bounds(membership: &Membership, propose: &Propose) -> Result<(), Refusa
     if propose.slot >= SLOTS || propose.items.is_empty() || propose.items.len() > MAX_BATCH {
         return Err(Refusal::OutOfBounds);
     }
-    let layer = membership.set().operation;
+    let layer = membership.set().layer;
     if propose.items.iter().any(|item| !layer.serves(item.job.operation)) {
         return Err(Refusal::OtherOperation);
     }

@@ -145,7 +145,7 @@ impl Scope {
         let rest = put(rest, &[kind.tag()]);
         let rest = put(rest, &PROTOCOL_VERSION.to_be_bytes());
         let rest = put(rest, &self.cluster);
-        let rest = put(rest, &[self.set.operation.index() as u8]);
+        let rest = put(rest, &[self.set.layer.index() as u8]);
         let rest = put(rest, &self.set.number.to_be_bytes());
         let rest = put(rest, &self.epoch.0.to_be_bytes());
         let rest = put(rest, &self.view.to_be_bytes());
@@ -182,7 +182,7 @@ impl Scope {
 
 #[cfg(test)]
 mod tests {
-    use tally_model::Operation;
+    use tally_model::Layer;
 
     use super::*;
 
@@ -190,7 +190,7 @@ mod tests {
     #[test]
     fn inline_and_heap_statements_encode_identically() {
         let set = SetId {
-            operation: Operation::Add,
+            layer: Layer::Add,
             number: 3,
         };
         let scope = Scope {

@@ -111,7 +111,7 @@ impl Rational {
             Operation::Mul => left * right,
             Operation::Div if right.is_zero() => return Err(Failure::DivByZero),
             Operation::Div => left / right,
-            Operation::Call | Operation::Shared => return Err(Failure::Internal),
+            Operation::Call => return Err(Failure::Internal),
         })
     }
 
@@ -190,7 +190,7 @@ pub(crate) fn small(
         Operation::Mul => lowest(a * c, b * d),
         Operation::Div if c == 0 => return Some(Err(Failure::DivByZero)),
         Operation::Div => lowest(a * d, b * c),
-        Operation::Call | Operation::Shared => return None,
+        Operation::Call => return None,
     }))
 }
 

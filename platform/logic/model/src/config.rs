@@ -1,6 +1,5 @@
 //! The configuration of a platform.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -8,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use tally_base::named;
 use tally_scaling::{Bounds, HpaMetric, LoadForecast, Rules, Scaler, ServiceTime};
 
-use crate::function::{CALLS_PER_MODULE, synthetic_name};
-use crate::{Job, Operation, Scaling};
+use crate::function::synthetic_name;
+use crate::{Job, Layer, Operation, Scaling};
 
 named!(
     /// How a replica set agrees.
@@ -119,6 +118,8 @@ named!(
         PerOperation = "per-operation",
         /// Every set takes every operation and function.
         Shared = "shared",
+        /// Each of `functions` has sets of its own, like a Deployment for each function.
+        PerFunction = "per-function",
     }
 );
 
@@ -260,6 +261,9 @@ pub struct PlatformConfig {
     /// See [`Pools`].
     #[serde(skip_serializing_if = "is_per_operation")]
     pub pools: Pools,
+    /// With [`Pools::PerFunction`], the sorted names of the functions that have a layer each: `fn0`, `fn1` and so on.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub function_layers: Vec<String>,
     /// Tasks whose service times pass at once on one member; at least 1.
     #[serde(skip_serializing_if = "is_one")]
     pub slots: u32,
@@ -311,9 +315,10 @@ impl PlatformConfig {
             Scaler::HpaCpu80 | Scaler::HpaCpu50 | Scaler::Dc2Ps => true,
             _ => policy.uses_forecast(),
         };
-        if self.pools == Pools::Shared && policy.uses_forecast() {
+        if self.pools != Pools::PerOperation && policy.uses_forecast() {
             Some(format!(
-                "`{policy}` plans for each operation, and a shared pool takes them all"
+                "`{policy}` plans for each operation, and `pools` is \"{}\"",
+                self.pools
             ))
         } else if self.slots > 1 && assumes_one_slot {
             Some(format!(
@@ -322,30 +327,6 @@ impl PlatformConfig {
             ))
         } else {
             None
-        }
-    }
-
-    /// The layer whose sets take the tasks of an operation.
-    pub const fn layer_of(&self, operation: Operation) -> Operation {
-        match self.pools {
-            Pools::PerOperation => operation,
-            Pools::Shared => Operation::Shared,
-        }
-    }
-
-    /// The layers of this platform.
-    pub const fn layers(&self) -> &'static [Operation] {
-        match self.pools {
-            Pools::PerOperation => &Operation::TASKS,
-            Pools::Shared => &[Operation::Shared],
-        }
-    }
-
-    /// The layers that get their first sets at the start. The others get theirs with their first task.
-    pub const fn initial_layers(&self) -> &'static [Operation] {
-        match self.pools {
-            Pools::PerOperation => &Operation::ALL,
-            Pools::Shared => &[Operation::Shared],
         }
     }
 
@@ -386,7 +367,7 @@ impl PlatformConfig {
     /// The service time of an operation.
     pub const fn work_of(&self, operation: Operation) -> Option<Work> {
         match operation {
-            Operation::Call | Operation::Shared => None,
+            Operation::Call => None,
             _ => self.work[operation.index()],
         }
     }
@@ -419,53 +400,25 @@ impl PlatformConfig {
         }
     }
 
-    /// The timeouts of one layer. One that runs functions waits four times as long for its members, which do not finish a
-    /// long call at the same time.
-    pub fn timing_of(&self, layer: Operation) -> Timing {
-        let mut timing = self.timing;
-        if layer.serves(Operation::Call) {
-            timing.quorum_timeout *= 4;
-            timing.task_timeout *= 4;
-        }
-        timing
-    }
-
-    /// The configuration as it applies to one layer. One that takes only calls has a slot for each call of a function that
-    /// a member runs at a time. It is sized by their work, down to no set at all.
-    pub fn of_layer(&self, layer: Operation) -> Cow<'_, Self> {
-        if !layer.serves(Operation::Call) {
-            return Cow::Borrowed(self);
-        }
-
-        let mut config = self.clone();
-        config.timing = self.timing_of(layer);
-        if layer == Operation::Call {
-            config.bounds.min = 0;
-            if let Scaler::Fixed(sets) = self.scaler {
-                config.bounds.max = self.bounds.max.min(sets);
-            }
-            config.slots = CALLS_PER_MODULE as u32;
-            config.scaler = Scaler::Kalman;
-        }
-        Cow::Owned(config)
-    }
-
     /// The planned load of one layer.
-    pub fn load_forecast(&self, operation: Operation) -> LoadForecast {
+    pub fn load_forecast(&self, layer: Layer) -> LoadForecast {
         let forecast = self.scaling.forecast.as_ref();
         LoadForecast {
             arrivals: forecast
-                .and_then(|forecast| forecast.arrivals.get(operation.index()).cloned())
+                .and_then(|forecast| forecast.arrivals.get(layer.index()).cloned())
                 .unwrap_or_default(),
             bucket: forecast.map_or(Duration::ZERO, |forecast| forecast.bucket),
             drift: forecast.and_then(|forecast| forecast.drift),
-            service: self.work_of(operation).map(|work| ServiceTime {
-                mean: work.mean,
-                variation: match work.distribution {
-                    WorkDistribution::Fixed => 0.0,
-                    WorkDistribution::Exponential | WorkDistribution::LogNormal => 1.0,
-                },
-            }),
+            service: layer
+                .operation()
+                .and_then(|operation| self.work_of(operation))
+                .map(|work| ServiceTime {
+                    mean: work.mean,
+                    variation: match work.distribution {
+                        WorkDistribution::Fixed => 0.0,
+                        WorkDistribution::Exponential | WorkDistribution::LogNormal => 1.0,
+                    },
+                }),
         }
     }
 
@@ -492,6 +445,7 @@ impl Default for PlatformConfig {
             breakable: false,
             dispatch: Dispatch::Event,
             pools: Pools::PerOperation,
+            function_layers: Vec::new(),
             slots: 1,
             scaler: Scaler::Threshold,
             scaling: Scaling::default(),

@@ -190,4 +190,4 @@ impl std::str::FromStr for Version {
     }
 }
 
-crate::id::text_serde!(Version);
+crate::text::text_serde!(Version);

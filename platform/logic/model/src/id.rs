@@ -2,40 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Operation;
-
-/// A text that is not an id.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ParseIdError {
-    /// What was expected, with an example.
-    pub expected: &'static str,
-}
-
-impl std::fmt::Display for ParseIdError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "expected {}", self.expected)
-    }
-}
-
-impl std::error::Error for ParseIdError {}
-
-macro_rules! text_serde {
-    ($name:ty) => {
-        impl From<$name> for String {
-            fn from(id: $name) -> Self {
-                id.to_string()
-            }
-        }
-        impl TryFrom<String> for $name {
-            type Error = ParseIdError;
-            fn try_from(text: String) -> Result<Self, ParseIdError> {
-                text.parse()
-            }
-        }
-    };
-}
-
-pub(crate) use text_serde;
+use crate::text::{ParseIdError, text_serde};
+use crate::{Layer, Operation};
 
 /// A request, 128 bits, 32 lower-case hexadecimal digits. Derived from the idempotency key if the client gave one.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -115,19 +83,29 @@ impl std::str::FromStr for TaskId {
 
 text_serde!(TaskId);
 
-/// A worker set: one worker and its replicas. `add-3`, `shared-1`. Numbers are never reused.
+/// A worker set: one worker and its replicas. `add-3`, `shared-1`, `fn12-4`. Numbers are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct SetId {
     /// Its layer.
-    pub operation: Operation,
+    pub layer: Layer,
     /// Distinguishes sets of the same layer.
     pub number: u32,
 }
 
+impl SetId {
+    /// All ids of a layer, as a range of a sorted map.
+    pub const fn all_of(layer: Layer) -> std::ops::RangeInclusive<Self> {
+        Self { layer, number: 0 }..=Self {
+            layer,
+            number: u32::MAX,
+        }
+    }
+}
+
 impl std::fmt::Display for SetId {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}-{}", self.operation, self.number)
+        write!(f, "{}-{}", self.layer, self.number)
     }
 }
 
@@ -137,10 +115,10 @@ impl std::str::FromStr for SetId {
         let expected = ParseIdError {
             expected: "a set id such as `add-3`",
         };
-        let (operation, number) = text.split_once('-').ok_or(expected.clone())?;
-        let operation = Operation::from_name(operation).ok_or(expected.clone())?;
+        let (layer, number) = text.split_once('-').ok_or(expected.clone())?;
+        let layer = Layer::from_name(layer).ok_or(expected.clone())?;
         Ok(Self {
-            operation,
+            layer,
             number: number.parse().map_err(|_| expected)?,
         })
     }
@@ -169,8 +147,7 @@ pub enum NodeId {
 impl NodeId {
     /// Whether its set takes calls of functions.
     pub fn runs_functions(self) -> bool {
-        self.set()
-            .is_some_and(|set| set.operation.serves(Operation::Call))
+        self.set().is_some_and(|set| set.layer.serves(Operation::Call))
     }
 
     /// The set it is part of, if any.
@@ -221,7 +198,7 @@ mod tests {
     #[test]
     fn ids_round_trip_through_text() {
         let set = SetId {
-            operation: Operation::Mul,
+            layer: Layer::Function(12),
             number: 7,
         };
         for node in [NodeId::Control, NodeId::Worker(set), NodeId::Replica(set, 3)] {

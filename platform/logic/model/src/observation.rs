@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Instant, NodeId, Operation, RequestId, SetId};
+use crate::{Instant, Layer, NodeId, RequestId, SetId};
 
 /// The named steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -94,7 +94,7 @@ pub struct Observation {
     pub set: Option<SetId>,
     /// The layer it is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub operation: Option<Operation>,
+    pub operation: Option<Layer>,
     /// The request it is about.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<RequestId>,
@@ -129,20 +129,20 @@ impl Observation {
     pub fn with_node(mut self, node: NodeId) -> Self {
         self.node = Some(node);
         self.set = node.set().or(self.set);
-        self.operation = node.set().map(|set| set.operation).or(self.operation);
+        self.operation = node.set().map(|set| set.layer).or(self.operation);
         self
     }
 
     /// About a set.
     pub fn with_set(mut self, set: SetId) -> Self {
         self.set = Some(set);
-        self.operation = Some(set.operation);
+        self.operation = Some(set.layer);
         self
     }
 
     /// About a layer.
-    pub const fn with_operation(mut self, operation: Operation) -> Self {
-        self.operation = Some(operation);
+    pub const fn with_operation(mut self, layer: Layer) -> Self {
+        self.operation = Some(layer);
         self
     }
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{NodeId, Operation, QueueName};
+use crate::{Layer, NodeId, QueueName};
 
 /// The right to delete or extend one receive of one message. Stale once the message is received again.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -131,8 +131,8 @@ pub struct Pod {
 pub struct Service {
     /// Its name, `add`.
     pub name: String,
-    /// The workers of this operation belong to it.
-    pub operation: Operation,
+    /// The workers of this layer belong to it.
+    pub operation: Layer,
     /// Addresses of the workers that run, filled in on reading.
     #[serde(default)]
     pub endpoints: Vec<String>,

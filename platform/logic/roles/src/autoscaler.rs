@@ -1,7 +1,7 @@
 //! Decides how many sets are wanted.
 //!
 //! It reads the depth of the layers on every tick, and as soon as the scheduler reports enqueued tasks, as the report
-//! requires. The decision is written to `scale/<operation>`, which the fleet carries out. A restarted autoscaler
+//! requires. The decision is written to `scale/<layer>`, which the fleet carries out. A restarted autoscaler
 //! continues with the number it finds there.
 
 mod layer;
@@ -16,15 +16,15 @@ use std::time::Duration;
 
 use tally_consensus::mutant::{self, Mutant};
 use tally_model::{
-    Change, Deadline, Instant, Machine, Observation, Operation, PlatformConfig, Put, QueueName, Scaler,
-    SetId, SetRecord, SetState,
+    Change, Deadline, Instant, Layer, Machine, Observation, PlatformConfig, Put, QueueName, Scaler, SetId,
+    SetRecord, SetState,
 };
 use tally_scaling::{ExternalScaler, NoExternalScaler, PolicySet, ProgramPolicy, Rules};
 
 use crate::fleet::{SCALE_PREFIX, SETS_PREFIX, ScaleTarget, scale_key};
 use crate::load::{LOAD_KEY, LOAD_PREFIX, LoadReport};
 use crate::port::{PortCommand, PortError, PortEvent, Token};
-use layer::Layer;
+use layer::LayerScaler;
 
 /// The shortest time between two depth queries of one layer.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -37,7 +37,7 @@ pub enum Event {
     /// The scheduler enqueued `count` tasks.
     Enqueued {
         /// On which layer.
-        operation: Operation,
+        layer: Layer,
         /// The number of tasks.
         count: u64,
     },
@@ -54,17 +54,17 @@ pub enum Command {
 
 /// Makes the external scaler of each layer.
 #[derive(Clone)]
-pub struct ExternalScalers(Arc<dyn Fn(Operation) -> Box<dyn ExternalScaler> + Send + Sync>);
+pub struct ExternalScalers(Arc<dyn Fn(Layer) -> Box<dyn ExternalScaler> + Send + Sync>);
 
 impl ExternalScalers {
     /// From a function that starts the program for one layer.
-    pub fn new(make: impl Fn(Operation) -> Box<dyn ExternalScaler> + Send + Sync + 'static) -> Self {
+    pub fn new(make: impl Fn(Layer) -> Box<dyn ExternalScaler> + Send + Sync + 'static) -> Self {
         Self(Arc::new(make))
     }
 
     /// The external scaler of one layer.
-    pub fn of(&self, operation: Operation) -> Box<dyn ExternalScaler> {
-        (self.0)(operation)
+    pub fn of(&self, layer: Layer) -> Box<dyn ExternalScaler> {
+        (self.0)(layer)
     }
 }
 
@@ -89,12 +89,13 @@ pub struct Autoscaler {
     started: bool,
     tick: Instant,
     /// The layers that are being scaled.
-    layers: Vec<Layer>,
+    layers: Vec<LayerScaler>,
     /// The layers that have had no task yet, and about which nothing is decided or recorded.
-    dormant: Vec<Layer>,
+    dormant: Vec<LayerScaler>,
     sets: Option<BTreeMap<SetId, SetState>>,
     report: Option<LoadReport>,
-    previous: Option<[Option<u32>; Operation::LAYERS.len()]>,
+    /// The decisions of an earlier process, once they have been read.
+    previous: Option<BTreeMap<Layer, u32>>,
     deciding: bool,
     last_token: Token,
 }
@@ -119,12 +120,12 @@ impl Autoscaler {
 
         let mut layers = Vec::new();
         let mut dormant = Vec::new();
-        for &operation in config.layers() {
-            let layer_config = config.of_layer(operation);
-            if config.initial_layers().contains(&operation) {
-                layers.push(new_layer(&layer_config, operation, shadows, external_scalers));
+        for layer in config.layers() {
+            let layer_config = config.of_layer(layer);
+            if config.on_demand_layers().contains(&layer) {
+                dormant.push(new_scaler(&layer_config, layer, &[], external_scalers));
             } else {
-                dormant.push(new_layer(&layer_config, operation, &[], external_scalers));
+                layers.push(new_scaler(&layer_config, layer, shadows, external_scalers));
             }
         }
 
@@ -155,53 +156,45 @@ impl Autoscaler {
 
     /// Begins to decide once sets and earlier decisions have been read.
     fn begin(&mut self, now: Instant, out: &mut Vec<Command>) {
-        let Some(previous) = self.previous else {
+        let Some(previous) = self.previous.clone() else {
             return;
         };
         if self.sets.is_none() || self.deciding {
             return;
         }
 
-        for layer in Operation::LAYERS {
-            if previous[layer.index()].is_some() {
-                self.activate(layer, now, out);
-            }
+        for &layer in previous.keys() {
+            self.activate(layer, now, out);
         }
 
         self.deciding = true;
         self.tick = now + self.interval;
-        for layer in &mut self.layers {
-            layer.begin(now, previous[layer.operation().index()], out);
-            layer.poll_depth(now, out);
+        for scaler in &mut self.layers {
+            scaler.begin(now, previous.get(&scaler.layer()).copied(), out);
+            scaler.poll_depth(now, out);
         }
         self.write(out);
     }
 
-    fn layer_mut(&mut self, operation: Operation) -> Option<&mut Layer> {
-        self.layers
-            .iter_mut()
-            .find(|layer| layer.operation() == operation)
+    fn scaler_mut(&mut self, layer: Layer) -> Option<&mut LayerScaler> {
+        self.layers.iter_mut().find(|scaler| scaler.layer() == layer)
     }
 
     /// Begins to scale a layer, if it is dormant.
-    fn activate(&mut self, operation: Operation, now: Instant, out: &mut Vec<Command>) {
-        let Some(position) = self
-            .dormant
-            .iter()
-            .position(|layer| layer.operation() == operation)
-        else {
+    fn activate(&mut self, layer: Layer, now: Instant, out: &mut Vec<Command>) {
+        let Some(position) = self.dormant.iter().position(|scaler| scaler.layer() == layer) else {
             return;
         };
-        let mut layer = self.dormant.remove(position);
+        let mut scaler = self.dormant.remove(position);
         if self.deciding {
-            layer.begin(now, None, out);
+            scaler.begin(now, None, out);
         }
-        self.layers.push(layer);
+        self.layers.push(scaler);
     }
 
     fn write(&mut self, out: &mut Vec<Command>) {
-        for layer in &mut self.layers {
-            layer.write(&mut self.last_token, out);
+        for scaler in &mut self.layers {
+            scaler.write(&mut self.last_token, out);
         }
     }
 
@@ -222,22 +215,19 @@ impl Autoscaler {
 
             let before = sets.insert(id, record.state);
             if let (None | Some(SetState::Starting), Some(ready)) = (before, record.ready)
-                && let Some(layer) = self
-                    .layers
-                    .iter_mut()
-                    .find(|layer| layer.operation() == id.operation)
+                && let Some(scaler) = self.layers.iter_mut().find(|scaler| scaler.layer() == id.layer)
             {
-                layer.record_startup(ready.since(record.created));
+                scaler.record_startup(ready.since(record.created));
             }
         }
 
-        for layer in self.layers.iter_mut().chain(&mut self.dormant) {
-            let states = || sets.iter().filter(|(id, _)| id.operation == layer.operation());
+        for scaler in self.layers.iter_mut().chain(&mut self.dormant) {
+            let states = || sets.iter().filter(|(id, _)| id.layer == scaler.layer());
             let ready = states().filter(|(_, state)| **state == SetState::Ready).count();
             let starting = states()
                 .filter(|(_, state)| matches!(state, SetState::Starting | SetState::Fenced))
                 .count();
-            layer.set_capacity(ready as u32, starting as u32);
+            scaler.set_capacity(ready as u32, starting as u32);
         }
     }
 
@@ -253,17 +243,18 @@ impl Autoscaler {
 
         let report = serde_json::from_str::<LoadReport>(&text.value).map_err(|error| error.to_string());
         let earlier = match &report {
-            Ok(report) => self.report.replace(*report),
-            Err(_) => self.report,
+            Ok(report) => self.report.replace(report.clone()),
+            Err(_) => None,
         };
+        let scaled: Vec<Layer> = self.layers.iter().map(LayerScaler::layer).collect();
         let intervals = match (report, earlier) {
             (Ok(_), None) => return,
-            (Ok(report), Some(earlier)) => report.since(&earlier),
+            (Ok(report), Some(earlier)) => report.since(&earlier, &scaled),
             (Err(error), _) => Err(format!("the report cannot be read: {error}")),
         };
 
-        for layer in &mut self.layers {
-            layer.on_load_report(&intervals);
+        for scaler in &mut self.layers {
+            scaler.on_load_report(&intervals);
         }
     }
 
@@ -272,20 +263,31 @@ impl Autoscaler {
         if self.previous.is_some() {
             return;
         }
-        let target = |operation| {
-            let change = changes.iter().find(|change| change.key == scale_key(operation))?;
-            let value = change.value.as_ref()?;
-            serde_json::from_str::<ScaleTarget>(&value.value).ok()
+        let target = |change: &Change| {
+            let layer = Layer::from_name(change.key.strip_prefix(SCALE_PREFIX)?)?;
+            let target: ScaleTarget = serde_json::from_str(&change.value.as_ref()?.value).ok()?;
+            Some((layer, target.wanted))
         };
-        self.previous =
-            Some(Operation::LAYERS.map(|operation| target(operation).map(|target| target.wanted)));
+        self.previous = Some(changes.iter().filter_map(target).collect());
+    }
+
+    /// Begins to scale the dormant layers that the report shows tasks of: the hint about their first one may have been lost.
+    fn activate_reported(&mut self, now: Instant, out: &mut Vec<Command>) {
+        let Some(report) = &self.report else { return };
+        let dormant = self.dormant.iter().map(LayerScaler::layer);
+        let used: Vec<Layer> = dormant
+            .filter(|layer| report.layers[*layer].arrivals > 0)
+            .collect();
+        for layer in used {
+            self.activate(layer, now, out);
+        }
     }
 
     fn port(&mut self, now: Instant, event: PortEvent, out: &mut Vec<Command>) {
         match event {
-            PortEvent::Depth(QueueName::Layer(operation), result) if self.deciding => {
-                if let Some(layer) = self.layer_mut(operation) {
-                    layer.on_depth(now, result.ok(), out);
+            PortEvent::Depth(QueueName::Layer(layer), result) if self.deciding => {
+                if let Some(scaler) = self.scaler_mut(layer) {
+                    scaler.on_depth(now, result.ok(), out);
                 }
                 self.write(out);
             }
@@ -299,10 +301,7 @@ impl Autoscaler {
             }
             PortEvent::Changed(prefix, changes) if prefix == LOAD_PREFIX => {
                 self.load_changed(changes);
-                // The hint about the first call may have been lost.
-                if self.report.is_some_and(|report| report.calls.is_some()) {
-                    self.activate(Operation::Call, now, out);
-                }
+                self.activate_reported(now, out);
             }
             PortEvent::PutDone(token, result) => self.put_done(token, &result, out),
             _ => {}
@@ -311,8 +310,8 @@ impl Autoscaler {
 
     fn put_done(&mut self, token: Token, result: &Result<Put, PortError>, out: &mut Vec<Command>) {
         let written = matches!(result, Ok(Put::Written(_)));
-        for layer in &mut self.layers {
-            layer.put_done(token, written);
+        for scaler in &mut self.layers {
+            scaler.put_done(token, written);
         }
         // A failed write is repeated at the next tick; a newer decision is written at once.
         if written {
@@ -322,21 +321,21 @@ impl Autoscaler {
 }
 
 /// A layer with its policies; `config` is that of the layer.
-fn new_layer(
+fn new_scaler(
     config: &PlatformConfig,
-    operation: Operation,
+    layer: Layer,
     shadows: &[Scaler],
     external_scalers: &ExternalScalers,
-) -> Layer {
+) -> LayerScaler {
     let rules = config.scaling_rules();
-    let forecast = config.load_forecast(operation);
+    let forecast = config.load_forecast(layer);
     let policies = if config.scaler == Scaler::Program {
-        let program = ProgramPolicy::new(rules, operation.name(), external_scalers.of(operation));
+        let program = ProgramPolicy::new(rules, &layer.to_string(), external_scalers.of(layer));
         PolicySet::with_active(Box::new(program), shadows, rules, &forecast)
     } else {
         PolicySet::new(config.scaler, shadows, rules, &forecast)
     };
-    Layer::new(operation, policies, rules)
+    LayerScaler::new(layer, policies, rules)
 }
 
 impl Machine for Autoscaler {
@@ -346,15 +345,15 @@ impl Machine for Autoscaler {
     fn handle(&mut self, now: Instant, event: Event, out: &mut Vec<Command>) {
         self.start(out);
         match event {
-            Event::Enqueued { operation, count } => {
-                self.activate(operation, now, out);
+            Event::Enqueued { layer, count } => {
+                self.activate(layer, now, out);
                 let is_deciding = self.deciding;
-                let Some(layer) = self.layer_mut(operation) else {
+                let Some(scaler) = self.scaler_mut(layer) else {
                     return;
                 };
-                layer.enqueued(now, count);
+                scaler.enqueued(now, count);
                 if is_deciding {
-                    layer.poll_if_due(now, out);
+                    scaler.poll_if_due(now, out);
                 }
             }
             Event::Port(event) => self.port(now, event, out),
@@ -370,12 +369,12 @@ impl Machine for Autoscaler {
         if tick {
             self.tick = now + self.interval;
         }
-        for layer in &mut self.layers {
+        for scaler in &mut self.layers {
             if tick {
-                layer.time_out_poll(now, self.rules.stale_after, out);
-                layer.tick(now, out);
+                scaler.time_out_poll(now, self.rules.stale_after, out);
+                scaler.tick(now, out);
             }
-            layer.poll_if_due(now, out);
+            scaler.poll_if_due(now, out);
         }
         if tick {
             self.write(out);
@@ -393,7 +392,7 @@ impl Machine for Autoscaler {
             at: self.tick,
             reason: "scale tick",
         });
-        let early_polls = self.layers.iter().filter_map(Layer::next_early_poll);
+        let early_polls = self.layers.iter().filter_map(LayerScaler::next_early_poll);
         early_polls
             .filter(|_| self.deciding)
             .map(|at| Deadline {

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use tally_consensus::mutant::{self, Mutant};
 use tally_model::{
-    Bounds, Change, Deadline, Instant, LeaderChange, Machine, NodeId, Observation, Operation, PlatformConfig,
+    Bounds, Change, Deadline, Instant, Layer, LeaderChange, Machine, NodeId, Observation, PlatformConfig,
     Protocol, Service, SetId, SetState, Step,
 };
 
@@ -80,7 +80,8 @@ pub enum Command {
 #[derive(Clone, Debug)]
 struct SetConfig {
     seed: u64,
-    bounds: Bounds,
+    /// The most sets of a layer.
+    max_sets: u32,
     replicas: u8,
     has_worker: bool,
     /// Whether the fleet draws the leader (`collect`); otherwise the replicas elect one.
@@ -107,16 +108,16 @@ struct ReplaceRequest {
 #[derive(Debug)]
 pub struct Fleet {
     set_config: SetConfig,
-    /// See [`PlatformConfig::layers`].
-    layers: &'static [Operation],
+    /// The layers of the platform, with the fewest sets of each.
+    min_sets: BTreeMap<Layer, u32>,
     /// See [`PlatformConfig::initial_layers`].
-    initial_layers: &'static [Operation],
+    initial_layers: Vec<Layer>,
     started: bool,
     /// The initial state of store and pods, while it is still being read.
     snapshot: Option<Snapshot>,
-    targets: [Option<u32>; Operation::LAYERS.len()],
-    /// The next set number, by operation.
-    next: [u32; Operation::LAYERS.len()],
+    targets: BTreeMap<Layer, u32>,
+    /// The next set number, by layer; the first is 1.
+    next: BTreeMap<Layer, u32>,
     sets: BTreeMap<SetId, Set>,
     repairs: BTreeMap<NodeId, ReplaceRequest>,
     drained: BTreeMap<SetId, u64>,
@@ -134,13 +135,10 @@ impl Fleet {
         Self {
             set_config: SetConfig {
                 seed: config.seed,
-                bounds: Bounds {
-                    min,
-                    max: if mutant::is(Mutant::NoCap) {
-                        64
-                    } else {
-                        max.max(min)
-                    },
+                max_sets: if mutant::is(Mutant::NoCap) {
+                    64
+                } else {
+                    max.max(min)
                 },
                 replicas: config.replicas_per_set(),
                 has_worker: config.protocol.has_worker(),
@@ -155,12 +153,16 @@ impl Fleet {
                 drain_timeout: config.timing.drain_timeout,
                 pod_config,
             },
-            layers: config.layers(),
+            min_sets: config
+                .layers()
+                .into_iter()
+                .map(|layer| (layer, config.min_sets(layer)))
+                .collect(),
             initial_layers: config.initial_layers(),
             started: false,
             snapshot: Some(Snapshot::default()),
-            targets: [None; Operation::LAYERS.len()],
-            next: [1; Operation::LAYERS.len()],
+            targets: BTreeMap::new(),
+            next: BTreeMap::new(),
             sets: BTreeMap::new(),
             repairs: BTreeMap::new(),
             drained: BTreeMap::new(),
@@ -189,10 +191,10 @@ impl Fleet {
         let watches = prefixes.map(|prefix| PortCommand::Watch {
             prefix: prefix.to_owned(),
         });
-        let services = self.initial_layers.iter().map(|&operation| {
+        let services = self.initial_layers.iter().map(|&layer| {
             PortCommand::CreateService(Service {
-                name: operation.name().to_owned(),
-                operation,
+                name: layer.to_string(),
+                operation: layer,
                 endpoints: Vec::new(),
             })
         });
@@ -266,8 +268,8 @@ impl Fleet {
             let value = change.value.as_ref();
             let target = value.and_then(|stored| serde_json::from_str::<ScaleTarget>(&stored.value).ok());
             // A target that is deleted or cannot be read changes nothing.
-            if let (Some(operation), Some(target)) = (name.and_then(Operation::from_name), target) {
-                self.targets[operation.index()] = Some(target.wanted);
+            if let (Some(layer), Some(target)) = (name.and_then(Layer::from_name), target) {
+                self.targets.insert(layer, target.wanted);
             }
         }
     }
@@ -393,10 +395,11 @@ impl Fleet {
             }
         }
         self.next = snapshot.next;
-        for layer in Operation::LAYERS {
-            if self.initial_layers.contains(&layer) || self.next[layer.index()] > 1 {
-                self.persist_next_number(layer);
-            }
+        for &layer in &self.initial_layers {
+            self.next.entry(layer).or_insert(1);
+        }
+        for (&layer, number) in &self.next {
+            self.store.write(next_key(layer), Some(number.to_string()));
         }
 
         let (cx, parts) = self.split_borrow(now, out);
@@ -417,30 +420,27 @@ impl Fleet {
         }
     }
 
-    fn persist_next_number(&mut self, operation: Operation) {
-        let number = self.next[operation.index()].to_string();
-        self.store.write(next_key(operation), Some(number));
-    }
-
     /// Creates sets that are wanted, drains the newest that are not.
     fn match_targets(&mut self, now: Instant, out: &mut Vec<Command>) {
-        for operation in Operation::LAYERS {
-            let target = if self.layers.contains(&operation) {
-                self.targets[operation.index()]
-            } else {
-                // A stored platform may have had other pools, whose sets would never get a task.
-                Some(0)
-            };
-            let Some(target) = target else { continue };
+        let max_sets = self.set_config.max_sets;
+        let mut wanted_sets = BTreeMap::new();
+        for (&layer, &min) in &self.min_sets {
+            wanted_sets.extend(
+                self.targets
+                    .get(&layer)
+                    .map(|&target| (layer, target.clamp(min, max_sets))),
+            );
+        }
+        // A stored platform may have had other pools, whose sets would never get a task.
+        let obsolete = self
+            .sets
+            .keys()
+            .filter(|id| !self.min_sets.contains_key(&id.layer));
+        wanted_sets.extend(obsolete.map(|id| (id.layer, 0)));
 
-            let bounds = self.set_config.bounds;
-            let min = if self.initial_layers.contains(&operation) {
-                bounds.min
-            } else {
-                0
-            };
-            let wanted = target.clamp(min, bounds.max) as usize;
-            let all = self.sets.iter().filter(|(id, _)| id.operation == operation);
+        for (layer, wanted) in wanted_sets {
+            let wanted = wanted as usize;
+            let all = self.sets.range(SetId::all_of(layer));
             let total = all.clone().count();
             let active: Vec<SetId> = all
                 .filter(|(_, set)| set.state() != SetState::Draining)
@@ -448,9 +448,9 @@ impl Fleet {
                 .collect();
 
             // Draining sets still hold pods; together they never exceed twice the maximum.
-            let room = (bounds.max as usize * 2).saturating_sub(total);
+            let room = (max_sets as usize * 2).saturating_sub(total);
             for _ in active.len()..wanted.min(active.len() + room) {
-                self.create(operation, now);
+                self.create(layer, now);
             }
 
             let (mut cx, parts) = self.split_borrow(now, out);
@@ -462,14 +462,11 @@ impl Fleet {
         }
     }
 
-    fn create(&mut self, operation: Operation, now: Instant) {
-        let next = &mut self.next[operation.index()];
-        let id = SetId {
-            operation,
-            number: *next,
-        };
+    fn create(&mut self, layer: Layer, now: Instant) {
+        let next = self.next.entry(layer).or_insert(1);
+        let id = SetId { layer, number: *next };
         *next = next.saturating_add(1);
-        self.persist_next_number(operation);
+        self.store.write(next_key(layer), Some(next.to_string()));
         self.sets.insert(id, Set::new(id, now, &self.set_config));
     }
 
@@ -499,9 +496,10 @@ impl Fleet {
     fn set_to_fence(&self) -> Option<SetId> {
         let Unready { node, incarnation } = self.unready?;
         let id = node.set()?;
-        let has_alternative = self.sets.iter().any(|(other, set)| {
-            *other != id && other.operation == id.operation && set.state() == SetState::Ready
-        });
+        let has_alternative = self
+            .sets
+            .iter()
+            .any(|(other, set)| *other != id && other.layer == id.layer && set.state() == SetState::Ready);
         (has_alternative && self.owns_pod(node, incarnation)).then_some(id)
     }
 

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tally_model::{Instant, Operation};
+use tally_model::{ByLayer, Instant, Layer};
 use tally_scaling::Interval;
 
 /// The prefix to watch for load reports.
@@ -14,20 +14,14 @@ pub const LOAD_PREFIX: &str = "load/";
 pub const LOAD_KEY: &str = "load/scheduler";
 
 /// The value of [`LOAD_KEY`], as JSON: everything since the scheduler started.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LoadReport {
     /// When the scheduler started. After a restart the counters begin at zero.
     pub since: Instant,
     /// When the counters were read.
     pub at: Instant,
-    /// One per operation, in the order of [`Operation::ALL`].
-    pub layers: [Totals; 4],
-    /// The layer of calls, once there was one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub calls: Option<Totals>,
-    /// The shared pool, once it had a task.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub shared: Option<Totals>,
+    /// The counters of each layer.
+    pub layers: ByLayer<Totals>,
 }
 
 /// Counters of one layer. They never go down.
@@ -64,40 +58,17 @@ impl LoadReport {
         Self {
             since,
             at: since,
-            layers: Default::default(),
-            calls: None,
-            shared: None,
+            layers: ByLayer::default(),
         }
     }
 
-    /// The counters in the order of [`Operation::LAYERS`].
-    pub(crate) fn all_layers(&self) -> [Totals; Operation::LAYERS.len()] {
-        let [add, sub, mul, div] = self.layers;
-        [
-            add,
-            sub,
-            mul,
-            div,
-            self.calls.unwrap_or_default(),
-            self.shared.unwrap_or_default(),
-        ]
-    }
-
-    fn layer_mut(&mut self, operation: Operation) -> &mut Totals {
-        match operation {
-            Operation::Call => self.calls.get_or_insert_default(),
-            Operation::Shared => self.shared.get_or_insert_default(),
-            _ => &mut self.layers[operation.index()],
-        }
-    }
-
-    pub(crate) fn arrived(&mut self, operation: Operation, count: u64) {
-        let arrivals = &mut self.layer_mut(operation).arrivals;
+    pub(crate) fn arrived(&mut self, layer: Layer, count: u64) {
+        let arrivals = &mut self.layers[layer].arrivals;
         *arrivals = arrivals.saturating_add(count);
     }
 
-    pub(crate) fn answered(&mut self, operation: Operation, times: TaskTimes) {
-        let totals = self.layer_mut(operation);
+    pub(crate) fn answered(&mut self, layer: Layer, times: TaskTimes) {
+        let totals = &mut self.layers[layer];
         let add = |sum: &mut u64, time: Duration| {
             *sum = sum.saturating_add(tally_model::nanos(time));
         };
@@ -108,11 +79,11 @@ impl LoadReport {
         add(&mut totals.response, times.response);
     }
 
-    /// What every layer did since `earlier`, or since the scheduler's start if `earlier` is of another scheduler.
+    /// What each of `layers` did since `earlier`, or since the scheduler's start if `earlier` is of another scheduler.
     ///
     /// # Errors
     /// Counters or time went backwards, which no scheduler does, so the report is unusable.
-    pub fn since(&self, earlier: &Self) -> Result<[Interval; Operation::LAYERS.len()], String> {
+    pub fn since(&self, earlier: &Self, layers: &[Layer]) -> Result<ByLayer<Interval>, String> {
         let begun = Self::begin(self.since);
         let earlier = if earlier.since == self.since {
             earlier
@@ -124,11 +95,10 @@ impl LoadReport {
         }
 
         let length = self.at.since(earlier.at);
-        let mut intervals = [Interval::default(); Operation::LAYERS.len()];
-        let layers = self.all_layers().into_iter().zip(earlier.all_layers());
-        for (interval, (now, before)) in intervals.iter_mut().zip(layers) {
-            *interval = now
-                .minus(&before, length)
+        let mut intervals = ByLayer::default();
+        for &layer in layers {
+            intervals[layer] = self.layers[layer]
+                .minus(&earlier.layers[layer], length)
                 .ok_or_else(|| "the counters of the report went backwards".to_owned())?;
         }
         Ok(intervals)
@@ -171,21 +141,21 @@ mod tests {
     #[test]
     fn a_difference_is_what_happened_between_two_reports() {
         let mut report = LoadReport::begin(at(1));
-        report.arrived(Operation::Mul, 5);
-        report.answered(Operation::Mul, task(20));
+        report.arrived(Layer::Mul, 5);
+        report.answered(Layer::Mul, task(20));
         let earlier = LoadReport {
             at: at(1_001),
-            ..report
+            ..report.clone()
         };
-        report.arrived(Operation::Mul, 2);
-        report.answered(Operation::Mul, task(30));
-        report.answered(Operation::Mul, task(10));
+        report.arrived(Layer::Mul, 2);
+        report.answered(Layer::Mul, task(30));
+        report.answered(Layer::Mul, task(10));
         let later = LoadReport {
             at: at(2_001),
             ..report
         };
-        let intervals = later.since(&earlier).unwrap();
-        let mul = intervals[Operation::Mul.index()];
+        let intervals = later.since(&earlier, &Layer::OPERATORS).unwrap();
+        let mul = intervals[Layer::Mul];
         assert_eq!((mul.arrivals, mul.completions), (2, 2));
         assert_eq!(
             (mul.length, mul.busy),
@@ -196,28 +166,51 @@ mod tests {
             (Duration::from_millis(10), Duration::from_millis(54))
         );
         assert!((mul.busy_squares - 0.001).abs() < 1e-12, "{}", mul.busy_squares);
-        assert_eq!(intervals[Operation::Add.index()].arrivals, 0);
+        assert_eq!(intervals[Layer::Add].arrivals, 0);
+    }
+
+    /// A stored platform has a report in which only the operators' counters are in `layers`.
+    #[test]
+    fn the_report_of_an_earlier_release_can_be_read() {
+        let totals = serde_json::to_string(&Totals {
+            arrivals: 7,
+            ..Totals::default()
+        })
+        .unwrap();
+        let layers = [totals.as_str(); 4].join(",");
+        let stored = format!(r#"{{"since":1,"at":2,"layers":[{layers}],"calls":{totals}}}"#);
+        let report: LoadReport = serde_json::from_str(&stored).unwrap();
+        assert_eq!(report.layers[Layer::Div].arrivals, 7);
     }
 
     /// A new scheduler counts from its own start; counters and clocks that go backwards are refused.
     #[test]
     fn a_report_that_goes_backwards_is_rejected() {
         let mut old = LoadReport::begin(at(0));
-        old.arrived(Operation::Add, 100);
+        old.arrived(Layer::Add, 100);
         old.at = at(5_000);
         let mut new = LoadReport::begin(at(6_000));
-        new.arrived(Operation::Add, 3);
+        new.arrived(Layer::Add, 3);
         new.at = at(7_000);
-        let intervals = new.since(&old).unwrap();
-        assert_eq!(intervals[0].arrivals, 3);
-        assert_eq!(intervals[0].length, Duration::from_secs(1));
-        let late = LoadReport { at: at(4_000), ..old };
-        assert!(late.since(&old).is_err());
-        let mut fewer = LoadReport { at: at(6_000), ..old };
-        fewer.layers[0].arrivals = 99;
-        assert!(fewer.since(&old).is_err());
-        let mut nan = LoadReport { at: at(6_000), ..old };
-        nan.layers[0].busy_squares = f64::NAN;
-        assert!(nan.since(&old).is_err());
+        let intervals = new.since(&old, &Layer::OPERATORS).unwrap();
+        assert_eq!(intervals[Layer::Add].arrivals, 3);
+        assert_eq!(intervals[Layer::Add].length, Duration::from_secs(1));
+        let late = LoadReport {
+            at: at(4_000),
+            ..old.clone()
+        };
+        assert!(late.since(&old, &Layer::OPERATORS).is_err());
+        let mut fewer = LoadReport {
+            at: at(6_000),
+            ..old.clone()
+        };
+        fewer.layers[Layer::Add].arrivals = 99;
+        assert!(fewer.since(&old, &Layer::OPERATORS).is_err());
+        let mut nan = LoadReport {
+            at: at(6_000),
+            ..old.clone()
+        };
+        nan.layers[Layer::Add].busy_squares = f64::NAN;
+        assert!(nan.since(&old, &Layer::OPERATORS).is_err());
     }
 }

@@ -40,7 +40,7 @@ use std::time::Duration;
 use tally_expression::{MAX_NODES, MAX_TEXT_BYTES};
 use tally_model::function::CALLS_PER_MODULE;
 use tally_model::{
-    Deadline, Depth, Dispatch, Instant, Machine, Observation, Operation, PlatformConfig, Precondition,
+    ByLayer, Deadline, Depth, Dispatch, Instant, Layer, Machine, Observation, PlatformConfig, Precondition,
     QueueName, SetId, Step,
 };
 
@@ -76,14 +76,16 @@ const RETRY: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub struct Scheduler {
     config: PlatformConfig,
+    /// See [`PlatformConfig::layers`].
+    layers: Vec<Layer>,
     requests: Requests,
     sets: Sets,
     tasks: TaskTracker,
     call_durations: room::CallDurations,
     /// The depths that other roles were last told.
-    published_depths: [Depth; Operation::LAYERS.len()],
+    published_depths: ByLayer<Depth>,
     /// How many tasks in the last receive of each layer were no longer needed.
-    stale: [usize; Operation::LAYERS.len()],
+    stale: ByLayer<usize>,
     recovery: Recovery,
     suspects: suspects::Suspects,
     silence: silence::Silence,
@@ -106,12 +108,13 @@ impl Scheduler {
     pub fn new(config: PlatformConfig, cluster: [u8; 16]) -> Self {
         let sets = Sets::new(&config, cluster);
         Self {
+            layers: config.layers(),
             requests: Requests::new(config.dispatch),
             sets,
             tasks: TaskTracker::default(),
             call_durations: room::CallDurations::default(),
-            published_depths: Default::default(),
-            stale: [0; Operation::LAYERS.len()],
+            published_depths: ByLayer::default(),
+            stale: ByLayer::default(),
             recovery: Recovery::default(),
             suspects: suspects::Suspects::default(),
             silence: silence::Silence::default(),
@@ -168,9 +171,7 @@ impl Scheduler {
         for id in self.requests.ids() {
             self.progress(now, id, out);
         }
-        for operation in Operation::LAYERS {
-            self.dispatch(now, operation, out);
-        }
+        self.dispatch_all(now, out);
         self.poll_ready(now, out);
     }
 
@@ -178,8 +179,8 @@ impl Scheduler {
     fn poll_ready(&mut self, now: Instant, out: &mut Vec<Command>) {
         self.receive_all(out);
         if self.config.queues_tasks() {
-            for operation in Operation::TASKS {
-                self.poll_layer(now, operation, out);
+            for layer in Layer::PER_OPERATION {
+                self.poll_layer(now, layer, out);
             }
         }
     }
@@ -306,11 +307,8 @@ impl Scheduler {
         extend(QueueName::Inbound, inbound);
         extend(QueueName::Dead, dead);
         if self.config.queues_tasks() {
-            for operation in Operation::TASKS {
-                extend(
-                    QueueName::Layer(operation),
-                    self.tasks.renew(operation, until, renewed),
-                );
+            for layer in Layer::PER_OPERATION {
+                extend(QueueName::Layer(layer), self.tasks.renew(layer, until, renewed));
             }
         }
     }
@@ -320,17 +318,17 @@ impl Scheduler {
         if self.config.queues_tasks() {
             return;
         }
-        for &operation in self.config.layers() {
-            let depth = self.tasks.depth(operation);
-            if std::mem::replace(&mut self.published_depths[operation.index()], depth) != depth {
-                out.push(Command::Depth { operation, depth });
+        for &layer in &self.layers {
+            let depth = self.tasks.depth(layer);
+            if std::mem::replace(&mut self.published_depths[layer], depth) != depth {
+                out.push(Command::Depth { layer, depth });
             }
         }
     }
 
-    fn count_arrivals(&mut self, operation: Operation, count: u64, out: &mut Vec<Command>) {
-        self.load.arrived(operation, count);
-        out.push(Command::Enqueued { operation, count });
+    fn count_arrivals(&mut self, layer: Layer, count: u64, out: &mut Vec<Command>) {
+        self.load.arrived(layer, count);
+        out.push(Command::Enqueued { layer, count });
     }
 
     fn begin_reports(&mut self, now: Instant) {
@@ -340,15 +338,13 @@ impl Scheduler {
 
     /// Counts an answered task. It waited here until it was sent, and again at its worker.
     fn count(&mut self, now: Instant, done: &TaskDone, answered: &AnsweredTask) {
-        let layer = self.config.layer_of(done.job.operation);
+        let layer = self.config.layer_of_job(&done.job);
         let mut worked = done.worked;
         if done.job.runs_module() {
             self.call_durations
                 .record(turns::Lane::of(&done.job), done.worked);
-            if layer == Operation::Shared {
-                // Policies count slots, and a few calls fill a member however many slots it has.
-                worked = worked.saturating_mul(self.config.slots) / CALLS_PER_MODULE as u32;
-            }
+            // Policies count slots, and a few calls fill a member however many slots it has.
+            worked = worked.saturating_mul(self.config.slots) / CALLS_PER_MODULE as u32;
         }
 
         let times = TaskTimes {

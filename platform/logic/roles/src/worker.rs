@@ -230,9 +230,7 @@ impl WorkerRole {
     }
 
     fn serves_operation(&self, job: &Job) -> bool {
-        self.node
-            .set()
-            .is_some_and(|set| set.operation.serves(job.operation))
+        self.node.set().is_some_and(|set| set.layer.serves(job.operation))
     }
 
     /// Starts waiting tasks while a slot is free and no task uses the CPU.

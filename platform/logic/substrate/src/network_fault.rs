@@ -182,7 +182,7 @@ impl FaultState {
 
 #[cfg(test)]
 mod tests {
-    use tally_model::{Operation, SetId};
+    use tally_model::{Layer, SetId};
 
     use super::*;
 
@@ -195,7 +195,7 @@ mod tests {
 
     fn replica(index: u8) -> NodeId {
         let set = SetId {
-            operation: Operation::Add,
+            layer: Layer::Add,
             number: 0,
         };
         NodeId::Replica(set, index)

@@ -1,7 +1,7 @@
 //! The arms of a comparison on the platform: `--against hpa,protocol=none`.
 
 use tally_config::Experiment;
-use tally_model::{Pools, Protocol, Scaler};
+use tally_model::{Protocol, Scaler};
 use tally_output::Output;
 use tally_platform_config::PlatformExperiment;
 use tally_platform_target::Location;
@@ -123,28 +123,6 @@ fn unreplicated_reason(arm: &Arm) -> Option<&'static str> {
     parts
         .filter_map(baseline)
         .find_map(|baseline| baseline.unreplicated_reason)
-}
-
-/// Refuses a shared pool for the baselines that are Deployments, of which there is one for each operation.
-pub(crate) fn check_pools(arms: &[Arm], own: &Experiment) -> Result<(), Vec<ArmError>> {
-    let mut errors = Vec::new();
-    for arm in arms {
-        let mut baselines = arm.label.split('+').map(str::trim).filter_map(baseline);
-        let is_shared = match arm.changes.iter().rfind(|(key, _)| key == "platform.pools") {
-            Some((_, pools)) => Pools::from_name(pools) == Some(Pools::Shared),
-            None => own.platform().pools == Pools::Shared,
-        };
-        if is_shared && baselines.any(|baseline| baseline.cluster.is_some()) {
-            errors.push(ArmError::new(
-                format!(
-                    "`{}` has a Deployment for each operation, and cannot share a pool",
-                    arm.label
-                ),
-                format!("write `{}+pools=per-operation`", arm.label),
-            ));
-        }
-    }
-    if errors.is_empty() { Ok(()) } else { Err(errors) }
 }
 
 /// Whether a live HorizontalPodAutoscaler scales it.

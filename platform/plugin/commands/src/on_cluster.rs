@@ -35,7 +35,7 @@ pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
         Ok(target) => target,
         Err(exit) => return exit,
     };
-    let platform = match crate::up::platform_config(args, tally_model::PlatformConfig::default(), output) {
+    let platform = match crate::up::platform_config(args, output) {
         Ok(platform) => platform,
         Err(exit) => return exit,
     };

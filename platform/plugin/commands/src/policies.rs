@@ -63,7 +63,7 @@ pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path
         .iter()
         .flat_map(|case| &case.seeds)
         .map(PlatformExperiment::platform);
-    if platforms.any(|platform| platform.pools == Pools::Shared || platform.slots > 1) {
+    if platforms.any(|platform| platform.pools != Pools::PerOperation || platform.slots > 1) {
         output.error(
             "policies are scored on a layer for each operation, whose sets have one slot",
             Some(

@@ -96,7 +96,6 @@ impl RunPlugin for PlatformRun<'_> {
             )]);
         }
         let named = Arm::parse_all(names, own, &|text| arms::parse(text, self.target.name()))?;
-        arms::check_pools(&named, own)?;
         let on_cluster = named.iter().filter(|arm| !arm.is_simulated);
         self.live_arms
             .borrow_mut()

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tally_config::Experiment;
-use tally_model::{Limits, Scaling};
+use tally_model::{Limits, PlatformConfig, Scaling};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_config::{CLUSTER_ONLY, LOCAL_ONLY, MemberSelector, calls_modules};
 
@@ -11,6 +11,9 @@ use tally_output::{Exit, Output};
 use tally_platform_target::{Location, own_policy};
 
 pub(crate) const NO_SIMULATED_FUNCTIONS: &str = "the modules of functions do not run in virtual time";
+
+/// The pods with the memory limit for functions that the quota of deploy/base/quotas.yaml admits.
+const MAX_FUNCTION_PODS: usize = 62;
 
 /// What has no effect, and what to do about it.
 type Refusal = (String, String);
@@ -84,6 +87,9 @@ pub(crate) fn settings(experiment: &Experiment, target: Location) -> Vec<Refusal
             }
         }
         Location::Kind | Location::Kube => {
+            if target == Location::Kind {
+                unsupported.extend(function_pods(experiment.platform()));
+            }
             if let Some(program) = &experiment.platform().scaling.program {
                 unsupported.push((
                     format!("{program} runs on this machine, and the platform's pods do not"),
@@ -103,6 +109,18 @@ pub(crate) fn settings(experiment: &Experiment, target: Location) -> Vec<Refusal
         unsupported.extend(simulated_machine(&experiment.platform().scaling));
     }
     unsupported
+}
+
+/// Layers of single functions whose first pods would exceed the quota, and so never start.
+fn function_pods(platform: &PlatformConfig) -> Option<Refusal> {
+    let functions = platform.function_layers.len();
+    let pods = functions * (platform.bounds.min * platform.members_per_set()) as usize;
+    (pods > MAX_FUNCTION_PODS).then(|| {
+        (
+            format!("{functions} functions would start with {pods} pods, and kind has room for {MAX_FUNCTION_PODS}"),
+            "run it with --set platform.min=0, with fewer replicas, or with --target sim".to_owned(),
+        )
+    })
 }
 
 /// Faults that exist only on this machine.
@@ -245,6 +263,16 @@ mod tests {
                     "{refusals:?}"
                 );
             }
+        }
+        for (functions, is_refused) in [(12, false), (13, true)] {
+            let declared: Vec<String> = (0..functions)
+                .map(|n| format!("functions.f{n}.mean = '1s'"))
+                .collect();
+            let experiment = experiment_with(&format!(
+                "[platform]\npools = 'per-function'\n{}",
+                declared.join("\n")
+            ));
+            assert_eq!(!settings(&experiment, Location::Kind).is_empty(), is_refused);
         }
         let mut service = experiment_with("");
         service.target = tally_config::parse(

@@ -33,7 +33,7 @@ pub(crate) fn run(args: &Up, output: &Output) -> Exit {
             return Exit::Environment;
         }
     }
-    let platform = match platform_config(args, PlatformConfig::shared_pool(), output) {
+    let platform = match platform_config(args, output) {
         Ok(platform) => platform,
         Err(exit) => return exit,
     };
@@ -184,12 +184,8 @@ pub(crate) fn is_alive(supervisor: SocketAddr) -> bool {
     Operator::new(supervisor).is_ok_and(|mut operator| operator.status().is_ok())
 }
 
-/// The platform's settings from the experiment, or else `defaults`, and from the flags; flags take precedence.
-pub(super) fn platform_config(
-    args: &Up,
-    defaults: PlatformConfig,
-    output: &Output,
-) -> Result<PlatformConfig, Exit> {
+/// The platform's settings from the experiment, or else those of a shared pool, and from the flags; flags take precedence.
+pub(super) fn platform_config(args: &Up, output: &Output) -> Result<PlatformConfig, Exit> {
     let flags = [
         ("protocol", args.protocol.clone()),
         ("suite", args.suite.clone()),
@@ -217,7 +213,7 @@ pub(super) fn platform_config(
         });
     }
 
-    let mut platform = defaults;
+    let mut platform = PlatformConfig::shared_pool();
     // Names were checked when the command line was read.
     let named = args.protocol.as_deref().and_then(Protocol::from_name);
     platform.protocol = named.unwrap_or(platform.protocol);

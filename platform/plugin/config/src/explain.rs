@@ -48,6 +48,7 @@ fn platform(config: &PlatformConfig) -> String {
     let pool = match config.pools {
         Pools::PerOperation => "per operation",
         Pools::Shared => "in one shared pool",
+        Pools::PerFunction => "per function",
     };
     let sets = match config.slots {
         1 => format!("sets {pool}"),

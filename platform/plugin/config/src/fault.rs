@@ -11,7 +11,7 @@ use tally_config::{
 };
 use tally_core::Capability::{Disk, Host, Machines, Partition, Pods, Processes, Traffic};
 use tally_core::{Capability, KindInfo, Pick, Primitive, Selector};
-use tally_model::{FaultType, NodeId, Operation, Protocol};
+use tally_model::{FaultType, Layer, NodeId, Operation, Protocol};
 
 pub use clock::Clock;
 pub use corrupt::{Corrupt, Lie};
@@ -82,8 +82,8 @@ keys! {
 pub struct MemberSelector {
     /// The role of the victims.
     pub role: FaultType,
-    /// Only in sets of this operation.
-    pub operation: Option<Operation>,
+    /// Only in sets of this layer, or in others that take its operation.
+    pub operation: Option<Layer>,
     /// Only this member, whether it leads or not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub member: Option<NodeId>,
@@ -212,8 +212,8 @@ impl FaultTarget for Members {
         }
         check_role(role?, kind.map(|kind| kind.needs), table, diagnostics);
 
-        let of_member = member.and_then(NodeId::set).map(|set| set.operation);
-        let operation = keys.operation.and_then(Operation::from_name).or(of_member);
+        let of_member = member.and_then(NodeId::set).map(|set| set.layer);
+        let operation = keys.operation.and_then(Layer::from_name).or(of_member);
         let Value::Object(plugin) = json!(MemberSelector {
             role: role?,
             operation,
@@ -349,7 +349,9 @@ pub(crate) fn validate(
         return;
     };
     let may_hit_calls = operation.is_none() && !calling_expressions(experiment).is_empty();
-    let operation = operation.or(may_hit_calls.then_some(Operation::Call));
+    let operation = operation
+        .and_then(Layer::operation)
+        .or(may_hit_calls.then_some(Operation::Call));
     let layer = experiment
         .platform()
         .layer_of(operation.unwrap_or(Operation::Add));

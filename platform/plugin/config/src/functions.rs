@@ -1,8 +1,10 @@
 //! The expressions of an experiment that call functions.
 
+use std::collections::BTreeSet;
+
 use tally_config::{Diagnostics, Experiment, Load, Reader};
 use tally_expression::{Expression, code};
-use tally_model::{Failure, Outcome};
+use tally_model::{Failure, Layer, Operation, Outcome};
 
 use crate::experiment::PlatformExperiment as _;
 use crate::expr::{FixedExpression, Shape, shape_of};
@@ -33,6 +35,34 @@ pub fn calls_modules(experiment: &Experiment) -> bool {
         .iter()
         .flat_map(|one| one.expression.calls())
         .any(|(name, _)| !synthetic.contains_key(name))
+}
+
+/// The layers that have no sets at the start, and to which the loads may send tasks.
+pub fn on_demand_layers_in_use(experiment: &Experiment) -> Vec<Layer> {
+    let platform = experiment.platform();
+    let mut used = BTreeSet::new();
+    for load in &experiment.loads {
+        let Shape::Fixed { list } = shape_of(&load.extension) else {
+            used.extend(Operation::ALL.map(|operator| platform.layer_of(operator)));
+            continue;
+        };
+        for expression in list
+            .iter()
+            .filter_map(|one| tally_expression::parse_with_calls(&one.text).ok())
+        {
+            used.extend(
+                expression
+                    .calls()
+                    .map(|(name, _)| platform.layer_of_function(name)),
+            );
+            let operations = expression.dag().tasks.into_iter().map(|task| task.operation);
+            let operators = operations.filter(|operation| *operation != Operation::Call);
+            used.extend(operators.map(|operator| platform.layer_of(operator)));
+        }
+    }
+
+    let on_demand = platform.on_demand_layers().iter().copied();
+    on_demand.filter(|layer| used.contains(layer)).collect()
 }
 
 fn is_declared(experiment: &Experiment, name: &str) -> bool {

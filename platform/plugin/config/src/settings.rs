@@ -169,8 +169,8 @@ settings! {
         in_flight: usize = Kind::integer(1, 65_536), default 64 => [limits.in_flight];
     }
     @instead {
-        "minReplicas" | "min_replicas" => "use `min`, the minimum number of sets per operation",
-        "maxReplicas" | "max_replicas" => "use `max`, the maximum number of sets per operation",
+        "minReplicas" | "min_replicas" => "use `min`, the minimum number of sets per layer",
+        "maxReplicas" | "max_replicas" => "use `max`, the maximum number of sets per layer",
     }
 
     struct DriftKeys in "`drift`" {
@@ -238,6 +238,7 @@ pub(crate) fn read(table: &Reader, folder: &Path, diagnostics: &mut Diagnostics)
         }
     }
 
+    pools::assign_layers(&mut config, modules.keys());
     pools::apply_defaults(&mut config, keys.slots, table);
 
     pools::check(&config, table, diagnostics);

@@ -31,6 +31,18 @@ fn a_shared_pool_has_the_slots_that_one_cpu_can_serve() {
 }
 
 #[test]
+fn modules_and_synthetic_functions_get_their_layers_in_the_order_of_their_names() {
+    let functions = "functions = { c = { mean = '1s' }, b = 'b.wasm', a = { mean = '1s' } }";
+    let layers = |pools| {
+        platform(&format!("pools = '{pools}'\n{functions}"))
+            .unwrap()
+            .function_layers
+    };
+    assert_eq!(layers("per-function"), ["a", "b", "c"]);
+    assert!(layers("shared").is_empty());
+}
+
+#[test]
 fn settings_that_would_be_ignored_or_misread_are_refused() {
     for (keys, cause) in [
         ("pools = 'shared'\npreset = 'report'", "polls a queue"),
@@ -40,6 +52,7 @@ fn settings_that_would_be_ignored_or_misread_are_refused() {
             "plans for each operation",
         ),
         ("slots = 2\nshadows = ['dc2-ps']", "as one slot"),
+        ("pools = 'per-function'", "needs 1 to 250 `functions`"),
         ("slots = 65", "`in_flight` is 64"),
     ] {
         let problem = platform(keys).unwrap_err();

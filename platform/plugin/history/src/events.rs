@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tally_history::reversals;
-use tally_model::{Observation, Operation as Layer, SetId, Step};
+use tally_model::{Layer, Observation, SetId, Step};
 
 /// When sets changed their view: the first replica of a set that enters a view counts, and the view an epoch opens with does not.
 pub(crate) fn view_changes(events: &[Observation]) -> Vec<u64> {
@@ -35,7 +35,8 @@ pub(crate) fn policy_reversals(events: &[Observation]) -> Option<Vec<u64>> {
             .filter(move |event| event.step == Step::Decision && event.operation == Some(layer));
         own.filter_map(|event| Some((event.at.as_nanos(), event.value?)))
     };
-    let all = Layer::ALL.into_iter().flat_map(|layer| reversals(decided(layer)));
+    let layers: BTreeSet<Layer> = events.iter().filter_map(|event| event.operation).collect();
+    let all = layers.into_iter().flat_map(|layer| reversals(decided(layer)));
     (!events.is_empty()).then(|| all.collect())
 }
 
@@ -48,7 +49,7 @@ pub(crate) fn reasons_for_holding(events: &[Observation]) -> BTreeSet<&str> {
 
 #[cfg(test)]
 mod tests {
-    use tally_model::{Instant, NodeId, Operation};
+    use tally_model::{Instant, NodeId};
 
     use super::*;
 
@@ -56,7 +57,7 @@ mod tests {
     #[test]
     fn a_view_change_is_timed_by_the_first_replica_to_enter() {
         let set = SetId {
-            operation: Operation::Add,
+            layer: Layer::Add,
             number: 1,
         };
         let entered = |at, index, epoch: u32, view: u32| {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tally_history::HpaCondition;
-use tally_model::Operation;
+use tally_model::Layer;
 
 /// The controller's reaction to a metrics adapter response is reported within this time, a third of its period. More recent
 /// responses are left out, and a later status belongs to another reconcile.
@@ -35,14 +35,14 @@ pub enum HpaFact {
         /// Its name.
         name: String,
         /// The layer it scales.
-        operation: Operation,
+        operation: Layer,
         /// Its `spec`, as the server has it.
         spec: Value,
     },
     /// The metrics adapter answered the controller: every autoscaler on that metric reconciled.
     Answer {
         /// The layer asked for.
-        operation: Operation,
+        operation: Layer,
         /// The metric.
         metric: String,
         /// The value; none if the adapter had none.

@@ -14,7 +14,7 @@ use crate::record::{DEAD_LETTERED, HistoryLine, LayerSample};
 use crate::scaling::PlatformScaling;
 use crate::tasks::{self, LayerTimes, Waits};
 
-/// The times of each layer in a trial's summary, in the order of `tally_model::Operation::LAYERS`.
+/// The times of each layer in a trial's summary, in the order of `tally_model::Layer::NAMED`.
 pub fn layers(summary: &Summary) -> Vec<LayerTimes> {
     summary.extra.get("layers")
 }

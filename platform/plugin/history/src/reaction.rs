@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use tally_history::Reaction;
-use tally_model::{NodeId, Observation, Operation as Layer, SetId, Step};
+use tally_model::{ByLayer, Layer, NodeId, Observation, SetId, Step};
 
 /// The nine stages, in the order in which they come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -176,9 +176,9 @@ impl NewSet {
 struct EpisodeTracker {
     episodes: Vec<ScaleUp>,
     /// Per layer: the open episode, the latest episode in which the policy acted, and the desired number of sets.
-    open: [Option<usize>; tally_model::Operation::LAYERS.len()],
-    last_scaled: [Option<usize>; tally_model::Operation::LAYERS.len()],
-    desired: [Option<f64>; tally_model::Operation::LAYERS.len()],
+    open: ByLayer<Option<usize>>,
+    last_scaled: ByLayer<Option<usize>>,
+    desired: ByLayer<Option<f64>>,
     /// The sets that exist, with the scale-up that they belong to, if any.
     sets: BTreeMap<SetId, (Option<usize>, NewSet)>,
     /// Sets that are gone but belonged to a scale-up.
@@ -198,7 +198,7 @@ impl EpisodeTracker {
     fn on_layer_event(&mut self, layer: Layer, event: &Observation, at: u64) {
         match event.step {
             Step::Onset => {
-                self.open[layer.index()] = None;
+                self.open[layer] = None;
                 self.episode(layer).reach(Stage::Onset, at);
             }
             Step::OverThreshold => self.episode(layer).reach(Stage::OverThreshold, at),
@@ -210,7 +210,7 @@ impl EpisodeTracker {
             }
             Step::Decision => self.decision(layer, event.value.unwrap_or(0.0), at),
             Step::BacklogDrained => {
-                if let Some(open) = self.open[layer.index()].take() {
+                if let Some(open) = self.open[layer].take() {
                     self.episodes[open].reach(Stage::BacklogDrained, at);
                 }
             }
@@ -219,7 +219,7 @@ impl EpisodeTracker {
     }
 
     fn decision(&mut self, layer: Layer, desired: f64, at: u64) {
-        let before = self.desired[layer.index()].replace(desired);
+        let before = self.desired[layer].replace(desired);
         let Some(before) = before.filter(|before| desired > *before) else {
             return;
         };
@@ -227,12 +227,12 @@ impl EpisodeTracker {
         episode.reach(Stage::Decision, at);
         episode.from.get_or_insert(before as u32);
         episode.to = episode.to.max(Some(desired as u32));
-        self.last_scaled[layer.index()] = self.open[layer.index()];
+        self.last_scaled[layer] = self.open[layer];
     }
 
     fn episode(&mut self, layer: Layer) -> &mut ScaleUp {
         let next = self.episodes.len();
-        let open = *self.open[layer.index()].get_or_insert(next);
+        let open = *self.open[layer].get_or_insert(next);
         if open == next {
             self.episodes.push(ScaleUp::of(layer));
         }
@@ -240,7 +240,7 @@ impl EpisodeTracker {
     }
 
     fn on_set_event(&mut self, set: SetId, event: &Observation, at: u64) {
-        let owner = self.last_scaled[set.operation.index()];
+        let owner = self.last_scaled[set.layer];
         match event.step {
             Step::CallAccepted | Step::PodStarted => {
                 let (_, new) = self.sets.entry(set).or_insert((owner, NewSet::default()));

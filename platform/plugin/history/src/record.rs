@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 use tally_history::{End, Extra, PluginLine, Row, Sample, Timing};
-use tally_model::{CertifiedTask, Failure, Outcome, PlatformConfig, RequestId, SetRecord};
+use tally_model::{CertifiedTask, Failure, Layer, Outcome, PlatformConfig, RequestId, SetRecord};
 
 /// What the client knows about a request. In this crate an [`Outcome`] is the value of an expression; a named error counts as `Ok`.
 pub type RequestOutcome = tally_history::Outcome;
@@ -211,9 +211,10 @@ pub struct TrialKeys {
     pub sets: Vec<SetRecord>,
 }
 
-const LAYERS: usize = tally_model::Operation::LAYERS.len();
+const LAYERS: usize = Layer::NAMED.len();
 
-/// A [`Sample`] with the platform's fields. Arrays have one entry per layer, in the order of `tally_model::Operation::LAYERS`.
+/// A [`Sample`] with the platform's fields. Arrays have an entry for each of [`Layer::NAMED`]; see
+/// [`LayerSample::position`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LayerSample {
     /// When the sample was taken.
@@ -251,9 +252,17 @@ impl LayerSample {
         std::array::from_fn(|layer| values.get(layer).copied().unwrap_or_default())
     }
 
+    /// The entry that counts a layer. Those of single functions add up under `call`, so that a sample stays small.
+    pub const fn position(layer: Layer) -> usize {
+        match layer {
+            Layer::Function(_) => Layer::Call.index(),
+            _ => layer.index(),
+        }
+    }
+
     /// Whether a layer has tasks or sets.
-    pub fn is_in_use(&self, layer: tally_model::Operation) -> bool {
-        let at = layer.index();
+    pub fn is_in_use(&self, layer: Layer) -> bool {
+        let at = Self::position(layer);
         (
             self.visible[at],
             self.in_flight[at],
@@ -285,12 +294,10 @@ impl LayerSample {
 impl From<LayerSample> for Sample {
     fn from(sample: LayerSample) -> Self {
         // The operators' layers are always stored, and later ones only if they are in use.
-        let last_in_use = tally_model::Operation::LAYERS
+        let last_in_use = Layer::NAMED
             .into_iter()
             .rposition(|layer| sample.is_in_use(layer));
-        let layers = last_in_use
-            .map_or(0, |last| last + 1)
-            .max(tally_model::Operation::ALL.len());
+        let layers = last_in_use.map_or(0, |last| last + 1).max(Layer::OPERATORS.len());
         let mut extra = Extra::default();
         extra.set("visible", &sample.visible[..layers]);
         extra.set("in_flight", &sample.in_flight[..layers]);

@@ -286,7 +286,7 @@ const fn precedence(operation: Operation) -> u8 {
     match operation {
         Operation::Add | Operation::Sub => 1,
         Operation::Mul | Operation::Div => 2,
-        Operation::Call | Operation::Shared => 3,
+        Operation::Call => 3,
     }
 }
 

@@ -123,7 +123,7 @@ impl PlatformScaling {
             let to = next.map_or(end, |sample| sample.at.clamp(from, end));
             if next
                 .or(self.samples.last())
-                .is_none_or(|sample| sample.visible.get(overload.operation.index()) != Some(&0))
+                .is_none_or(|sample| sample.visible[LayerSample::position(overload.operation)] > 0)
             {
                 periods.push(Window { from, to });
             }

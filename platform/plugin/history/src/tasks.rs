@@ -11,7 +11,7 @@ use std::path::Path;
 use hdrhistogram::Histogram;
 use serde::{Deserialize, Serialize};
 use tally_history::{Quantiles, Result, fold_frames, histogram};
-use tally_model::Operation as Layer;
+use tally_model::Layer;
 
 use dependencies::operations;
 use skim::{TaskTimes, read_tasks};
@@ -33,7 +33,7 @@ pub struct LayerTimes {
 
 /// One thread's partial result.
 struct Part {
-    layers: [[Histogram<u64>; 2]; Layer::LAYERS.len()],
+    layers: [[Histogram<u64>; 2]; Layer::NAMED.len()],
     /// Operation counts by kind, in unsplit expressions.
     operations: [u64; 4],
     waits: Vec<Waits>,
@@ -97,10 +97,10 @@ pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<
     }
 
     let any_whole = total.operations != [0; 4];
-    let layers = Layer::LAYERS
+    let layers = Layer::NAMED
         .into_iter()
         .zip(&total.layers)
-        .filter(|(layer, [wait, _])| Layer::ALL.contains(layer) || !wait.is_empty())
+        .filter(|(layer, [wait, _])| Layer::OPERATORS.contains(layer) || !wait.is_empty())
         .map(|(operation, [wait, compute])| LayerTimes {
             operation,
             queue_wait: Quantiles::of(wait),

@@ -1,7 +1,7 @@
 //! Scaling metrics from hand-made samples, observations and sizes.
 
 use tally_history::{Function, Metric, Window};
-use tally_model::{Instant, Observation, Operation as Layer, Step};
+use tally_model::{Instant, Layer, Observation, Step};
 use tally_platform_history::metric::{BACKLOG_TIME, QUEUE_DEPTH, SET_SECONDS};
 use tally_platform_history::{LayerSample, PlatformScaling, ScaleUp};
 

@@ -1,6 +1,6 @@
 //! The layers over time: their queues, their worker sets, and where tasks spend their time.
 
-use tally_model::{Observation, Operation, Step};
+use tally_model::{Layer, Observation, Step};
 use tally_platform_history::{LayerSample, LayerTimes, layers};
 use tally_reports::chart::{
     self, Axis, Chart, LegendEntry, Line, Mark, Panel, Point, ROWS, Style, Timeline, per_row,
@@ -23,10 +23,10 @@ pub(crate) fn sample_at(trial: &TrialReport, nanos: u64) -> Option<LayerSample> 
 }
 
 /// `+ add`.
-pub(crate) fn label(layer: Operation) -> String {
-    match layer {
-        Operation::Call | Operation::Shared => layer.to_string(),
-        _ => format!("{} {layer}", layer.symbol()),
+pub(crate) fn label(layer: Layer) -> String {
+    match layer.operation() {
+        Some(operator) if Layer::OPERATORS.contains(&layer) => format!("{} {layer}", operator.symbol()),
+        _ => layer.to_string(),
     }
 }
 
@@ -45,16 +45,16 @@ pub(crate) fn queues(doc: &mut Document, trial: &TrialReport) {
 }
 
 fn depth_chart(time: &Timeline, samples: &[LayerSample]) -> Result<Chart, Error> {
-    let is_used = |layer: &Operation| samples.iter().any(|sample| sample.is_in_use(*layer));
-    let shown: Vec<Operation> = if is_used(&Operation::Shared) {
-        vec![Operation::Shared]
-    } else if is_used(&Operation::Call) {
-        Operation::TASKS.into()
+    let is_used = |layer: &Layer| samples.iter().any(|sample| sample.is_in_use(*layer));
+    let shown: Vec<Layer> = if is_used(&Layer::Shared) {
+        vec![Layer::Shared]
+    } else if is_used(&Layer::Call) {
+        Layer::PER_OPERATION.into()
     } else {
-        Operation::ALL.into()
+        Layer::OPERATORS.into()
     };
     let layers = || shown.iter().copied();
-    let depths = |layer: Operation| {
+    let depths = |layer: Layer| {
         samples
             .iter()
             .map(move |sample| (sample.visible[layer.index()], layer, sample.at))
@@ -95,8 +95,8 @@ fn depth_chart(time: &Timeline, samples: &[LayerSample]) -> Result<Chart, Error>
             peak.map(|peak| unit::count(peak.unwrap_or(0))),
         )
     });
-    let head = std::iter::once("at").chain(layers().map(Operation::name));
-    let table = Table::new(head.chain(["pending requests"]), rows);
+    let head = std::iter::once("at".to_owned()).chain(layers().map(|layer| layer.to_string()));
+    let table = Table::new(head.chain(["pending requests".to_owned()]), rows);
     let note = (samples_per_row > 1)
         .then(|| format!("Each row has the highest values of {samples_per_row} samples."));
 
@@ -115,18 +115,18 @@ fn sets_chart(
     samples: &[LayerSample],
     events: &[Observation],
 ) -> Result<Option<Chart>, Error> {
-    let used = |layer: &Operation| {
+    let used = |layer: &Layer| {
         let at = layer.index();
         samples
             .iter()
             .any(|sample| sample.ready[at] + sample.starting[at] > 0)
     };
-    let layers: Vec<Operation> = Operation::LAYERS.into_iter().filter(used).collect();
+    let layers: Vec<Layer> = Layer::NAMED.into_iter().filter(used).collect();
     if layers.is_empty() {
         return Ok(None);
     }
 
-    let peak = |layer: &Operation| {
+    let peak = |layer: &Layer| {
         samples
             .iter()
             .map(|sample| sample.ready[layer.index()].max(sample.starting[layer.index()]))
@@ -139,7 +139,7 @@ fn sets_chart(
     // Half a set of room above, for the marks.
     let y = Axis::counts(f64::from(highest) + 0.5);
 
-    let panel = |layer: &Operation| -> Result<Panel, Error> {
+    let panel = |layer: &Layer| -> Result<Panel, Error> {
         let line = |style, of: fn(&LayerSample, usize) -> u32| {
             let point =
                 |sample: &LayerSample| (sample.at as f64 / 1e9, Some(f64::from(of(sample, layer.index()))));
@@ -184,7 +184,7 @@ fn decisions(events: &[Observation]) -> impl Iterator<Item = &Observation> {
     events.iter().filter(|event| event.step == Step::Decision)
 }
 
-fn marks(layer: Operation, samples: &[LayerSample], events: &[Observation]) -> Vec<Mark> {
+fn marks(layer: Layer, samples: &[LayerSample], events: &[Observation]) -> Vec<Mark> {
     let of = |step: Step| {
         events
             .iter()
@@ -224,8 +224,8 @@ fn range(low: u32, high: u32) -> String {
     }
 }
 
-fn describe(layers: &[Operation], samples: &[LayerSample], events: &[Observation]) -> String {
-    let part = |layer: &Operation| {
+fn describe(layers: &[Layer], samples: &[LayerSample], events: &[Observation]) -> String {
+    let part = |layer: &Layer| {
         let of = || samples.iter().map(|sample| sample.ready[layer.index()]);
         format!(
             "{layer} {}",
@@ -240,7 +240,7 @@ fn describe(layers: &[Operation], samples: &[LayerSample], events: &[Observation
     )
 }
 
-fn sets_table(layers: &[Operation], samples: &[LayerSample], samples_per_row: usize) -> Table {
+fn sets_table(layers: &[Layer], samples: &[LayerSample], samples_per_row: usize) -> Table {
     let mut head = vec!["at".to_owned()];
     for layer in layers {
         head.push(format!("{layer} ready"));

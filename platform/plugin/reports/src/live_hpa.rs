@@ -3,7 +3,7 @@
 mod replay;
 
 use serde::{Deserialize, Serialize};
-use tally_model::Operation;
+use tally_model::Layer;
 use tally_reports::chart::{Axis, Chart, LegendEntry, Line, Mark, ROWS, Style, Timeline};
 use tally_reports::{Detail, Document, Error, Layout, Table, Text, Tone, TrialReport, grid, unit};
 
@@ -16,7 +16,7 @@ pub struct LiveAutoscaler {
     /// The object's name.
     pub name: String,
     /// The layer it scales.
-    pub operation: Operation,
+    pub operation: Layer,
     /// The version of its cluster: `v1.20.2`.
     pub version: String,
     /// Its reconciles, in time order.
@@ -186,7 +186,7 @@ pub fn hpa_text(autoscalers: &[LiveAutoscaler]) -> Vec<String> {
 /// The autoscalers of a trial, with the reconciles in which the model differs.
 pub(crate) fn section(doc: &mut Document, trial: &TrialReport) {
     let autoscalers: Vec<LiveAutoscaler> = trial.extra.get("autoscalers");
-    for autoscaler in autoscalers.iter().take(Operation::ALL.len()) {
+    for autoscaler in autoscalers.iter().take(Layer::OPERATORS.len()) {
         let badge = match autoscaler.agreement() {
             Agreement { differing: 1.., .. } => Text::badge(Tone::Doubtful, "differs"),
             Agreement { matching: 0, .. } => Text::badge(Tone::Doubtful, "not compared"),

@@ -1,8 +1,10 @@
 //! The scaling reaction in nine stages: of each scale-up in a trial, and over the scale-ups of an arm.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use tally_history::Window;
-use tally_model::Operation;
+use tally_model::Layer;
 use tally_platform_history::{ScaleUp, Stage, scale_ups_of};
 use tally_reports::chart::{Axis, Chart, LegendEntry, Row, Rows, Style};
 use tally_reports::{
@@ -253,12 +255,12 @@ fn no_reaction_summary(overloads: &[ScaleUp]) -> Option<String> {
     if overloads.is_empty() || overloads.iter().any(ScaleUp::is_answered) {
         return None;
     }
-    let layer = |operation: Operation| {
+    let layer = |operation: Layer| {
         let own = overloads.iter().filter(|one| one.operation == operation);
-        let count = own.count();
-        (count > 0).then(|| format!("{operation} {count}"))
+        format!("{operation} {}", own.count())
     };
-    let layers: Vec<String> = Operation::LAYERS.into_iter().filter_map(layer).collect();
+    let overloaded: BTreeSet<Layer> = overloads.iter().map(|one| one.operation).collect();
+    let layers: Vec<String> = overloaded.into_iter().map(layer).collect();
     let count = unit::plural(overloads.len(), "overload");
     let durations = overloads.iter().filter_map(|one| {
         let over = one.at(Stage::OverThreshold)?;
@@ -394,9 +396,9 @@ mod tests {
             }
         };
         let mut overloads = vec![
-            overload(Operation::Add, Some(3_500_000_000)),
-            overload(Operation::Add, None),
-            overload(Operation::Mul, None),
+            overload(Layer::Add, Some(3_500_000_000)),
+            overload(Layer::Add, None),
+            overload(Layer::Mul, None),
         ];
         assert_eq!(
             no_reaction_summary(&overloads).unwrap(),
@@ -412,7 +414,7 @@ mod tests {
     #[test]
     fn a_part_needs_both_ends_in_the_same_scale_up() {
         let episode = |stages: [Option<u64>; 9]| ScaleUp {
-            operation: Operation::Add,
+            operation: Layer::Add,
             from: Some(1),
             to: Some(2),
             set: None,

@@ -23,7 +23,6 @@ static SUBJECT: Subject = Subject {
     fault_metrics: &metrics::FAULTS,
     cost: Some("set_seconds"),
     shared_settings: &[
-        "platform.bounds",
         "platform.functions",
         "platform.limits",
         "platform.replicas_that_may_fail",

@@ -177,11 +177,10 @@ fn stage_medians_use_the_same_scale_ups() {
     assert!(text.contains(basis), "{text}");
 }
 
-/// Arms that differ in workload, bounds, limits, service time or waits are refused, and every such field is named.
+/// Arms that differ in workload, limits, service time or waits are refused, and every such field is named.
 #[test]
 fn unfair_arms_are_refused_by_field() {
     for (path, value) in [
-        ("bounds", json!({ "min": 1, "max": 16 })),
         ("limits", json!({ "pending": 5 })),
         ("replicas", json!(7)),
         ("work", json!([null, null, null, null])),
@@ -201,12 +200,12 @@ fn unfair_arms_are_refused_by_field() {
     }
     let mut arms = three(1);
     arms[2].runs[0].plan = "another".into();
-    arms[2].runs[0].settings["platform"]["bounds"]["max"] = json!(9);
+    arms[2].runs[0].settings["platform"]["limits"]["pending"] = json!(9);
     let unfair = Comparison::of(&arms, true, PLUGINS).unwrap_err();
     assert_eq!(unfair.problems.len(), 2, "all at once: {unfair}");
     assert!(
         unfair.to_string().contains("workload fingerprint")
-            && unfair.to_string().contains("platform.bounds.max")
+            && unfair.to_string().contains("platform.limits.pending")
     );
 }
 

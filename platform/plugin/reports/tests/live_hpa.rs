@@ -1,6 +1,6 @@
 //! A live autoscaler beside the model of it, on the page and on a terminal.
 
-use tally_model::Operation;
+use tally_model::Layer;
 use tally_platform_reports::{LiveAutoscaler, LiveReconcile, hpa_text};
 use tally_reports::RunReport;
 
@@ -31,7 +31,7 @@ fn autoscaler() -> LiveAutoscaler {
     let differs = format!("desiredReplicas: live 5, model 3{SCRIPT_TAG}");
     LiveAutoscaler {
         name: format!("worker-mul{SCRIPT_TAG}"),
-        operation: Operation::Mul,
+        operation: Layer::Mul,
         version: "v1.20.2".into(),
         reconciles: vec![
             reconcile(-20, None, None, None, None),

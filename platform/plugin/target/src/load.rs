@@ -9,8 +9,8 @@ use tally_clients::LoadError;
 use tally_config::Share;
 use tally_core::Context as _;
 use tally_history::FaultRecord;
-use tally_model::Operation;
-use tally_platform_config::{PlatformExperiment, calling_expressions};
+use tally_model::{Layer, Operation};
+use tally_platform_config::{PlatformExperiment, calling_expressions, on_demand_layers_in_use};
 use tally_platform_history::PlatformWriter as _;
 use tally_trial::{LaneReport, Load, Trial, TrialError, TrialStart};
 
@@ -63,7 +63,7 @@ impl<'a> PlatformLoad<'a> {
     }
 
     /// Acts as an activator without any delay of its own: when the first request is due.
-    fn activate_functions(&self) {
+    fn activate(&self, layers: &[Layer]) {
         let trial = self.trial;
         let first = trial
             .plan
@@ -76,7 +76,7 @@ impl<'a> PlatformLoad<'a> {
             std::thread::sleep(POLL_INTERVAL.min(Duration::from_nanos(due.saturating_sub(trial.now()))));
         }
 
-        if let Err(problem) = self.world.activate_functions() {
+        if let Err(problem) = self.world.activate(layers) {
             trial.event(&problem);
         }
     }
@@ -116,8 +116,9 @@ impl Load for PlatformLoad<'_> {
                     drop(stream);
                 });
             }
-            if self.has_calls {
-                scope.spawn(|| self.activate_functions());
+            let layers = on_demand_layers_in_use(self.trial.experiment);
+            if !layers.is_empty() {
+                scope.spawn(move || self.activate(&layers));
             }
 
             let cx = self.trial.with_grace(2 * GRACE);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::Value;
 use tally_history::SCHEMA_VERSION;
 use tally_history::Sample;
-use tally_model::{Epoch, Operation, SetId, SetRecord};
+use tally_model::{Epoch, Layer, SetId, SetRecord};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_history::LayerSample;
 use tally_platform_history::PlatformWriter as _;
@@ -55,15 +55,15 @@ impl<'a> Sampler<'a> {
         sample.at = self.trial.start().elapsed();
         sample.pending = status["pending"].as_u64().unwrap_or(0);
         for layer in status["layers"].as_array().into_iter().flatten() {
-            let Some(operation) = layer["operation"].as_str().and_then(Operation::from_name) else {
+            let Some(operation) = layer["operation"].as_str().and_then(Layer::from_name) else {
                 continue;
             };
-            let index = operation.index();
+            let index = LayerSample::position(operation);
             let number = |key: &str| layer[key].as_u64().unwrap_or(0);
-            sample.visible[index] = number("visible");
-            sample.in_flight[index] = number("in_flight");
-            sample.ready[index] = number("ready") as u32;
-            sample.starting[index] = number("starting") as u32;
+            sample.visible[index] += number("visible");
+            sample.in_flight[index] += number("in_flight");
+            sample.ready[index] += number("ready") as u32;
+            sample.starting[index] += number("starting") as u32;
         }
         Some(sample.with_cpu_time(usage.and_then(|usage| usage.cpu_time)))
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use tally_agents::AgentHosts;
 use tally_core::Capabilities;
 use tally_model::function::TOKEN_VARIABLE;
-use tally_model::{Observation, PlatformConfig};
+use tally_model::{Layer, Observation, PlatformConfig};
 use tally_platform_history::HpaLine;
 
 pub(crate) use cluster::Cluster;
@@ -42,11 +42,11 @@ pub trait World: Sync {
     fn deploy_token(&self) -> Option<String> {
         std::env::var(TOKEN_VARIABLE).ok()
     }
-    /// Starts the workers for functions, where the platform does not do that itself.
+    /// Starts the workers of layers that run on demand, where the platform does not do that itself.
     ///
     /// # Errors
     /// If the cluster refuses.
-    fn activate_functions(&self) -> Result<(), String> {
+    fn activate(&self, _layers: &[Layer]) -> Result<(), String> {
         Ok(())
     }
     /// Where the logs are, as a hint for error messages.

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tally_kubernetes::NodeInfo;
-use tally_model::PlatformConfig;
 use tally_model::function::TOKEN_VARIABLE;
+use tally_model::{Layer, PlatformConfig};
 use tally_platform_kubernetes::{COMPONENT, PodSummary};
 use tally_process::Error;
 
@@ -36,7 +36,7 @@ const ROLES: &str = "gateway,scheduler,fleet,admin,autoscaler,metrics";
 pub enum Sets {
     /// The platform's own cluster service, as its policy wants.
     Managed,
-    /// Deployments, one per operation, scaled by a live autoscaler on CPU (percent of the request).
+    /// Deployments, one per layer, scaled by a live autoscaler on CPU (percent of the request).
     ScaledByCpu(u32),
     /// Deployments, scaled by a live autoscaler on the depth of their layer per pod.
     ScaledByDepth(u32),
@@ -62,7 +62,7 @@ pub struct Options {
 /// A platform that runs on a cluster.
 #[derive(Clone, Debug)]
 pub struct Platform {
-    sets: Sets,
+    options: Options,
     deploy_token: String,
     operator: Arc<Operator>,
     cluster: String,
@@ -102,9 +102,9 @@ impl Platform {
             };
             roles.iter().all(|role| is_ready(&role)).then_some(())
         })?;
-        await_autoscalers(&operator, options.sets, options.platform.seed)?;
+        await_autoscalers(&operator, options)?;
         Ok(Self {
-            sets: options.sets,
+            options: options.clone(),
             deploy_token,
             operator: Arc::new(operator),
             cluster,
@@ -127,12 +127,12 @@ impl Platform {
         &self.deploy_token
     }
 
-    /// Scales the Deployment for functions up from zero, if the workers are Deployments.
+    /// Scales these layers up from zero, if the workers are Deployments.
     ///
     /// # Errors
     /// If the API call fails.
-    pub fn activate_functions(&self) -> Result<(), Error> {
-        deployments::activate_functions(&self.operator, self.sets)
+    pub fn activate(&self, layers: &[Layer]) -> Result<(), Error> {
+        deployments::activate(&self.operator, &self.options, layers)
     }
 
     /// The operator's view of it.

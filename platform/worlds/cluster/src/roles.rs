@@ -7,7 +7,6 @@
 mod adopt;
 mod config;
 mod control;
-mod cpu_request;
 mod hints;
 mod metrics;
 mod node;

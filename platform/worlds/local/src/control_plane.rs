@@ -184,8 +184,8 @@ fn hints(
     admin: Inbox<tally_roles::admin::Event>,
 ) -> Hints {
     Hints {
-        enqueued: Box::new(move |operation, count| {
-            let _ = autoscaler.try_send(tally_roles::autoscaler::Event::Enqueued { operation, count });
+        enqueued: Box::new(move |layer, count| {
+            let _ = autoscaler.try_send(tally_roles::autoscaler::Event::Enqueued { layer, count });
         }),
         depth: Box::new(move |layer, depth| depths.set(layer, depth)),
         lost: Box::new(move |node| {

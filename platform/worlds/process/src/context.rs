@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use tally_model::{Depth, Machine, Observation, Operation, PlatformConfig, QueueName};
+use tally_model::{Depth, Layer, Machine, Observation, PlatformConfig, QueueName};
 use tally_ports::{Cluster, MetadataStore, Queue};
 use tally_roles::port::PortEvent;
 use tally_runtime::{Inbox, PortRunner, Ports, SystemClock, drive};
@@ -89,7 +89,7 @@ impl<W: World> RoleContext<W> {
     ///
     /// # Errors
     /// If the queue does not answer.
-    pub async fn layer_depth(&self, layer: Operation) -> Result<Depth, <W::Queue as Queue>::Error> {
+    pub async fn layer_depth(&self, layer: Layer) -> Result<Depth, <W::Queue as Queue>::Error> {
         if self.platform.queues_tasks() {
             self.ports.queue.depth(QueueName::Layer(layer)).await
         } else {

@@ -2,20 +2,25 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use tally_model::{Depth, Operation};
+use tally_model::{ByLayer, Depth, Layer};
 
 /// The newest depth of each layer, shared by the roles of one process.
 #[derive(Debug, Default)]
-pub struct LayerDepths(Mutex<[Depth; Operation::LAYERS.len()]>);
+pub struct LayerDepths(Mutex<ByLayer<Depth>>);
 
 impl LayerDepths {
     /// Zero until the scheduler has told one.
-    pub fn get(&self, layer: Operation) -> Depth {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)[layer.index()]
+    pub fn get(&self, layer: Layer) -> Depth {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)[layer]
+    }
+
+    /// Sets all depths to zero.
+    pub fn clear(&self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = ByLayer::default();
     }
 
     /// Replaces the depth of a layer.
-    pub fn set(&self, layer: Operation, depth: Depth) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)[layer.index()] = depth;
+    pub fn set(&self, layer: Layer, depth: Depth) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)[layer] = depth;
     }
 }

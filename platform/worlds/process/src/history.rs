@@ -136,11 +136,11 @@ impl History {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tally_model::{Epoch, Instant, Operation, SetId, SetState};
+    use tally_model::{Epoch, Instant, Layer, SetId, SetState};
 
     fn record(epoch: u32) -> String {
         let id = SetId {
-            operation: Operation::Add,
+            layer: Layer::Add,
             number: 1,
         };
         let record = SetRecord {

@@ -117,7 +117,7 @@ pub async fn run(settings: Settings, listener: TcpListener) -> Result<(), Error>
         ..
     } = settings;
     let platform = match me.set() {
-        Some(set) => platform.of_layer(set.operation).into_owned(),
+        Some(set) => platform.of_layer(set.layer).into_owned(),
         None => platform,
     };
     match me {

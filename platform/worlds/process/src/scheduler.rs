@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use tally_grpc::{StreamEvent, Streams, TriggerParsing};
-use tally_model::{Depth, NodeId, Operation};
+use tally_model::{Depth, Layer, NodeId};
 use tally_ports::{Clock, Transport};
 use tally_roles::packet::{ModuleChunk, Packet};
 use tally_roles::scheduler::{Command, Event, Scheduler};
@@ -20,9 +20,9 @@ const MAX_CHUNK_REQUESTS: usize = 256;
 /// Hints from the scheduler to other roles. If one is lost, the role finds out by itself, later.
 pub struct Hints {
     /// For the autoscaler: this many tasks were enqueued on a layer.
-    pub enqueued: Box<dyn FnMut(Operation, u64) + Send>,
+    pub enqueued: Box<dyn FnMut(Layer, u64) + Send>,
     /// For the autoscaler and the status: the depth of a layer. The newest must arrive.
-    pub depth: Box<dyn FnMut(Operation, Depth) + Send>,
+    pub depth: Box<dyn FnMut(Layer, Depth) + Send>,
     /// For the admin: the stream to a node broke.
     pub lost: Box<dyn FnMut(NodeId) + Send>,
 }
@@ -72,8 +72,8 @@ pub fn start<W: World>(
         Command::Port(command) => runner.run(command),
         Command::Route { node, address } => streams.route(node, address),
         Command::Send { to, packet } => streams.send(to, tally_wire::encode(&packet)),
-        Command::Enqueued { operation, count } => enqueued(operation, count),
-        Command::Depth { operation, depth } => publish_depth(operation, depth),
+        Command::Enqueued { layer, count } => enqueued(layer, count),
+        Command::Depth { layer, depth } => publish_depth(layer, depth),
         Command::Triggered { call, pending } => calls.answer(call, pending),
         Command::Observe(observation) => role_context.observe(&observation),
     };

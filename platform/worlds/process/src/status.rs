@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tally_http::{LayerStatus, PlatformStatus, StatusSource};
 use tally_model::{
-    Change, Depth, Observation, Operation, PlatformConfig, QueueName, SetId, SetRecord, SetState, Step,
+    ByLayer, Change, Depth, Layer, Observation, PlatformConfig, QueueName, SetId, SetRecord, SetState, Step,
 };
 use tally_ports::{MetadataStore, Queue, Watch};
 use tokio::sync::Notify;
@@ -27,7 +27,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(100);
 #[derive(Debug, Default)]
 struct Snapshot {
     current: BTreeMap<SetId, SetRecord>,
-    depths: [Depth; Operation::LAYERS.len()],
+    depths: ByLayer<Depth>,
     dead: u64,
     polled_at: Option<Instant>,
     faults: u64,
@@ -35,11 +35,10 @@ struct Snapshot {
 
 impl Snapshot {
     /// The layers in use: those that start with the platform, and others while they have sets.
-    fn layers(&self, platform: &PlatformConfig) -> Vec<Operation> {
-        let mut layers = platform.layers().to_vec();
+    fn layers(&self, platform: &PlatformConfig) -> Vec<Layer> {
+        let mut layers = platform.layers();
         layers.retain(|layer| {
-            platform.initial_layers().contains(layer)
-                || self.current.keys().any(|set| set.operation == *layer)
+            !platform.on_demand_layers().contains(layer) || self.current.keys().any(|set| set.layer == *layer)
         });
         layers
     }
@@ -119,23 +118,26 @@ impl StatusSource for Status {
 
     fn status(&self) -> PlatformStatus {
         self.with(|snapshot| {
-            let count = |operation: Operation, wanted: &dyn Fn(SetState) -> bool| {
-                let sets = snapshot.current.values();
-                sets.filter(|set| set.id.operation == operation && wanted(set.state))
-                    .count() as u32
+            let count = |layer: Layer, wanted: &dyn Fn(SetState) -> bool| {
+                let sets = snapshot.current.range(SetId::all_of(layer));
+                sets.filter(|(_, set)| wanted(set.state)).count() as u32
             };
-            let layer = |operation: Operation| LayerStatus {
-                operation,
-                visible: snapshot.depths[operation.index()].visible,
-                in_flight: snapshot.depths[operation.index()].in_flight,
-                ready: count(operation, &|state| state == SetState::Ready),
-                starting: count(operation, &|state| {
+            let status_of = |layer: Layer| LayerStatus {
+                operation: layer,
+                visible: snapshot.depths[layer].visible,
+                in_flight: snapshot.depths[layer].in_flight,
+                ready: count(layer, &|state| state == SetState::Ready),
+                starting: count(layer, &|state| {
                     matches!(state, SetState::Starting | SetState::Fenced)
                 }),
             };
 
             PlatformStatus {
-                layers: snapshot.layers(&self.platform).into_iter().map(layer).collect(),
+                layers: snapshot
+                    .layers(&self.platform)
+                    .into_iter()
+                    .map(status_of)
+                    .collect(),
                 sets: snapshot.current.len() as u32,
                 faults: snapshot.faults,
                 dead: snapshot.dead,
@@ -187,10 +189,10 @@ async fn poll_depths<W: World>(context: &RoleContext<W>, status: &Status) {
     loop {
         status.poll_requested.notified().await;
 
-        let mut depths = [Depth::default(); Operation::LAYERS.len()];
-        for operation in status.with(|snapshot| snapshot.layers(&status.platform)) {
-            if let Ok(depth) = context.layer_depth(operation).await {
-                depths[operation.index()] = depth;
+        let mut depths = ByLayer::default();
+        for layer in status.with(|snapshot| snapshot.layers(&status.platform)) {
+            if let Ok(depth) = context.layer_depth(layer).await {
+                depths[layer] = depth;
             }
         }
         let dead = context

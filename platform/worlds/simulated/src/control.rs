@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tally_model::{Instant, Machine, NodeId, Observation, Operation, PlatformConfig, Scaler};
+use tally_model::{Instant, Layer, Machine, NodeId, Observation, PlatformConfig, Scaler};
 use tally_roles::autoscaler::ExternalScalers;
 use tally_roles::gateway::{CallId, Gateway, GatewayCommand, Response};
 use tally_roles::packet::Packet;
@@ -22,8 +22,8 @@ pub(crate) enum RoleCommand {
     Publish(std::sync::Arc<tally_model::AnswerMessage>),
     Route(NodeId, Option<String>),
     Send(NodeId, Packet),
-    Enqueued(Operation, u64),
-    Depth(Operation, tally_model::Depth),
+    Enqueued(Layer, u64),
+    Depth(Layer, tally_model::Depth),
     Probe(NodeId, u32, String, Duration),
     Describe(NodeId, u32, String),
     Nothing,
@@ -47,8 +47,8 @@ impl From<scheduler::Command> for RoleCommand {
             scheduler::Command::Port(command) => Self::Port(command),
             scheduler::Command::Route { node, address } => Self::Route(node, address),
             scheduler::Command::Send { to, packet } => Self::Send(to, packet),
-            scheduler::Command::Enqueued { operation, count } => Self::Enqueued(operation, count),
-            scheduler::Command::Depth { operation, depth } => Self::Depth(operation, depth),
+            scheduler::Command::Enqueued { layer, count } => Self::Enqueued(layer, count),
+            scheduler::Command::Depth { layer, depth } => Self::Depth(layer, depth),
             scheduler::Command::Triggered { .. } => Self::Nothing,
             scheduler::Command::Observe(observation) => Self::Observe(observation),
         }

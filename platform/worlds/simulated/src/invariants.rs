@@ -29,7 +29,7 @@ use crate::invariant::{Invariant, Oracle, Sent};
 pub(crate) fn all(config: &PlatformConfig, oracle: Oracle) -> Vec<Box<dyn Invariant>> {
     let mut all: Vec<Box<dyn Invariant>> = vec![
         Box::new(outcomes::Outcomes::default()),
-        Box::new(answers::Answers::new(oracle)),
+        Box::new(answers::Answers::new(oracle, config)),
         Box::new(refusal::Refusal::default()),
         Box::new(bounds::Bounds::new(config)),
         Box::new(restraint::PacketRateLimit),

@@ -1,12 +1,12 @@
 //! What users of a world, and its invariants, see of a layer.
 
-use tally_model::Operation;
+use tally_model::Layer;
 
 /// A layer at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LayerView {
     /// Which layer it is.
-    pub operation: Operation,
+    pub layer: Layer,
     /// Tasks that wait.
     pub visible: u64,
     /// Tasks that are leased, or at a set.

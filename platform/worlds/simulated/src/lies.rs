@@ -1,7 +1,7 @@
 //! Byzantine members. `tally_roles::lies` decides what they send, as it does for real processes. The caller must ensure
 //! that at most f members of a set are faulty.
 
-use tally_model::NodeId;
+use tally_model::{NodeId, Operation};
 use tally_roles::lies::{Count, Liar, Lie, Peers, SentPacket};
 use tally_roles::packet::Packet;
 use tally_substrate::PodIndex;
@@ -141,7 +141,11 @@ impl World {
         let byzantine = self.pods[pod.0 as usize].liar.as_deref();
         let tampers = byzantine.is_some_and(|byzantine| byzantine.liar.lie() == Lie::Tamper);
         if let (true, Packet::Assign(task)) = (tampers, packet) {
-            task.job.left = "666".to_owned();
+            match task.job.operation {
+                // Its left operand names the function.
+                Operation::Call => task.job.right = r#"["666"]"#.to_owned(),
+                _ => task.job.left = "666".to_owned(),
+            }
             self.hit(Sometimes::LieTamper);
         }
     }

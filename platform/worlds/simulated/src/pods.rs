@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tally_consensus::{Keys, SignatureCounts, Unsupported};
-use tally_model::{Instant, Machine, NodeId, Observation, Operation, PlatformConfig, SetId, Suite, TaskId};
+use tally_model::{Instant, Layer, Machine, NodeId, Observation, PlatformConfig, SetId, Suite, TaskId};
 use tally_roles::lies::{Count, Liar, Lie};
 use tally_roles::packet::Packet;
 use tally_roles::replica::{ReplicaCommand, ReplicaEvent, ReplicaRole};
@@ -83,7 +83,7 @@ impl PodMachine {
         keys: Keys,
     ) -> Result<Self, Unsupported> {
         let config = match node.set() {
-            Some(set) => config.of_layer(set.operation).into_owned(),
+            Some(set) => config.of_layer(set.layer).into_owned(),
             None => config.clone(),
         };
         Ok(match node {
@@ -262,7 +262,7 @@ impl PodState {
 /// [`Unsupported`] if it cannot.
 pub(crate) fn supported(config: &PlatformConfig) -> Result<(), Unsupported> {
     let set = SetId {
-        operation: Operation::Add,
+        layer: Layer::Add,
         number: 0,
     };
     let keys = Keys::generate(Suite::Modern, [1; 32]).map_err(|_| Unsupported(config.protocol))?;

@@ -117,7 +117,7 @@ impl World {
             }
             PortCommand::Depth {
                 queue: queue @ QueueName::Layer(layer),
-            } if !self.config.queues_tasks() => PortEvent::Depth(queue, Ok(self.layer_depths[layer.index()])),
+            } if !self.config.queues_tasks() => PortEvent::Depth(queue, Ok(self.layer_depths[layer])),
             PortCommand::Depth { queue } => PortEvent::Depth(queue, Ok(self.queues.depth(now, queue))),
             PortCommand::Get { token, key } => PortEvent::Got(token, Ok(self.store.get(&key).cloned())),
             PortCommand::List { token, prefix, limit } => {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tally_model::{AnswerMessage, Instant, NodeId, QueueName, RequestId};
+use tally_model::{AnswerMessage, ByLayer, Instant, NodeId, QueueName, RequestId};
 use tally_roles::gateway::CallId;
 use tally_roles::port::Token;
 use tally_substrate::{MessageId, PodIndex};
@@ -245,12 +245,12 @@ impl Receivers {
 }
 
 /// Resource usage so far.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Usage {
     /// Seconds that pods existed, workers and replicas together.
     pub pod_seconds: f64,
-    /// Seconds that sets existed, by operation (workers' seconds).
-    pub set_seconds: [f64; tally_model::Operation::LAYERS.len()],
+    /// Seconds that sets existed, by layer (workers' seconds).
+    pub set_seconds: ByLayer<f64>,
 }
 
 /// Counters of the simulation's own work.

@@ -405,7 +405,7 @@ impl World {
         let seconds = now.since(state.created).as_secs_f64();
         self.usage.pod_seconds += seconds;
         if let Some(set) = state.represented_set(&self.config) {
-            self.usage.set_seconds[set.operation.index()] += seconds;
+            self.usage.set_seconds[set.layer] += seconds;
         }
         if let Some(checker) = &mut self.checker {
             checker.on_pod_gone(index);

@@ -122,11 +122,11 @@ impl World {
                 }
                 RoleCommand::Route(node, address) => self.route(node, address.as_deref()),
                 RoleCommand::Send(to, packet) => self.send_from_control(to, packet),
-                RoleCommand::Enqueued(operation, count) => {
-                    let event = tally_roles::autoscaler::Event::Enqueued { operation, count };
+                RoleCommand::Enqueued(layer, count) => {
+                    let event = tally_roles::autoscaler::Event::Enqueued { layer, count };
                     self.post_role_event(RoleEvent::Autoscaler(event));
                 }
-                RoleCommand::Depth(layer, depth) => self.layer_depths[layer.index()] = depth,
+                RoleCommand::Depth(layer, depth) => self.layer_depths[layer] = depth,
                 RoleCommand::Probe(node, incarnation, address, timeout) => {
                     self.send_probe(node, incarnation, &address, timeout);
                 }

@@ -13,8 +13,8 @@ use tally_consensus::{
     Client, ClientEvent, Item, Keys, MemberIdentity, Message, Replica, Unsupported, client, replica,
 };
 use tally_model::{
-    Epoch, Instant, Job, Member, NodeId, Operation, Outcome, PlatformConfig, Protocol, RequestId, SetId,
-    SetRecord, SetState, Suite, TaskId, Timing,
+    Epoch, Instant, Job, Layer, Member, NodeId, Operation, Outcome, PlatformConfig, Protocol, RequestId,
+    SetId, SetRecord, SetState, Suite, TaskId, Timing,
 };
 use tally_roles::packet::Packet;
 use tally_substrate::PodIndex;
@@ -92,7 +92,7 @@ enum Recipient {
 }
 
 const SET: SetId = SetId {
-    operation: Operation::Add,
+    layer: Layer::Add,
     number: 1,
 };
 

@@ -1,6 +1,6 @@
 //! The state of a world, for its users.
 
-use tally_model::{Instant, Observation, PlatformConfig, SetRecord, SetState};
+use tally_model::{Instant, Observation, PlatformConfig, SetId, SetRecord, SetState};
 
 use crate::checker::Violation;
 use crate::invariant::FinalState;
@@ -25,30 +25,30 @@ impl World {
         self.cluster_id
     }
 
-    /// The layers, in the order of [`PlatformConfig::initial_layers`].
+    /// The layers, in the order of [`PlatformConfig::layers`]; those on demand only while they have tasks or sets.
     pub fn layers(&self) -> Vec<LayerView> {
-        let layers = self.config.initial_layers().iter().map(|&operation| {
+        let layers = self.config.layers().into_iter().map(|layer| {
             let depth = if self.config.queues_tasks() {
-                self.queues.peek(tally_model::QueueName::Layer(operation))
+                self.queues.peek(tally_model::QueueName::Layer(layer))
             } else {
-                self.layer_depths[operation.index()]
+                self.layer_depths[layer]
             };
-            let sets = || {
-                self.records
-                    .values()
-                    .filter(|record| record.id.operation == operation)
-            };
+            let sets = || self.records.range(SetId::all_of(layer)).map(|(_, record)| record);
             let count =
                 |wanted: fn(SetState) -> bool| sets().filter(|record| wanted(record.state)).count() as u32;
             LayerView {
-                operation,
+                layer,
                 visible: depth.visible,
                 in_flight: depth.in_flight,
                 ready: count(|state| state == SetState::Ready),
                 starting: count(|state| matches!(state, SetState::Starting | SetState::Fenced)),
             }
         });
-        layers.collect()
+        let is_in_use = |view: &LayerView| {
+            !self.config.on_demand_layers().contains(&view.layer)
+                || (view.visible, view.in_flight, view.ready, view.starting) != (0, 0, 0, 0)
+        };
+        layers.filter(is_in_use).collect()
     }
 
     /// The set records as they are now.
@@ -130,7 +130,6 @@ impl World {
 
     /// Whether every accepted request is answered, all queues and layers are empty, and all required sets work.
     pub fn is_quiescent(&self) -> bool {
-        let wanted = self.config.bounds.min;
         let empty = |queue| {
             let depth = self.queues.peek(queue);
             queue == tally_model::QueueName::Dead || depth.visible + depth.in_flight == 0
@@ -140,10 +139,9 @@ impl World {
             && self.clients.open() == 0
             && self.delayed_messages == 0
             && tally_model::QueueName::ALL.into_iter().all(empty)
-            && self
-                .layers()
-                .iter()
-                .all(|layer| layer.ready >= wanted && layer.visible + layer.in_flight == 0)
+            && self.layers().iter().all(|view| {
+                view.ready >= self.config.min_sets(view.layer) && view.visible + view.in_flight == 0
+            })
     }
 
     /// Counters of the simulation's work so far.
@@ -207,13 +205,13 @@ impl World {
 
     /// Resource usage so far.
     pub fn usage(&self) -> Usage {
-        let mut usage = self.usage;
+        let mut usage = self.usage.clone();
         for state in &self.pods {
             if state.alive {
                 let seconds = self.now.since(state.created).as_secs_f64();
                 usage.pod_seconds += seconds;
                 if let Some(set) = state.represented_set(&self.config) {
-                    usage.set_seconds[set.operation.index()] += seconds;
+                    usage.set_seconds[set.layer] += seconds;
                 }
             }
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rand::{Rng as _, RngExt as _, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tally_consensus::Unsupported;
-use tally_model::{Instant, Observation, PlatformConfig, Scaler, SetId, SetRecord, SetState};
+use tally_model::{ByLayer, Instant, Observation, PlatformConfig, Scaler, SetId, SetRecord, SetState};
 use tally_roles::autoscaler::ExternalScalers;
 use tally_substrate::{
     Cluster, EventQueue, Link, LinkConditions, NodeNetworkFaults, PodIndex, Queues, Settings, Store,
@@ -91,7 +91,7 @@ pub struct World {
     pub(crate) pending_writes: PendingWrites,
     pub(crate) queues: Queues,
     /// As the scheduler last told them; unused if tasks are queued.
-    pub(crate) layer_depths: [tally_model::Depth; tally_model::Operation::LAYERS.len()],
+    pub(crate) layer_depths: ByLayer<tally_model::Depth>,
     pub(crate) receivers: Receivers,
     pub(crate) store: Store,
     pub(crate) cluster: Cluster,
@@ -204,14 +204,19 @@ impl World {
         Ok(world)
     }
 
-    /// Runs until every operation has its minimum number of ready sets.
+    /// Runs until every layer has its minimum number of ready sets.
     ///
     /// # Errors
     /// [`NotReady`] if that takes longer than `limit` of virtual time.
     pub fn settle(&mut self, limit: Duration) -> Result<(), NotReady> {
         let until = self.now + limit;
         let wanted = self.config.bounds.min;
-        let settled = |world: &Self| world.layers().iter().all(|layer| layer.ready >= wanted);
+        let settled = |world: &Self| {
+            world
+                .layers()
+                .iter()
+                .all(|view| view.ready >= world.config.min_sets(view.layer))
+        };
         while !settled(self) {
             if !self.step(until) {
                 let ready = self

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tally_model::{
-    Bounds, Observation, Operation, PlatformConfig, Protocol, Scaler, SetId, Step, Timing, Work,
+    Bounds, Layer, Observation, PlatformConfig, Protocol, Scaler, SetId, Step, Timing, Work,
     WorkDistribution, WorkKind,
 };
 use tally_simulated::{Options, Request, Timeline, TimelineRequest, World};
@@ -123,7 +123,7 @@ fn a_set_drains_before_it_is_deleted() {
         scale_down_after: Duration::from_millis(100),
         ..config.timing
     };
-    let (visibility, operation) = (config.timing.visibility, Operation::Add);
+    let (visibility, layer) = (config.timing.visibility, Layer::Add);
     let waves = (0..20).flat_map(|wave| (0..12).map(move |n| Duration::from_millis(wave * 6_000 + n * 40)));
     let mut world = world(config, waves.collect());
     let (requests, observations) = answered(&mut world, Scaler::Threshold);
@@ -140,7 +140,7 @@ fn a_set_drains_before_it_is_deleted() {
     };
     let (draining, deleted) = (first(Step::DrainStarted), first(Step::SetDeleted));
     assert!(
-        deleted.keys().filter(|set| set.operation == operation).count() > 10,
+        deleted.keys().filter(|set| set.layer == layer).count() > 10,
         "{deleted:?}"
     );
     let undrained: Vec<&SetId> = deleted

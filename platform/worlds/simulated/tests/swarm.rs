@@ -25,9 +25,9 @@ fn no_seed_violates_an_invariant() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// The seeds above draw a shared pool only now and then.
+/// The seeds above draw these only now and then.
 #[test]
-fn no_seed_violates_an_invariant_in_a_shared_pool() {
+fn no_seed_violates_an_invariant_with_other_pools_or_with_functions() {
     let all = [
         Protocol::None,
         Protocol::Pbft,
@@ -35,9 +35,19 @@ fn no_seed_violates_an_invariant_in_a_shared_pool() {
         Protocol::Collect,
         Protocol::Direct,
     ];
-    let draws = (100..).map(|seed| SwarmCase::new(seed, &all));
-    for draw in draws.filter(|draw| draw.config.pools == Pools::Shared).take(20) {
-        assert_eq!(run(&draw, oracle, false).violation, None, "seed {}", draw.seed);
+    for (pools, has_functions, seeds) in [
+        (Pools::Shared, false, 10),
+        (Pools::Shared, true, 4),
+        (Pools::PerOperation, true, 4),
+        (Pools::PerFunction, true, 6),
+    ] {
+        let draws = (100..).map(|seed| SwarmCase::new(seed, &all));
+        let is_wanted = |draw: &SwarmCase| {
+            draw.config.pools == pools && draw.config.functions.is_empty() != has_functions
+        };
+        for draw in draws.filter(is_wanted).take(seeds) {
+            assert_eq!(run(&draw, oracle, false).violation, None, "seed {}", draw.seed);
+        }
     }
 }
 

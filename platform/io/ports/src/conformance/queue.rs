@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use futures::future::join;
-use tally_model::{Delivery, Operation, QueueName, Receipt};
+use tally_model::{Delivery, Layer, QueueName, Receipt};
 
 use super::{Settings, Stale, expect_ok};
 use crate::Queue;
@@ -170,8 +170,8 @@ pub async fn bodies_arrive_unchanged<Q: Queue>(port: &Q, settings: &Settings) {
 
 /// What is sent to one queue is not received from another.
 pub async fn queues_are_separate<Q: Queue>(port: &Q, settings: &Settings) {
-    let add = Fixture::new(port, QueueName::Layer(Operation::Add), settings, "separate");
-    let sub = add.for_queue(QueueName::Layer(Operation::Sub));
+    let add = Fixture::new(port, QueueName::Layer(Layer::Add), settings, "separate");
+    let sub = add.for_queue(QueueName::Layer(Layer::Sub));
     let (left, right) = ([add.body("add")], [add.body("sub")]);
     join(add.send(&left), sub.send(&right)).await;
     join(add.drain(&left), sub.drain(&right)).await;
@@ -179,7 +179,7 @@ pub async fn queues_are_separate<Q: Queue>(port: &Q, settings: &Settings) {
 
 /// A message whose lease ends is received again, with a higher receive count.
 pub async fn an_expired_lease_redelivers<Q: Queue>(port: &Q, settings: &Settings) {
-    let fixture = Fixture::new(port, QueueName::Layer(Operation::Mul), settings, "redelivers");
+    let fixture = Fixture::new(port, QueueName::Layer(Layer::Mul), settings, "redelivers");
     fixture.send(&[fixture.body("one")]).await;
     let first = fixture.receive_one().await;
     let second = fixture.receive_one().await;
@@ -202,7 +202,7 @@ pub async fn a_stale_receipt_deletes_nothing<Q: Queue>(port: &Q, settings: &Sett
     if settings.stale == Stale::Obeyed {
         return;
     }
-    let fixture = Fixture::new(port, QueueName::Layer(Operation::Div), settings, "stale");
+    let fixture = Fixture::new(port, QueueName::Layer(Layer::Div), settings, "stale");
     fixture.send(&[fixture.body("one")]).await;
     let first = fixture.receive_one().await;
     let second = fixture.receive_one().await;
@@ -288,7 +288,7 @@ pub async fn too_many_receives_dead_letter<Q: Queue>(port: &Q, settings: &Settin
 
 /// A receive that waits returns when a message arrives, long before its wait is over.
 pub async fn a_long_poll_ends_with_a_message<Q: Queue>(port: &Q, settings: &Settings) {
-    let fixture = Fixture::new(port, QueueName::Layer(Operation::Sub), settings, "long-poll");
+    let fixture = Fixture::new(port, QueueName::Layer(Layer::Sub), settings, "long-poll");
     let begin = Instant::now();
     let (delivery, ()) = join(fixture.receive_one(), async {
         fixture.send(&[fixture.body("one")]).await;
@@ -303,13 +303,13 @@ pub async fn a_long_poll_ends_with_a_message<Q: Queue>(port: &Q, settings: &Sett
 
 /// A receive without a wait on an empty queue returns nothing.
 pub async fn an_empty_queue_gives_nothing<Q: Queue>(port: &Q, settings: &Settings) {
-    let fixture = Fixture::new(port, QueueName::Layer(Operation::Add), settings, "empty");
+    let fixture = Fixture::new(port, QueueName::Layer(Layer::Add), settings, "empty");
     assert_eq!(fixture.receive(10, Duration::ZERO).await, vec![]);
 }
 
 /// Several receivers of one queue get all of its messages between them.
 pub async fn receivers_share_a_queue<Q: Queue>(port: &Q, settings: &Settings) {
-    let fixture = Fixture::new(port, QueueName::Layer(Operation::Mul), settings, "share");
+    let fixture = Fixture::new(port, QueueName::Layer(Layer::Mul), settings, "share");
     let bodies: Vec<String> = (0..20).map(|index| fixture.body(index)).collect();
     fixture.send(&bodies).await;
     let seen = std::sync::Mutex::new(BTreeSet::new());
@@ -333,7 +333,7 @@ pub async fn receivers_share_a_queue<Q: Queue>(port: &Q, settings: &Settings) {
 
 /// Once a queue is idle, its depth becomes exact.
 pub async fn depth_is_eventually_right<Q: Queue>(port: &Q, settings: &Settings) {
-    let fixture = Fixture::new(port, QueueName::Layer(Operation::Div), settings, "depth");
+    let fixture = Fixture::new(port, QueueName::Layer(Layer::Div), settings, "depth");
     let before = expect_ok(port.depth(fixture.queue).await, "depth");
     let bodies: Vec<String> = (0..5).map(|index| fixture.body(index)).collect();
     fixture.send(&bodies).await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tally_embedded::{BODY_LIMIT, Embedded, Settings};
 use tally_model::{
-    AnswerMessage, Epoch, Failure, Instant, Member, NodeId, Operation, Outcome, PlatformConfig, Precondition,
+    AnswerMessage, Epoch, Failure, Instant, Layer, Member, NodeId, Outcome, PlatformConfig, Precondition,
     Protocol, QueueName, RequestId, RequestMessage, SetId, SetRecord, SetState,
 };
 use tally_ports::{Clock, MetadataStore, Queue};
@@ -20,7 +20,7 @@ use tokio_util::task::TaskTracker;
 use crate::no_cluster::NoCluster;
 
 const SET: SetId = SetId {
-    operation: Operation::Add,
+    layer: Layer::Add,
     number: 0,
 };
 

@@ -5,7 +5,7 @@ use tally_consensus::pbft::{
     ViewChange,
 };
 use tally_consensus::{Digest, Item, MAX_BATCH, MAX_SIGNATURE, Message, Vote};
-use tally_model::{Epoch, Operation, SetId};
+use tally_model::{Epoch, Layer, SetId};
 use tally_roles::packet::Packet;
 use tally_wire::{Error, MAX_PACKET, decode, encode};
 
@@ -14,7 +14,7 @@ use super::plain_job;
 fn packet(body: Body) -> Packet {
     Packet::Set(Message {
         set: SetId {
-            operation: Operation::Add,
+            layer: Layer::Add,
             number: 0,
         },
         epoch: Epoch(1),

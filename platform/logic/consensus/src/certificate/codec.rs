@@ -2,7 +2,7 @@
 
 use crate::Signature;
 use tally_model::function::MAX_OUTPUT_BYTES;
-use tally_model::{Epoch, Operation, Outcome, SetId};
+use tally_model::{Epoch, Layer, Outcome, SetId};
 
 use super::{Certificate, NO_COLLECTOR, Vote};
 use crate::codec::Reader;
@@ -46,7 +46,7 @@ impl Certificate {
         } else {
             COLLECTED
         });
-        bytes.push(self.set.operation.index() as u8);
+        bytes.push(self.set.layer.index() as u8);
         bytes.extend_from_slice(&self.set.number.to_be_bytes());
         bytes.extend_from_slice(&self.epoch.0.to_be_bytes());
         bytes.extend_from_slice(&self.view.to_be_bytes());
@@ -94,7 +94,7 @@ impl Reader<'_> {
         let format = self.u8()?;
         let certificate = Certificate {
             set: SetId {
-                operation: *Operation::LAYERS.get(usize::from(self.u8()?))?,
+                layer: Layer::from_index(usize::from(self.u8()?))?,
                 number: self.u32()?,
             },
             epoch: Epoch(self.u32()?),

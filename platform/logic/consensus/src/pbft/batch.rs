@@ -81,7 +81,7 @@ impl Request {
         }
         // An HTTP request can be larger than a batch by itself. The state stays small, because it holds only outcomes.
         let is_oversized = self.items.len() > 1 && self.bytes() > BATCH_BYTES;
-        if scope.set.operation.serves(Operation::Call) && is_oversized {
+        if scope.set.layer.serves(Operation::Call) && is_oversized {
             return Err(Refusal::OutOfBounds);
         }
         if usize::from(self.slot) >= EAGER_SLOTS && self.bytes() > MAX_SMALL_REQUEST_BYTES {
@@ -90,7 +90,7 @@ impl Request {
         if self
             .items
             .iter()
-            .any(|item| !scope.set.operation.serves(item.job.operation))
+            .any(|item| !scope.set.layer.serves(item.job.operation))
         {
             return Err(Refusal::OtherOperation);
         }

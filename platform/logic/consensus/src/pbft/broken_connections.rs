@@ -75,7 +75,7 @@ impl BrokenConnections {
 
 #[cfg(test)]
 mod tests {
-    use tally_model::{Operation, SetId};
+    use tally_model::{Layer, SetId};
 
     use super::*;
 
@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn messages_sent_before_a_disconnect_do_not_prove_liveness() {
         let set = SetId {
-            operation: Operation::Add,
+            layer: Layer::Add,
             number: 1,
         };
         let at = |millis| Instant::ZERO + Duration::from_millis(millis);

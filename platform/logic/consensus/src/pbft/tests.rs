@@ -2,8 +2,8 @@
 //! replica buffers.
 
 use tally_model::{
-    Epoch, Instant, Job, Member, NodeId, Operation, PlatformConfig, Protocol, RequestId, SetId, SetRecord,
-    SetState, Suite, TaskId,
+    Epoch, Instant, Job, Layer, Member, NodeId, Operation, PlatformConfig, Protocol, RequestId, SetId,
+    SetRecord, SetState, Suite, TaskId,
 };
 
 use super::statement::{self, scope};
@@ -27,7 +27,7 @@ mod views;
 
 const CLUSTER: [u8; 16] = [1; 16];
 const SET: SetId = SetId {
-    operation: Operation::Add,
+    layer: Layer::Add,
     number: 1,
 };
 const NULL: Digest = Digest([0; 32]);

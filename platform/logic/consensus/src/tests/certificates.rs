@@ -1,7 +1,7 @@
 //! Valid and invalid certificates.
 
 use proptest::prelude::*;
-use tally_model::{Epoch, Job, Operation, Outcome, Suite};
+use tally_model::{Epoch, Job, Layer, Outcome, Suite};
 
 use super::network::{CLUSTER, Network, SET, config, job, keys};
 use crate::{Certificate, CertificateError, DecodeError, Verifier, Vote};
@@ -203,7 +203,7 @@ fn a_verifier_compares_the_claim() {
     let (bytes, outcome) = (good.encode(), good.outcome.clone());
     verifier.verify(SET, &job, &outcome, &bytes).unwrap();
     let mut other_set = SET;
-    other_set.operation = Operation::Div;
+    other_set.layer = Layer::Div;
     assert_eq!(
         verifier.verify(other_set, &job, &outcome, &bytes),
         Err(CertificateError::OtherSet)

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use tally_model::{Epoch, Instant, NodeId, Operation, Outcome, SetId, Suite};
+use tally_model::{Epoch, Instant, Layer, NodeId, Operation, Outcome, SetId, Suite};
 
 use super::network::{Network, WORKER, config, item, keys, replica_node};
 use crate::message::{Body, Commit, Message, PrePrepare, Propose};
@@ -362,7 +362,7 @@ fn records_that_are_old_foreign_or_broken_change_nothing() {
     let (mut network, _) = recorded(Suite::Modern);
     let mut foreign = network.record.clone();
     foreign.id = SetId {
-        operation: Operation::Mul,
+        layer: Layer::Mul,
         number: 1,
     };
     foreign.epoch.0 += 5;

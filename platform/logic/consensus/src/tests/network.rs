@@ -5,8 +5,8 @@ use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use tally_model::{
-    Epoch, Instant, Job, Member, NodeId, Operation, Outcome, PlatformConfig, Protocol, RequestId, SetId,
-    SetRecord, SetState, Suite, TaskId,
+    Epoch, Instant, Job, Layer, Member, NodeId, Operation, Outcome, PlatformConfig, Protocol, RequestId,
+    SetId, SetRecord, SetState, Suite, TaskId,
 };
 
 use crate::message::{Item, Message};
@@ -14,7 +14,7 @@ use crate::{Client, ClientEvent, Keys, MemberIdentity, Membership, Outgoing, Rep
 
 pub(super) const CLUSTER: [u8; 16] = [7; 16];
 pub(super) const SET: SetId = SetId {
-    operation: Operation::Add,
+    layer: Layer::Add,
     number: 3,
 };
 pub(super) const WORKER: NodeId = NodeId::Worker(SET);

@@ -6,13 +6,13 @@ use std::sync::{Mutex, OnceLock};
 use tally_consensus::pbft::Settings;
 use tally_consensus::{Item, Keys, MemberIdentity};
 use tally_model::{
-    Epoch, Instant, Job, Member, NodeId, Operation, Outcome, PlatformConfig, Protocol, RequestId, SetId,
-    SetRecord, SetState, Suite, TaskId,
+    Epoch, Instant, Job, Layer, Member, NodeId, Operation, Outcome, PlatformConfig, Protocol, RequestId,
+    SetId, SetRecord, SetState, Suite, TaskId,
 };
 
 pub const CLUSTER: [u8; 16] = [7; 16];
 pub const SET: SetId = SetId {
-    operation: Operation::Add,
+    layer: Layer::Add,
     number: 3,
 };
 pub const WORKER: NodeId = NodeId::Worker(SET);

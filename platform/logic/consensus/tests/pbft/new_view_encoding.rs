@@ -3,7 +3,7 @@
 
 use tally_consensus::pbft::{CheckpointProof, NewView, PreparedProof, ViewChange};
 use tally_consensus::{Message, PROTOCOL_VERSION, Vote};
-use tally_model::{NodeId, Operation, PlatformConfig};
+use tally_model::{Layer, NodeId, PlatformConfig};
 
 use crate::fixtures::{CLUSTER, identity, node};
 
@@ -85,8 +85,8 @@ pub fn new_view(
     bytes.push(13); // NEW-VIEW
     bytes.extend(PROTOCOL_VERSION.to_be_bytes());
     bytes.extend(CLUSTER);
-    let operation = Operation::ALL.iter().position(|it| *it == message.set.operation);
-    bytes.push(operation.unwrap() as u8);
+    let layer = Layer::OPERATORS.iter().position(|it| *it == message.set.layer);
+    bytes.push(layer.unwrap() as u8);
     bytes.extend(message.set.number.to_be_bytes());
     bytes.extend(message.epoch.0.to_be_bytes());
     bytes.extend(message.view.to_be_bytes());

@@ -180,7 +180,7 @@ proptest! {
             Operation::Mul => (&left * &right).to_string(),
             Operation::Div if right.numer() == &BigInt::from(0) => "error:div_by_zero".to_owned(),
             Operation::Div => (&left / &right).to_string(),
-            Operation::Call | Operation::Shared => unreachable!(),
+            Operation::Call => unreachable!(),
         };
         prop_assert_eq!(ours, theirs);
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tally_model::{Instant, Operation};
+use tally_model::Instant;
 
 use crate::load::LoadReport;
 
@@ -12,7 +12,7 @@ const IDLE_AFTER: Duration = Duration::from_secs(5);
 /// The counters of the newest report.
 #[derive(Debug, Default)]
 pub(super) struct Activity {
-    counters: Option<[(u64, u64); Operation::LAYERS.len()]>,
+    counters: Option<Vec<(u64, u64)>>,
     changed_at: Instant,
     is_idle: bool,
 }
@@ -20,9 +20,12 @@ pub(super) struct Activity {
 impl Activity {
     pub(super) fn on_report(&mut self, now: Instant, report: &LoadReport) {
         let counters = report
-            .all_layers()
-            .map(|layer| (layer.arrivals, layer.completions));
-        if self.counters.replace(counters) != Some(counters) {
+            .layers
+            .iter()
+            .map(|(_, totals)| (totals.arrivals, totals.completions))
+            .collect();
+        if self.counters.as_ref() != Some(&counters) {
+            self.counters = Some(counters);
             self.changed_at = now;
         }
         self.is_idle = now.since(self.changed_at) >= IDLE_AFTER;

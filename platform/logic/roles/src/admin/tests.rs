@@ -1,12 +1,12 @@
 //! Tests of when the admin probes members and raises faults.
 
-use tally_model::{Epoch, Operation, Versioned};
+use tally_model::{Epoch, Layer, Versioned};
 
 use super::*;
 use crate::port::PortError;
 
 const SET: SetId = SetId {
-    operation: Operation::Add,
+    layer: Layer::Add,
     number: 1,
 };
 
@@ -461,7 +461,7 @@ fn an_idle_platform_is_probed_rarely_until_tasks_arrive() {
     let mut probes_in = |seconds, arrivals| {
         bench.probes.clear();
         for _ in 0..seconds {
-            report.arrived(Operation::Add, arrivals);
+            report.arrived(Layer::Add, arrivals);
             let value = Some(Versioned {
                 value: serde_json::to_string(&report).unwrap(),
                 version: 1,

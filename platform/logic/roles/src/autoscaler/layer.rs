@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tally_model::{Depth, Instant, Observation, Operation, Precondition, QueueName, Step};
+use tally_model::{ByLayer, Depth, Instant, Layer, Observation, Precondition, QueueName, Step};
 use tally_scaling::{Decision, Decisions, Interval, PolicySet, Reading, Rules, Signal};
 
 use super::starts::StartupTimes;
@@ -25,8 +25,8 @@ struct Episode {
 
 /// The autoscaler's state for one layer.
 #[derive(Debug)]
-pub(super) struct Layer {
-    operation: Operation,
+pub(super) struct LayerScaler {
+    layer: Layer,
     policies: PolicySet,
     rules: Rules,
     /// When the outstanding depth query was sent.
@@ -63,10 +63,10 @@ pub(super) struct Layer {
     empty_since: Option<Instant>,
 }
 
-impl Layer {
-    pub(super) fn new(operation: Operation, policies: PolicySet, rules: Rules) -> Self {
+impl LayerScaler {
+    pub(super) fn new(layer: Layer, policies: PolicySet, rules: Rules) -> Self {
         Self {
-            operation,
+            layer,
             policies,
             rules,
             pending_poll: None,
@@ -93,8 +93,8 @@ impl Layer {
         }
     }
 
-    pub(super) const fn operation(&self) -> Operation {
-        self.operation
+    pub(super) const fn layer(&self) -> Layer {
+        self.layer
     }
 
     pub(super) const fn set_capacity(&mut self, ready: u32, starting: u32) {
@@ -121,9 +121,9 @@ impl Layer {
     }
 
     /// Keeps the report for the next signal; several reports add up.
-    pub(super) fn on_load_report(&mut self, intervals: &Result<[Interval; Operation::LAYERS.len()], String>) {
+    pub(super) fn on_load_report(&mut self, intervals: &Result<ByLayer<Interval>, String>) {
         let interval = match intervals {
-            Ok(intervals) => Ok(intervals[self.operation.index()]),
+            Ok(intervals) => Ok(intervals[self.layer]),
             Err(error) => Err(error.clone()),
         };
         self.interval = Some(match (self.interval.take(), interval) {
@@ -173,7 +173,7 @@ impl Layer {
             .polled_arrivals
             .saturating_add(std::mem::take(&mut self.arrivals));
         out.push(Command::Port(PortCommand::Depth {
-            queue: QueueName::Layer(self.operation),
+            queue: QueueName::Layer(self.layer),
         }));
     }
 
@@ -231,7 +231,7 @@ impl Layer {
         if backlog == Some(0) {
             self.busy_since = (self.arrivals > 0).then_some(now);
             if self.episode.take().is_some() {
-                let drained = Observation::new(now, Step::BacklogDrained).with_operation(self.operation);
+                let drained = Observation::new(now, Step::BacklogDrained).with_operation(self.layer);
                 out.push(Command::Observe(drained));
             }
         }
@@ -254,7 +254,7 @@ impl Layer {
             let episode = self.episode(since, out);
             if !std::mem::replace(&mut episode.over, true) {
                 let over = Observation::new(since, Step::OverThreshold).with_value(backlog as f64);
-                out.push(Command::Observe(over.with_operation(self.operation)));
+                out.push(Command::Observe(over.with_operation(self.layer)));
             }
         } else if self
             .threshold_crossed_at
@@ -272,7 +272,7 @@ impl Layer {
             return;
         }
         let visible = Observation::new(now, Step::MetricVisible).with_value(backlog as f64);
-        out.push(Command::Observe(visible.with_operation(self.operation)));
+        out.push(Command::Observe(visible.with_operation(self.layer)));
     }
 
     /// The current overload. A new one is dated to the enqueue that made the layer busy, at the latest to `latest`.
@@ -281,7 +281,7 @@ impl Layer {
             let since = self
                 .busy_since
                 .map_or(latest, |busy_since| busy_since.min(latest));
-            let onset = Observation::new(since, Step::Onset).with_operation(self.operation);
+            let onset = Observation::new(since, Step::Onset).with_operation(self.layer);
             out.push(Command::Observe(onset));
         }
         self.episode.get_or_insert_default()
@@ -292,7 +292,7 @@ impl Layer {
             let current = (decision.wanted, decision.held);
             if std::mem::replace(last, current) != current {
                 let shadow = Observation::new(now, Step::ShadowDecision)
-                    .with_operation(self.operation)
+                    .with_operation(self.layer)
                     .with_value(f64::from(decision.wanted))
                     .with_note(format!("{name}: {}", decision.why));
                 out.push(Command::Observe(shadow));
@@ -306,7 +306,7 @@ impl Layer {
             self.why = decision.why;
             self.decided_at = now;
             let observation = Observation::new(now, Step::Decision)
-                .with_operation(self.operation)
+                .with_operation(self.layer)
                 .with_value(f64::from(decision.wanted))
                 .with_note(self.why.clone());
             out.push(Command::Observe(observation));
@@ -324,7 +324,7 @@ impl Layer {
             return;
         }
         let held = Observation::new(now, Step::DecisionHeld)
-            .with_operation(self.operation)
+            .with_operation(self.layer)
             .with_value(f64::from(decision.wanted))
             .with_note(decision.why.clone());
         out.push(Command::Observe(held));
@@ -350,7 +350,7 @@ impl Layer {
         self.writing = Some((*last_token, wanted));
         out.push(Command::Port(PortCommand::Put {
             token: *last_token,
-            key: scale_key(self.operation),
+            key: scale_key(self.layer),
             value,
             when: Precondition::Any,
         }));

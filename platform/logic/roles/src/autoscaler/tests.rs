@@ -1,6 +1,6 @@
 //! What the autoscaler polls, decides and writes.
 
-use tally_model::{Bounds, Depth, Precondition, Step, Versioned};
+use tally_model::{Bounds, Depth, Layer, Precondition, Step, Versioned};
 
 use super::*;
 
@@ -34,7 +34,7 @@ impl Bench {
             at: at(0),
         });
         let change = target.map(|target| Change {
-            key: scale_key(Operation::Add),
+            key: scale_key(Layer::Add),
             value: Some(Versioned {
                 value: serde_json::to_string(&target).unwrap(),
                 version: 1,
@@ -57,15 +57,12 @@ impl Bench {
             visible,
             in_flight: 0,
         };
-        self.deliver(
-            millis,
-            PortEvent::Depth(QueueName::Layer(Operation::Add), Ok(depth)),
-        );
+        self.deliver(millis, PortEvent::Depth(QueueName::Layer(Layer::Add), Ok(depth)));
     }
 
     fn enqueued(&mut self, millis: u64, count: u64) {
-        let operation = Operation::Add;
-        let event = Event::Enqueued { operation, count };
+        let layer = Layer::Add;
+        let event = Event::Enqueued { layer, count };
         self.autoscaler.handle(at(millis), event, &mut self.out);
     }
 
@@ -83,7 +80,7 @@ impl Bench {
                 continue;
             };
             assert_eq!(when, Precondition::Any);
-            if key == scale_key(Operation::Add) {
+            if key == scale_key(Layer::Add) {
                 written.push(serde_json::from_str::<ScaleTarget>(&value).unwrap().wanted);
             }
             let error = PortError {
@@ -97,7 +94,7 @@ impl Bench {
     }
 
     fn depth_polls(&self) -> usize {
-        let add = QueueName::Layer(Operation::Add);
+        let add = QueueName::Layer(Layer::Add);
         let requested = |command: &&Command| **command == Command::Port(PortCommand::Depth { queue: add });
         self.out.iter().filter(requested).count()
     }
@@ -108,7 +105,7 @@ impl Bench {
             Command::Port(_) => None,
         });
         observations
-            .filter(|observation| observation.operation == Some(Operation::Add))
+            .filter(|observation| observation.operation == Some(Layer::Add))
             .map(|observation| (observation.step, observation.at))
             .collect()
     }
@@ -219,10 +216,7 @@ fn port_errors_neither_lose_nor_change_a_decision() {
         message: String::new(),
     };
     bench.autoscaler.wake(at(200), &mut bench.out);
-    bench.deliver(
-        201,
-        PortEvent::Depth(QueueName::Layer(Operation::Add), Err(error)),
-    );
+    bench.deliver(201, PortEvent::Depth(QueueName::Layer(Layer::Add), Err(error)));
     for millis in (300..5_000).step_by(100) {
         bench.autoscaler.wake(at(millis), &mut bench.out);
     }
@@ -275,8 +269,8 @@ fn an_idle_layer_is_polled_once_a_second_until_a_task_arrives() {
 
 #[test]
 fn the_layer_of_calls_sleeps_until_a_call_and_returns_to_zero() {
-    let operation = Operation::Call;
-    let queue = QueueName::Layer(operation);
+    let layer = Layer::Call;
+    let queue = QueueName::Layer(layer);
     let poll = Command::Port(PortCommand::Depth { queue });
     let mut bench = Bench::new(Autoscaler::new(&config(1)), None);
     bench.autoscaler.wake(at(100), &mut bench.out);
@@ -284,7 +278,7 @@ fn the_layer_of_calls_sleeps_until_a_call_and_returns_to_zero() {
 
     bench
         .autoscaler
-        .handle(at(200), Event::Enqueued { operation, count: 1 }, &mut bench.out);
+        .handle(at(200), Event::Enqueued { layer, count: 1 }, &mut bench.out);
     assert!(bench.out.contains(&poll));
     bench.deliver(
         201,
@@ -311,12 +305,12 @@ fn the_layer_of_calls_sleeps_until_a_call_and_returns_to_zero() {
         bench.deliver(millis, PortEvent::Changed(LOAD_PREFIX.to_owned(), vec![change]));
         bench.deliver(millis, PortEvent::Depth(queue, Ok(Depth::default())));
         if second == 0 {
-            report.arrived(operation, 1);
+            report.arrived(layer, 1);
         }
     }
 
     let decisions = bench.out.iter().filter_map(|command| match command {
-        Command::Observe(seen) if seen.step == Step::Decision && seen.operation == Some(operation) => {
+        Command::Observe(seen) if seen.step == Step::Decision && seen.operation == Some(layer) => {
             Some((seen.at, seen.value?))
         }
         _ => None,

@@ -26,7 +26,7 @@ pub fn draw_leader(seed: u64, set: SetId, epoch: Epoch, replicas: u8, failed: Op
 
 #[cfg(test)]
 mod tests {
-    use tally_model::Operation;
+    use tally_model::Layer;
 
     use super::*;
 
@@ -34,7 +34,7 @@ mod tests {
     #[test]
     fn every_other_replica_may_lead() {
         let set = SetId {
-            operation: Operation::Add,
+            layer: Layer::Add,
             number: 3,
         };
         assert_eq!(draw_leader(1, set, Epoch(1), 0, None), 0);

@@ -1,11 +1,11 @@
 //! The keys that the fleet shares with other roles.
 
 use serde::{Deserialize, Serialize};
-use tally_model::{Epoch, Instant, Member, NodeId, Operation, SetId};
+use tally_model::{Epoch, Instant, Layer, Member, NodeId, SetId};
 
 /// Records of sets ([`tally_model::SetRecord`] as JSON), written by the fleet alone.
 pub const SETS_PREFIX: &str = "sets/";
-/// The autoscaler's decisions, one key per operation.
+/// The autoscaler's decisions, one key per layer.
 pub const SCALE_PREFIX: &str = "scale/";
 /// Requests to replace a member (JSON with its `incarnation`), written by the scheduler, deleted by the fleet.
 pub const REPAIR_PREFIX: &str = "repair/";
@@ -14,7 +14,7 @@ pub const DRAINED_PREFIX: &str = "drained/";
 /// The leader of a set whose replicas elect it themselves (JSON of [`Led`]); written by the scheduler on behalf of the
 /// set's worker, deleted by the fleet once the set's record has it.
 pub const LEADER_PREFIX: &str = "leader/";
-/// The fleet's own keys: the next set number of every operation, the incarnations of every set.
+/// The fleet's own keys: the next set number of every layer, the incarnations of every set.
 pub const FLEET_PREFIX: &str = "fleet/";
 /// The worker or leader that seems to hang (JSON of [`Unready`], or `null`); written by the admin. The fleet fences its set.
 pub const UNREADY_KEY: &str = "unready/member";
@@ -28,9 +28,9 @@ pub struct Unready {
     pub incarnation: u32,
 }
 
-/// The key of an operation's decision.
-pub fn scale_key(operation: Operation) -> String {
-    format!("{SCALE_PREFIX}{operation}")
+/// The key of a layer's decision.
+pub fn scale_key(layer: Layer) -> String {
+    format!("{SCALE_PREFIX}{layer}")
 }
 
 /// The value of a `scale/` key, as JSON.
@@ -74,9 +74,9 @@ pub struct Led {
     pub leader: u8,
 }
 
-/// The key of the next set number of an operation.
-pub(super) fn next_key(operation: Operation) -> String {
-    format!("{FLEET_PREFIX}next/{operation}")
+/// The key of the next set number of a layer.
+pub(super) fn next_key(layer: Layer) -> String {
+    format!("{FLEET_PREFIX}next/{layer}")
 }
 
 /// The key of the incarnations of a set's members.
@@ -103,9 +103,9 @@ pub fn lock_of(key: &str) -> Option<SetId> {
 }
 
 /// The reverse of [`next_key`].
-pub(super) fn parse_next_key(key: &str) -> Option<Operation> {
+pub(super) fn parse_next_key(key: &str) -> Option<Layer> {
     let name = key.strip_prefix(FLEET_PREFIX)?.strip_prefix("next/")?;
-    Operation::from_name(name)
+    Layer::from_name(name)
 }
 
 /// The reverse of [`places_key`].

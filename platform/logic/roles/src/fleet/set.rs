@@ -284,7 +284,7 @@ impl Set {
             && !self.dirty
             && cx.store.exists(&record_key(id))
             && cx.store.is_synced(&places_key(id))
-            && cx.store.is_synced(&next_key(id.operation));
+            && cx.store.is_synced(&next_key(id.layer));
 
         for index in 0..self.slots.len() {
             let up = self.is_up(index);
@@ -343,7 +343,7 @@ impl Set {
             }
         }
         // The record is deleted only once the next number is stored, so that no number is used twice.
-        let may_delete_record = !cx.pods.has_pods_of(id) && cx.store.is_synced(&next_key(id.operation));
+        let may_delete_record = !cx.pods.has_pods_of(id) && cx.store.is_synced(&next_key(id.layer));
         if self.deletion == DeletionStage::Pods && may_delete_record {
             self.deletion = DeletionStage::Record;
             cx.store.write(record_key(id), None);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use tally_model::{Change, Operation, SetId, SetRecord};
+use tally_model::{Change, Layer, SetId, SetRecord};
 
 use super::keys::{
     DRAINED_PREFIX, FLEET_PREFIX, LEADER_PREFIX, REPAIR_PREFIX, SCALE_PREFIX, SETS_PREFIX, lock_of,
@@ -20,7 +20,8 @@ pub(super) struct Snapshot {
     pub(super) incarnations: BTreeMap<SetId, Incarnations>,
     /// Sets that have a leader lock.
     pub(super) locks: BTreeSet<SetId>,
-    pub(super) next: [u32; Operation::LAYERS.len()],
+    /// The next set number of each layer that has had a set.
+    pub(super) next: BTreeMap<Layer, u32>,
 }
 
 const PODS: &str = "";
@@ -41,7 +42,7 @@ impl Default for Snapshot {
             records: BTreeMap::new(),
             incarnations: BTreeMap::new(),
             locks: BTreeSet::new(),
-            next: [1; Operation::LAYERS.len()],
+            next: BTreeMap::new(),
         }
     }
 }
@@ -93,8 +94,8 @@ impl Snapshot {
             self.locks.insert(id);
             return true;
         }
-        if let (Some(operation), Ok(number)) = (parse_next_key(key), value.parse::<u32>()) {
-            self.advance_next_number(operation, number);
+        if let (Some(layer), Ok(number)) = (parse_next_key(key), value.parse::<u32>()) {
+            self.advance_next_number(layer, number);
             return true;
         }
         false
@@ -102,11 +103,11 @@ impl Snapshot {
 
     /// Makes sure that a number seen anywhere is not used again.
     pub(super) fn mark_number_used(&mut self, id: SetId) {
-        self.advance_next_number(id.operation, id.number.saturating_add(1));
+        self.advance_next_number(id.layer, id.number.saturating_add(1));
     }
 
-    fn advance_next_number(&mut self, operation: Operation, number: u32) {
-        let next = &mut self.next[operation.index()];
+    fn advance_next_number(&mut self, layer: Layer, number: u32) {
+        let next = self.next.entry(layer).or_insert(1);
         *next = number.max(*next);
     }
 }

@@ -139,14 +139,14 @@ fn repeated<T: Clone>(values: &[T], count: usize) -> Vec<T> {
 
 #[cfg(test)]
 mod tests {
-    use tally_model::{Operation, SetId};
+    use tally_model::{Layer, SetId};
 
     use super::*;
 
     fn packet(body: Body) -> Packet {
         Packet::Set(tally_consensus::Message {
             set: SetId {
-                operation: Operation::Add,
+                layer: Layer::Add,
                 number: 0,
             },
             epoch: Epoch(1),

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use tally_consensus::mutant::{self, Mutant};
 use tally_model::{
-    CertifiedTask, FaultEvent, FaultType, Instant, NodeId, Observation, Operation, Precondition, QueueName,
-    SetId, Step, TaskId, TaskMessage,
+    CertifiedTask, FaultEvent, FaultType, Instant, Layer, NodeId, Observation, Operation, Precondition,
+    QueueName, SetId, Step, TaskId, TaskMessage,
 };
 
 use super::flight::Placement;
@@ -16,8 +16,15 @@ use crate::port::PortCommand;
 use crate::worker::service_time;
 
 impl Scheduler {
+    /// Dispatches in every layer.
+    pub(super) fn dispatch_all(&mut self, now: Instant, out: &mut Vec<Command>) {
+        for layer in self.layers.clone() {
+            self.dispatch(now, layer, out);
+        }
+    }
+
     /// Gives the waiting tasks of a layer to its least loaded sets, while they have room.
-    pub(super) fn dispatch(&mut self, now: Instant, layer: Operation, out: &mut Vec<Command>) {
+    pub(super) fn dispatch(&mut self, now: Instant, layer: Layer, out: &mut Vec<Command>) {
         if self.recovery.is_paused(now) {
             return;
         }
@@ -29,7 +36,7 @@ impl Scheduler {
             if !self.requests.needs(task) {
                 waiting
                     .receipts
-                    .delete(QueueName::Layer(waiting.message.job.operation), out);
+                    .delete(QueueName::Layer(waiting.message.job.operation.into()), out);
                 continue;
             }
 
@@ -53,7 +60,7 @@ impl Scheduler {
     }
 
     /// The task whose turn it is among those for which a set has room.
-    fn next_placement(&self, now: Instant, layer: Operation) -> Option<(TaskId, Placement)> {
+    fn next_placement(&self, now: Instant, layer: Layer) -> Option<(TaskId, Placement)> {
         self.tasks.next_in_turn(layer).find_map(|(lane, task)| {
             let cost = self.call_durations.cost(&self.config, lane);
             let set = self.sets.least_loaded(now, layer, &self.tasks, lane, cost)?;
@@ -118,8 +125,9 @@ impl Scheduler {
             return;
         };
         self.count(now, &done, &assignment);
-        let operation = done.job.operation;
-        assignment.receipts.delete(QueueName::Layer(operation), out);
+        assignment
+            .receipts
+            .delete(QueueName::Layer(done.job.operation.into()), out);
         if self.sets.first_answer(set) {
             out.push(Command::Observe(
                 Observation::new(now, Step::FirstAnswer).with_set(set),
@@ -160,7 +168,7 @@ impl Scheduler {
 
     /// Called when a set has room again: dispatches, and reports the set if it has drained.
     pub(super) fn on_capacity_freed(&mut self, now: Instant, set: SetId, out: &mut Vec<Command>) {
-        self.dispatch(now, set.operation, out);
+        self.dispatch(now, set.layer, out);
         self.report_drained(set, out);
     }
 
@@ -213,7 +221,7 @@ impl Scheduler {
         self.sets.set_reachable(node, true);
         if let Some(set) = self.set_served_by(node) {
             self.ask_again(node, out);
-            self.dispatch(now, set.operation, out);
+            self.dispatch(now, set.layer, out);
         }
     }
 

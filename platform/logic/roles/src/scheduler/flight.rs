@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tally_consensus::mutant::{self, Mutant};
-use tally_model::{Deadline, Depth, Instant, Job, Operation, Receipt, SetId, TaskId, TaskMessage};
+use tally_model::{ByLayer, Deadline, Depth, Instant, Job, Layer, Receipt, SetId, TaskId, TaskMessage};
 
 use super::receipts::Receipts;
 use super::room::{Cost, SetLoad};
@@ -16,12 +16,12 @@ pub(super) struct Waiting {
     pub(super) message: TaskMessage,
     /// Of its messages in the layer's queue; none if it never was there.
     pub(super) receipts: Receipts,
-    layer: Operation,
+    layer: Layer,
     lane: Lane,
 }
 
 impl Waiting {
-    pub(super) fn new(message: TaskMessage, layer: Operation, receipts: Receipts) -> Self {
+    pub(super) fn new(message: TaskMessage, layer: Layer, receipts: Receipts) -> Self {
         Self {
             lane: Lane::of(&message.job),
             message,
@@ -60,9 +60,9 @@ pub(super) struct AnsweredTask {
 pub(super) struct TaskTracker {
     /// Boxed, because the map moves its values.
     waiting: BTreeMap<TaskId, Box<Waiting>>,
-    turns: [Turns; Operation::LAYERS.len()],
+    turns: ByLayer<Turns>,
     in_flight: BTreeMap<TaskId, Assignment>,
-    in_flight_by_layer: [u64; Operation::LAYERS.len()],
+    in_flight_by_layer: ByLayer<u64>,
     loads: BTreeMap<SetId, SetLoad>,
     expiry: BTreeSet<(Instant, TaskId)>,
 }
@@ -76,20 +76,20 @@ impl TaskTracker {
         } else if let Some(waiting) = self.waiting.get_mut(&task) {
             waiting.receipts.add(new.receipts);
         } else {
-            self.turns[new.layer.index()].push_back(new.lane.clone(), task);
+            self.turns[new.layer].push_back(new.lane.clone(), task);
             self.waiting.insert(task, Box::new(new));
         }
     }
 
-    pub(super) const fn waiting(&self, layer: Operation) -> usize {
-        self.turns[layer.index()].len()
+    pub(super) fn waiting(&self, layer: Layer) -> usize {
+        self.turns[layer].len()
     }
 
     /// The tasks of a layer that wait, and those that are at a set.
-    pub(super) const fn depth(&self, layer: Operation) -> Depth {
+    pub(super) fn depth(&self, layer: Layer) -> Depth {
         Depth {
             visible: self.waiting(layer) as u64,
-            in_flight: self.in_flight_by_layer[layer.index()],
+            in_flight: self.in_flight_by_layer[layer],
         }
     }
 
@@ -110,14 +110,14 @@ impl TaskTracker {
     }
 
     /// The first waiting task of each lane of a layer, in the order of their turns.
-    pub(super) fn next_in_turn(&self, layer: Operation) -> impl Iterator<Item = (&Lane, TaskId)> {
-        self.turns[layer.index()].heads()
+    pub(super) fn next_in_turn(&self, layer: Layer) -> impl Iterator<Item = (&Lane, TaskId)> {
+        self.turns[layer].heads()
     }
 
     /// Removes a task that waits.
     pub(super) fn take_waiting(&mut self, task: TaskId) -> Option<Waiting> {
         let waiting = self.waiting.remove(&task)?;
-        self.turns[waiting.layer.index()].remove(&waiting.lane, task);
+        self.turns[waiting.layer].remove(&waiting.lane, task);
         Some(*waiting)
     }
 
@@ -140,7 +140,7 @@ impl TaskTracker {
 
         self.expiry.insert((expires, task));
         self.loads.entry(set).or_default().add(&waiting.lane, cost);
-        self.in_flight_by_layer[waiting.layer.index()] += 1;
+        self.in_flight_by_layer[waiting.layer] += 1;
         self.in_flight.insert(
             task,
             Assignment {
@@ -156,7 +156,7 @@ impl TaskTracker {
     fn remove(&mut self, task: TaskId) -> Option<Assignment> {
         let assignment = self.in_flight.remove(&task)?;
         self.expiry.remove(&(assignment.expires, task));
-        self.in_flight_by_layer[assignment.waiting.layer.index()] -= 1;
+        self.in_flight_by_layer[assignment.waiting.layer] -= 1;
         if let Some(load) = self.loads.get_mut(&assignment.set) {
             load.remove(&assignment.waiting.lane, assignment.cost);
             if load.tasks == 0 {
@@ -209,9 +209,9 @@ impl TaskTracker {
         }
         if let Some(Assignment { mut waiting, .. }) = self.remove(task) {
             if mutant::is(Mutant::WrongPool) {
-                waiting.layer = waiting.message.job.operation;
+                waiting.layer = waiting.message.job.operation.into();
             }
-            self.turns[waiting.layer.index()].push_front(waiting.lane.clone(), task);
+            self.turns[waiting.layer].push_front(waiting.lane.clone(), task);
             self.waiting.insert(task, Box::new(waiting));
         }
         true
@@ -247,8 +247,8 @@ impl TaskTracker {
         })
     }
 
-    /// Receipts in an operation's queue whose lease ends before `until`; they are marked as `renewed`.
-    pub(super) fn renew(&mut self, operation: Operation, until: Instant, renewed: Instant) -> Vec<Receipt> {
+    /// Receipts in a layer's queue whose lease ends before `until`; they are marked as `renewed`.
+    pub(super) fn renew(&mut self, layer: Layer, until: Instant, renewed: Instant) -> Vec<Receipt> {
         let in_flight = self
             .in_flight
             .values_mut()
@@ -257,7 +257,7 @@ impl TaskTracker {
             .values_mut()
             .map(Box::as_mut)
             .chain(in_flight)
-            .filter(|waiting| waiting.message.job.operation == operation)
+            .filter(|waiting| waiting.layer == layer)
             .flat_map(|waiting| waiting.receipts.renew(until, renewed))
             .collect()
     }

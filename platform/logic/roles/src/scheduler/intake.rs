@@ -1,11 +1,12 @@
 //! Receives messages: requests become tasks on their layers, and tasks wait for room at a set.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tally_consensus::mutant::{self, Mutant};
 use tally_model::function::Version;
 use tally_model::{
-    Delivery, Failure, Instant, Operation, Outcome, QueueName, RequestId, RequestMessage, TaskMessage,
+    Delivery, Failure, Instant, Layer, Outcome, QueueName, RequestId, RequestMessage, TaskMessage,
 };
 
 use super::answer::Answer;
@@ -22,8 +23,8 @@ impl Scheduler {
         self.receive_inbound(out);
         self.receive(QueueName::Faults, BATCH, out);
         self.receive_dead(out);
-        for operation in Operation::TASKS {
-            self.receive_leftovers(operation, out);
+        for layer in Layer::PER_OPERATION {
+            self.receive_leftovers(layer, out);
         }
     }
 
@@ -44,26 +45,26 @@ impl Scheduler {
     }
 
     /// Empties a layer's queue that this scheduler does not use. A stored platform may have left tasks there.
-    fn receive_leftovers(&mut self, operation: Operation, out: &mut Vec<Command>) {
+    fn receive_leftovers(&mut self, layer: Layer, out: &mut Vec<Command>) {
         if !self.config.queues_tasks() {
-            self.receive(QueueName::Layer(operation), BATCH, out);
+            self.receive(QueueName::Layer(layer), BATCH, out);
         }
     }
 
     /// The report's mode: receives as many tasks of a layer as there is room for, without waiting for any.
-    pub(super) fn poll_layer(&mut self, now: Instant, operation: Operation, out: &mut Vec<Command>) {
+    pub(super) fn poll_layer(&mut self, now: Instant, layer: Layer, out: &mut Vec<Command>) {
         if self.recovery.is_paused(now) {
             return;
         }
         let room = self
             .sets
-            .room(now, operation, &self.tasks)
-            .saturating_sub(self.tasks.waiting(operation));
+            .room(now, layer, &self.tasks)
+            .saturating_sub(self.tasks.waiting(layer));
         if room > 0 {
             // Each restart leaves stale copies of tasks in the layer. They need no room, and would take a minute to discard two
             // at a time.
-            let limit = room + self.stale[operation.index()];
-            self.receive(QueueName::Layer(operation), limit.min(BATCH), out);
+            let limit = room + self.stale[layer];
+            self.receive(QueueName::Layer(layer), limit.min(BATCH), out);
         }
     }
 
@@ -90,28 +91,28 @@ impl Scheduler {
             return;
         };
 
-        if let QueueName::Layer(operation) = queue {
-            self.stale[operation.index()] = 0;
+        if let QueueName::Layer(layer) = queue {
+            self.stale[layer] = 0;
         }
         for delivery in deliveries {
             match queue {
                 QueueName::Inbound => self.on_request(now, delivery, out),
-                QueueName::Layer(operation) => self.on_task(now, operation, delivery, out),
+                QueueName::Layer(layer) => self.on_task(now, layer, delivery, out),
                 QueueName::Faults => self.on_fault(now, delivery, out),
                 QueueName::Dead => self.on_dead_letter(now, delivery, out),
                 QueueName::Outbound => {}
             }
         }
 
-        if let QueueName::Layer(operation) = queue {
-            self.dispatch(now, self.config.layer_of(operation), out);
+        if let QueueName::Layer(layer) = queue {
+            self.dispatch(now, layer, out);
         }
         self.receive_again(queue, out);
     }
 
     pub(super) fn receive_again(&mut self, queue: QueueName, out: &mut Vec<Command>) {
         match queue {
-            QueueName::Layer(operation) => self.receive_leftovers(operation, out),
+            QueueName::Layer(layer) => self.receive_leftovers(layer, out),
             QueueName::Inbound => self.receive_inbound(out),
             QueueName::Faults => self.receive(queue, BATCH, out),
             QueueName::Dead => self.receive_dead(out),
@@ -166,47 +167,35 @@ impl Scheduler {
 
     /// Lets ready tasks wait here, and gives them to sets that have room.
     fn dispatch_from_memory(&mut self, now: Instant, tasks: Vec<TaskMessage>, out: &mut Vec<Command>) {
-        let mut arrivals = [0; Operation::LAYERS.len()];
+        let mut arrivals = BTreeMap::<Layer, u64>::new();
         for task in tasks {
-            let layer = self.config.layer_of(task.job.operation);
-            arrivals[layer.index()] += 1;
+            let layer = self.config.layer_of_job(&task.job);
+            *arrivals.entry(layer).or_default() += 1;
             self.tasks.admit(Waiting::new(task, layer, Receipts::default()));
         }
 
-        for layer in Operation::LAYERS {
-            let count = arrivals[layer.index()];
-            if count > 0 {
-                self.dispatch(now, layer, out);
-                // The autoscaler reads the depth when it hears of the arrivals, so the depth goes first.
-                self.publish_depths(out);
-                self.count_arrivals(layer, count, out);
-            }
+        for (layer, count) in arrivals {
+            self.dispatch(now, layer, out);
+            // The autoscaler reads the depth when it hears of the arrivals, so the depth goes first.
+            self.publish_depths(out);
+            self.count_arrivals(layer, count, out);
         }
     }
 
     /// Sends ready tasks to the queues of their operations.
     fn enqueue(&mut self, tasks: Vec<TaskMessage>, out: &mut Vec<Command>) {
-        let mut layers: [Vec<String>; Operation::LAYERS.len()] = Default::default();
+        let mut layers = BTreeMap::<Layer, Vec<String>>::new();
         for task in tasks {
             let body = serde_json::to_string(&task).unwrap_or_default();
-            layers[task.job.operation.index()].push(body);
+            layers.entry(task.job.operation.into()).or_default().push(body);
         }
-        for operation in Operation::LAYERS {
-            let bodies = std::mem::take(&mut layers[operation.index()]);
-            if !bodies.is_empty() {
-                self.send(PendingSend::Tasks(operation, bodies), out);
-            }
+        for (layer, bodies) in layers {
+            self.send(PendingSend::Tasks(layer, bodies), out);
         }
     }
 
-    pub(super) fn on_task(
-        &mut self,
-        now: Instant,
-        operation: Operation,
-        delivery: Delivery,
-        out: &mut Vec<Command>,
-    ) {
-        let queue = QueueName::Layer(operation);
+    pub(super) fn on_task(&mut self, now: Instant, layer: Layer, delivery: Delivery, out: &mut Vec<Command>) {
+        let queue = QueueName::Layer(layer);
         let Ok(message) = serde_json::from_str::<TaskMessage>(&delivery.body) else {
             return;
         };
@@ -214,13 +203,12 @@ impl Scheduler {
         let task = message.job.task;
         if !self.config.queues_tasks() || !self.requests.needs(task) {
             // It is from before a restart, or its request was answered by another delivery.
-            self.stale[operation.index()] += 1;
+            self.stale[layer] += 1;
             out.push(delete(queue, delivery.receipt));
             return;
         }
 
         let lease = now + self.config.timing.visibility;
-        let layer = self.config.layer_of(operation);
         self.tasks.admit(Waiting::new(
             message,
             layer,

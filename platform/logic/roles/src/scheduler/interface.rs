@@ -1,7 +1,7 @@
 //! The events and commands of the scheduler.
 
 use tally_model::function::Version;
-use tally_model::{Depth, NodeId, Observation, Operation};
+use tally_model::{Depth, Layer, NodeId, Observation};
 
 use crate::packet::Packet;
 use crate::port::{PortCommand, PortEvent};
@@ -53,14 +53,14 @@ pub enum Command {
     /// Notify the autoscaler that tasks have arrived at a layer, so that every enqueue triggers a depth poll.
     Enqueued {
         /// The layer.
-        operation: Operation,
+        layer: Layer,
         /// The number of tasks.
         count: u64,
     },
     /// The depth of a layer has changed. Not issued if tasks are queued, because the queue then has the depth.
     Depth {
         /// The layer.
-        operation: Operation,
+        layer: Layer,
         /// Its tasks that wait, and those that are at a set.
         depth: Depth,
     },

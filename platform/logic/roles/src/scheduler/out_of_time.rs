@@ -38,7 +38,7 @@ impl Scheduler {
         self.count(now, done, &assignment);
         assignment
             .receipts
-            .delete(QueueName::Layer(done.job.operation), out);
+            .delete(QueueName::Layer(done.job.operation.into()), out);
         self.requests.end_out_of_time(done);
         self.progress(now, task.request, out);
         self.on_capacity_freed(now, set, out);

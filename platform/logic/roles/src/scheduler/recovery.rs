@@ -118,7 +118,7 @@ impl Scheduler {
             && self.config.queues_tasks()
             && self.requests.needs(task.job.task)
         {
-            self.redrive(QueueName::Layer(task.job.operation), delivery, out);
+            self.redrive(QueueName::Layer(task.job.operation.into()), delivery, out);
         } else {
             // A task of an earlier process, a fault that is reported again while it lasts, or a message that nobody can
             // read.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use tally_model::function::{CALLS_PER_MEMBER, CALLS_PER_MODULE, synthetic_name};
-use tally_model::{Operation, PlatformConfig};
+use tally_model::{Layer, Operation, PlatformConfig};
 
 use super::turns::Lane;
 
@@ -119,14 +119,12 @@ impl SetLoad {
     }
 }
 
-/// The most tasks of one operation that a set is ever given.
-pub(super) fn max_tasks(config: &PlatformConfig, operation: Operation) -> usize {
-    let max_tasks = if operation == Operation::Call {
-        MAX_CALLS
-    } else if config.takes_time(operation) {
-        config.slots as usize + 1
-    } else {
-        usize::MAX
+/// The most tasks that a set is ever given from the queue of a layer.
+pub(super) fn max_tasks(config: &PlatformConfig, layer: Layer) -> usize {
+    let max_tasks = match layer.operation() {
+        Some(Operation::Call) => MAX_CALLS,
+        Some(operator) if config.takes_time(operator) => config.slots as usize + 1,
+        _ => usize::MAX,
     };
     max_tasks.min(config.limits.in_flight)
 }

@@ -1,6 +1,6 @@
 //! Sends that are not durable yet: remembered until the queue confirms them, tried again if it fails.
 
-use tally_model::{Instant, Operation, QueueName, Receipt, RequestId};
+use tally_model::{Instant, Layer, QueueName, Receipt, RequestId};
 
 use super::answer::Answer;
 use super::{Command, RETRY, Scheduler, delete};
@@ -10,7 +10,7 @@ use crate::port::{PortCommand, PortError};
 #[derive(Debug)]
 pub(super) enum PendingSend {
     /// Tasks on a layer; lost ones are sent again.
-    Tasks(Operation, Vec<String>),
+    Tasks(Layer, Vec<String>),
     /// The answer of a request.
     Answer(RequestId, Answer),
     /// A fault raised by a worker.
@@ -28,7 +28,7 @@ impl Scheduler {
     pub(super) fn send(&mut self, sending: PendingSend, out: &mut Vec<Command>) {
         let token = self.token();
         let (queue, bodies) = match &sending {
-            PendingSend::Tasks(operation, bodies) => (QueueName::Layer(*operation), bodies.clone()),
+            PendingSend::Tasks(layer, bodies) => (QueueName::Layer(*layer), bodies.clone()),
             PendingSend::Answer(_, answer) => (QueueName::Outbound, vec![answer.body().to_owned()]),
             PendingSend::Redriven(queue, body, _) => (*queue, vec![body.clone()]),
             PendingSend::Fault(body) => (QueueName::Faults, vec![body.clone()]),
@@ -66,8 +66,8 @@ impl Scheduler {
                 self.begin_next_test(out);
                 self.receive_inbound(out);
             }
-            PendingSend::Tasks(operation, bodies) => {
-                self.count_arrivals(operation, bodies.len() as u64, out);
+            PendingSend::Tasks(layer, bodies) => {
+                self.count_arrivals(layer, bodies.len() as u64, out);
             }
             PendingSend::Redriven(_, _, receipt) => out.push(delete(QueueName::Dead, receipt)),
             PendingSend::Fault(_) => {}
@@ -95,9 +95,7 @@ impl Scheduler {
             self.send(sending, out);
         }
         self.begin_next_test(out);
-        for operation in Operation::LAYERS {
-            self.dispatch(now, operation, out);
-        }
+        self.dispatch_all(now, out);
         self.receive_all(out);
     }
 }

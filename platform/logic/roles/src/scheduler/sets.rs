@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use tally_consensus::mutant::{self, Mutant};
 use tally_consensus::{CertificateError, SignedResult, Verifier};
-use tally_model::{
-    Change, Instant, NodeId, Operation, PlatformConfig, Precondition, SetId, SetRecord, SetState,
-};
+use tally_model::{Change, Instant, Layer, NodeId, PlatformConfig, Precondition, SetId, SetRecord, SetState};
 
 use super::flight::TaskTracker;
 use super::room::{Cost, max_tasks};
@@ -74,34 +72,28 @@ impl Sets {
     }
 
     /// The sets that take tasks. One that let a task expire takes none while another responds.
-    fn available(&self, now: Instant, operation: Operation) -> impl Iterator<Item = &Set> {
+    fn available(&self, now: Instant, layer: Layer) -> impl Iterator<Item = &Set> {
         let ready = self
             .table
-            .values()
-            .filter(move |set| {
-                set.record.id.operation == operation
-                    && set.record.state == SetState::Ready
-                    && set.is_reachable(&self.config)
-            })
+            .range(SetId::all_of(layer))
+            .map(|(_, set)| set)
+            .filter(move |set| set.record.state == SetState::Ready && set.is_reachable(&self.config))
             .filter(move |set| !set.is_quarantined(now));
 
         let are_all_avoided = ready.clone().all(|set| now < set.avoided_until);
         ready.filter(move |set| are_all_avoided || now >= set.avoided_until)
     }
 
-    /// Whether tasks of an operation may have to wait for a worker that was blamed, until it is replaced or trusted again.
-    pub(super) fn any_quarantined(&self, now: Instant, operation: Operation) -> bool {
-        let mut sets = self
-            .table
-            .values()
-            .filter(|set| set.record.id.operation == operation);
-        sets.any(|set| set.is_quarantined(now))
+    /// Whether tasks of a layer may have to wait for a worker that was blamed, until it is replaced or trusted again.
+    pub(super) fn any_quarantined(&self, now: Instant, layer: Layer) -> bool {
+        let mut sets = self.table.range(SetId::all_of(layer));
+        sets.any(|(_, set)| set.is_quarantined(now))
     }
 
-    /// How many more tasks the sets of an operation can take.
-    pub(super) fn room(&self, now: Instant, operation: Operation, tasks: &TaskTracker) -> usize {
-        let pipeline = max_tasks(&self.config, operation);
-        self.available(now, operation)
+    /// How many more tasks the sets of a layer can take.
+    pub(super) fn room(&self, now: Instant, layer: Layer, tasks: &TaskTracker) -> usize {
+        let pipeline = max_tasks(&self.config, layer);
+        self.available(now, layer)
             .map(|set| pipeline.saturating_sub(tasks.in_flight_at(set.record.id)))
             .sum()
     }
@@ -111,7 +103,7 @@ impl Sets {
     pub(super) fn least_loaded(
         &self,
         now: Instant,
-        layer: Operation,
+        layer: Layer,
         tasks: &TaskTracker,
         lane: &Lane,
         cost: Cost,
@@ -208,7 +200,7 @@ impl Sets {
     /// Avoids a set at which a task has expired.
     pub(super) fn avoid(&mut self, now: Instant, id: SetId) {
         if let Some(set) = self.table.get_mut(&id) {
-            set.avoided_until = now + self.config.timing_of(id.operation).task_timeout * AVOIDED_TIMEOUTS;
+            set.avoided_until = now + self.config.timing_of(id.layer).task_timeout * AVOIDED_TIMEOUTS;
         }
     }
 
@@ -339,14 +331,14 @@ impl Scheduler {
 
         // A fenced set may never answer, so its tasks do not wait for their timeout if another set can take them.
         let can_reroute = record.state == SetState::Fenced
-            && self.sets.available(now, id.operation).next().is_some()
+            && self.sets.available(now, id.layer).next().is_some()
             && !mutant::is(Mutant::NoReroute);
         if update.worker_changed || can_reroute {
             self.tasks.requeue_all(id);
         }
 
         self.report_drained(id, out);
-        self.dispatch(now, id.operation, out);
+        self.dispatch(now, id.layer, out);
     }
 
     /// A worker reported the leader of its replicas; the fleet writes it into the record.

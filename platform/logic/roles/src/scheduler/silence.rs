@@ -48,8 +48,8 @@ impl Scheduler {
 
         let since = *self.silence.since.entry(set).or_insert(now);
         // A set that is computing a long task is slow, not silent.
-        let timeout = self.config.timing_of(set.operation).task_timeout * timeouts
-            + longest_service(&self.config, set.operation);
+        let timeout = self.config.timing_of(set.layer).task_timeout * timeouts
+            + longest_service(&self.config, set.layer);
         if now.since(since) < timeout {
             return;
         }

@@ -9,7 +9,7 @@
 use std::collections::VecDeque;
 
 use tally_model::{
-    CertifiedTask, Failure, Instant, Observation, Operation, Outcome, Precondition, Put, QueueName, Receipt,
+    CertifiedTask, Failure, Instant, Layer, Observation, Outcome, Precondition, Put, QueueName, Receipt,
     RequestId, RequestMessage, SetId, Step,
 };
 
@@ -24,7 +24,7 @@ const TEST_RUN_PREFIX: &str = "hearing/";
 
 /// A set without members, for results that are not certified.
 const PLACEHOLDER_SET: SetId = SetId {
-    operation: Operation::Add,
+    layer: Layer::Add,
     number: 0,
 };
 

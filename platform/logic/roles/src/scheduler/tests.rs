@@ -14,7 +14,8 @@ mod whole;
 use std::time::Duration;
 
 use tally_model::{
-    FaultEvent, FaultType, NodeId, Protocol, Put, Receipt, RequestId, SetState, TaskId, TaskMessage,
+    FaultEvent, FaultType, Layer, NodeId, Operation, Protocol, Put, Receipt, RequestId, SetState, TaskId,
+    TaskMessage,
 };
 
 use super::*;
@@ -25,8 +26,8 @@ use bench::{Bench, deleted};
 #[test]
 fn an_expression_is_computed_level_by_level() {
     let mut bench = Bench::new(|_| {});
-    for operation in [Operation::Add, Operation::Mul, Operation::Div] {
-        bench.set(operation, 0, SetState::Ready);
+    for layer in [Layer::Add, Layer::Mul, Layer::Div] {
+        bench.set(layer, 0, SetState::Ready);
     }
     bench.take();
     bench.request(1, "((3+5)*(4/2))");
@@ -99,13 +100,13 @@ fn a_reused_id_is_computed_again() {
 #[test]
 fn tasks_from_before_a_restart_are_deleted() {
     let mut bench = Bench::new(|_| {});
-    let set = bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     let job = tally_model::Job {
         task: TaskId {
             request: RequestId(9),
             index: 0,
         },
-        operation: set.operation,
+        operation: Operation::Add,
         expression: None,
         left: "1".into(),
         right: "2".into(),
@@ -116,9 +117,9 @@ fn tasks_from_before_a_restart_are_deleted() {
         ready: bench.now,
     })
     .unwrap();
-    let receipt = bench.deliver(QueueName::Layer(Operation::Add), body);
+    let receipt = bench.deliver(QueueName::Layer(Layer::Add), body);
     let commands = bench.take();
-    assert_eq!(deleted(&commands, QueueName::Layer(Operation::Add)), [receipt]);
+    assert_eq!(deleted(&commands, QueueName::Layer(Layer::Add)), [receipt]);
     assert!(!commands.iter().any(|c| matches!(
         c,
         Command::Send {
@@ -132,10 +133,10 @@ fn tasks_from_before_a_restart_are_deleted() {
 #[test]
 fn tasks_of_a_lost_worker_go_elsewhere() {
     let mut bench = Bench::new(|_| {});
-    let first = bench.set(Operation::Add, 0, SetState::Ready);
+    let first = bench.set(Layer::Add, 0, SetState::Ready);
     bench.requested("1+2");
     assert_eq!(bench.assigned().len(), 1);
-    let second = bench.set(Operation::Add, 1, SetState::Ready);
+    let second = bench.set(Layer::Add, 1, SetState::Ready);
     bench.take();
     bench.event(Event::PeerLost(NodeId::Worker(first)));
     let assigned = bench.assigned();
@@ -147,7 +148,7 @@ fn tasks_of_a_lost_worker_go_elsewhere() {
 #[test]
 fn a_late_task_is_sent_again_and_answered_once() {
     let mut bench = Bench::new(|_| {});
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     bench.requested("1+2");
     let (worker, task) = bench.assigned().remove(0);
     bench.advance(Duration::from_secs(6));
@@ -166,7 +167,7 @@ fn a_late_task_is_sent_again_and_answered_once() {
 #[test]
 fn a_worker_that_goes_on_lying_is_blamed_again() {
     let mut bench = Bench::new(|config| config.protocol = Protocol::Collect);
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     bench.requested("1+2");
     let (worker, task) = bench.assigned().remove(0);
     let mut blamed = |seconds| {
@@ -191,10 +192,10 @@ fn a_worker_that_goes_on_lying_is_blamed_again() {
 #[test]
 fn a_set_is_drained_before_deletion() {
     let mut bench = Bench::new(|_| {});
-    let set = bench.set(Operation::Add, 0, SetState::Ready);
+    let set = bench.set(Layer::Add, 0, SetState::Ready);
     bench.requested("1+2");
     let (worker, task) = bench.assigned().remove(0);
-    bench.set(Operation::Add, 0, SetState::Draining);
+    bench.set(Layer::Add, 0, SetState::Draining);
     let drained = |bench: &mut Bench| {
         let key = format!("drained/{set}");
         bench
@@ -212,7 +213,7 @@ fn a_set_is_drained_before_deletion() {
 fn a_fault_is_kept_until_its_repair_is_written() {
     let mut bench = Bench::new(|_| {});
     let node = NodeId::Worker(SetId {
-        operation: Operation::Add,
+        layer: Layer::Add,
         number: 0,
     });
     let event = FaultEvent {
@@ -242,7 +243,7 @@ fn a_fault_is_kept_until_its_repair_is_written() {
 #[test]
 fn the_reports_dispatcher_sleeps_while_a_fault_is_on_the_bus() {
     let mut bench = Bench::new(|config| config.dispatch = Dispatch::Report);
-    let set = bench.set(Operation::Add, 0, SetState::Ready);
+    let set = bench.set(Layer::Add, 0, SetState::Ready);
     let event = FaultEvent {
         kind: FaultType::Follower,
         node: NodeId::Replica(set, 1),
@@ -284,12 +285,12 @@ fn a_duplicate_message_is_held_like_the_first() {
     let body = |bench: &mut Bench| bench.confirm_sends().remove(0).1;
     let inbound = [bench.request(1, "1+2"), bench.request(1, "1+2")];
     let body = body(&mut bench);
-    let layer = QueueName::Layer(Operation::Add);
+    let layer = QueueName::Layer(Layer::Add);
     let waiting = [
         bench.deliver(layer, body.clone()),
         bench.deliver(layer, body.clone()),
     ];
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     let (worker, task) = bench.assigned().remove(0);
     let in_flight = bench.deliver(layer, body);
     bench.advance(Duration::from_millis(4_900));
@@ -322,7 +323,7 @@ fn a_trigger_returns_the_number_of_pending_requests() {
     let mut bench = Bench::new(|config| config.dispatch = Dispatch::Report);
     bench.request(1, "1+2");
     // In the report's mode layers are polled periodically only; the trigger does not wait for the period.
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     bench.scheduler.receiving = [false; QueueName::ALL.len()];
     bench.take();
     bench.event(Event::Trigger { call: 5 });
@@ -332,7 +333,7 @@ fn a_trigger_returns_the_number_of_pending_requests() {
             .iter()
             .any(|c| matches!(c, Command::Port(PortCommand::Receive { queue: of, .. }) if *of == queue))
     };
-    assert!(wanted(QueueName::Inbound) && wanted(QueueName::Layer(Operation::Add)));
+    assert!(wanted(QueueName::Inbound) && wanted(QueueName::Layer(Layer::Add)));
     assert!(
         commands
             .iter()

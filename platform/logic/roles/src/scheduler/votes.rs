@@ -191,8 +191,8 @@ impl Scheduler {
     /// Reports the replicas that have sent no result for a quorum timeout, while the others did.
     fn note_absent(&mut self, now: Instant, certificate: &Certificate, out: &mut Vec<Command>) {
         let set = certificate.set;
-        let timeout = self.config.timing_of(set.operation).quorum_timeout
-            + longest_service(&self.config, set.operation);
+        let timeout =
+            self.config.timing_of(set.layer).quorum_timeout + longest_service(&self.config, set.layer);
 
         for index in 0..self.config.replicas {
             if certificate.votes.iter().any(|vote| vote.member == index) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tally_model::{Drift, Job, Operation, PlatformConfig, Work, WorkDistribution, WorkKind};
+use tally_model::{Drift, Job, Layer, Operation, PlatformConfig, Work, WorkDistribution, WorkKind};
 
 /// The longest service time, as a multiple of the mean, so that no task outlives every timeout.
 const MAX_FACTOR: f64 = 20.0;
@@ -84,15 +84,18 @@ fn draw(config: &PlatformConfig, work: Work, work_key: u64, index: u16) -> Durat
 }
 
 /// The longest that any single operation of a layer takes; zero without a model for it.
-pub(crate) fn longest_service(config: &PlatformConfig, layer: Operation) -> Duration {
+pub(crate) fn longest_service(config: &PlatformConfig, layer: Layer) -> Duration {
     let drift = config.scaling.drift.map_or(1.0, |drift| drift.factor.max(1.0));
     let served = Operation::ALL
         .into_iter()
         .filter(|operation| layer.serves(*operation));
+    let functions = config
+        .functions
+        .iter()
+        .filter(|(name, _)| config.layer_of_function(name) == layer);
     let means = served
         .filter_map(|operation| config.work_of(operation))
-        // Only a shared pool, which is the one layer, has synthetic functions.
-        .chain(config.functions.values().copied())
+        .chain(functions.map(|(_, work)| *work))
         .map(|work| work.mean);
     means.max().unwrap_or_default().mul_f64(drift * MAX_FACTOR)
 }

@@ -1,7 +1,7 @@
 //! A worker with its replicas in memory; time moves only when nothing else can happen.
 
 use tally_consensus::{ClientEvent, Verifier};
-use tally_model::{FaultType, Member, Operation, RequestId, SetId, Work, WorkDistribution, WorkKind};
+use tally_model::{FaultType, Layer, Member, Operation, RequestId, SetId, Work, WorkDistribution, WorkKind};
 
 use super::*;
 
@@ -11,7 +11,7 @@ use set::Set;
 
 const CLUSTER: ClusterId = [3; 16];
 const SET: SetId = SetId {
-    operation: Operation::Mul,
+    layer: Layer::Mul,
     number: 1,
 };
 const WORKER: NodeId = NodeId::Worker(SET);

@@ -9,8 +9,7 @@ mod world;
 use std::time::Duration;
 
 use tally_model::{
-    Bounds, LeaderChange, MemberRole, NodeId, Operation, PlatformConfig, PodSpec, Protocol, Scaler, SetId,
-    Step,
+    Bounds, Layer, LeaderChange, MemberRole, NodeId, PlatformConfig, PodSpec, Protocol, Scaler, SetId, Step,
 };
 
 use world::World;
@@ -31,7 +30,7 @@ fn config() -> PlatformConfig {
 
 fn set(number: u32) -> SetId {
     SetId {
-        operation: Operation::Add,
+        layer: Layer::Add,
         number,
     }
 }
@@ -57,7 +56,7 @@ fn hold_depth(world: &mut World, depth: u64, duration: Duration) {
     for _ in 0..duration.as_millis() / step.as_millis() {
         let missing = depth.saturating_sub(world.depths[0]);
         if missing > 0 {
-            world.enqueue(Operation::Add, missing);
+            world.enqueue(Layer::Add, missing);
         }
         world.run_for(step);
     }
@@ -173,9 +172,9 @@ fn random_step(world: &mut World) {
     let victim = (!pods.is_empty()).then(|| pods[world.pick(pods.len())].clone());
     match (world.pick(12), victim) {
         (0..4, _) => {
-            let operation = Operation::ALL[world.pick(2)];
+            let layer = Layer::OPERATORS[world.pick(2)];
             let count = world.pick(40) as u64;
-            world.enqueue(operation, count);
+            world.enqueue(layer, count);
         }
         (4..6, Some(pod)) => {
             world.kill(&pod.name);
@@ -327,7 +326,7 @@ fn a_fixed_number_of_sets_is_kept() {
     let mut world = World::new(&config, 4);
     world.run_for(2 * SECOND);
     world.assert_converged([2; 4], "fixed");
-    world.enqueue(Operation::Mul, 500);
+    world.enqueue(Layer::Mul, 500);
     world.run_for(10 * SECOND);
     world.assert_converged([2; 4], "fixed under load");
 }
@@ -343,7 +342,7 @@ fn a_restarted_autoscaler_resumes() {
     let decisions = world
         .observed(Step::Decision)
         .iter()
-        .filter(|d| d.operation == Some(Operation::Add))
+        .filter(|d| d.operation == Some(Layer::Add))
         .count();
     assert!(
         decisions <= 3,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use rand::{RngExt, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use tally_model::{
-    Deadline, Instant, Machine, NodeId, Observation, Operation, PlatformConfig, Precondition, SetId, SetState,
+    Deadline, Instant, Layer, Machine, NodeId, Observation, PlatformConfig, Precondition, SetId, SetState,
 };
 use tally_roles::port::{PortCommand, PortEvent};
 use tally_roles::{admin, autoscaler, fleet};
@@ -128,14 +128,11 @@ impl World {
     }
 
     /// Enqueues tasks on a layer and tells the autoscaler, as the scheduler does.
-    pub(crate) fn enqueue(&mut self, operation: Operation, count: u64) {
-        self.depths[operation.index()] += count;
+    pub(crate) fn enqueue(&mut self, layer: Layer, count: u64) {
+        self.depths[layer.index()] += count;
         let mut out = Vec::new();
-        self.autoscaler.handle(
-            self.now,
-            autoscaler::Event::Enqueued { operation, count },
-            &mut out,
-        );
+        self.autoscaler
+            .handle(self.now, autoscaler::Event::Enqueued { layer, count }, &mut out);
         self.execute_autoscaler(out);
     }
 
@@ -368,7 +365,7 @@ impl World {
     fn serve(&mut self) {
         if self.depths != [0; 4] {
             for (id, record) in self.records() {
-                let depth = &mut self.depths[id.operation.index()];
+                let depth = &mut self.depths[id.layer.index()];
                 *depth = depth.saturating_sub(u64::from(record.state == SetState::Ready));
             }
         }

@@ -8,7 +8,7 @@ use tally_base::nanos;
 use tally_config::Plan;
 use tally_history::{InvalidReason, TrialValidity};
 use tally_model::{
-    CertifiedTask, Instant as Moment, Observation, Operation, Outcome, PlatformConfig, SetId, Step, Suite,
+    CertifiedTask, Instant as Moment, Layer, Observation, Outcome, PlatformConfig, SetId, Step, Suite,
 };
 use tally_platform_history::elasticity::{Criteria, LayerTrace, Scores, ServedTask, StepCurve};
 use tally_platform_history::reference::evaluate;
@@ -252,17 +252,17 @@ impl<'a> ArmSamples<'a> {
     fn layers(&mut self) -> Vec<LayerTrace> {
         let plan = &self.scenario.plan;
         let mut layers = Vec::new();
-        for operation in Operation::ALL {
-            let mut tasks = std::mem::take(&mut self.tasks[operation.index()]);
+        for layer in Layer::OPERATORS {
+            let mut tasks = std::mem::take(&mut self.tasks[layer.index()]);
             if tasks.is_empty() {
                 continue;
             }
             tasks.sort_unstable_by_key(|task| task.ready);
             layers.push(LayerTrace {
                 tasks,
-                supply: self.sets(operation, Step::SetReady, &[Step::DrainStarted, Step::SetDeleted]),
-                existing: self.sets(operation, Step::CallAccepted, &[Step::SetDeleted]),
-                desired: self.wanted(operation),
+                supply: self.sets(layer, Step::SetReady, &[Step::DrainStarted, Step::SetDeleted]),
+                existing: self.sets(layer, Step::CallAccepted, &[Step::SetDeleted]),
+                desired: self.wanted(layer),
                 time: (plan.measure_start(), plan.measure_end()),
             });
         }
@@ -270,11 +270,11 @@ impl<'a> ArmSamples<'a> {
     }
 
     /// Events of a layer with their times; those before the start of the plan are moved to it.
-    fn layer_events(&self, operation: Operation) -> impl Iterator<Item = (u64, &Observation)> {
+    fn layer_events(&self, layer: Layer) -> impl Iterator<Item = (u64, &Observation)> {
         let events = self
             .observations
             .iter()
-            .filter(move |observation| observation.operation == Some(operation));
+            .filter(move |observation| observation.operation == Some(layer));
         events.map(|observation| (self.at(observation.at), observation))
     }
 
@@ -283,9 +283,9 @@ impl<'a> ArmSamples<'a> {
     }
 
     /// The number of sets between their first `begin` and their first event in `ends`, over time.
-    fn sets(&self, operation: Operation, begin: Step, ends: &[Step]) -> StepCurve {
+    fn sets(&self, layer: Layer, begin: Step, ends: &[Step]) -> StepCurve {
         let mut lifetimes: BTreeMap<SetId, (Option<u64>, Option<u64>)> = BTreeMap::new();
-        for (time, observation) in self.layer_events(operation) {
+        for (time, observation) in self.layer_events(layer) {
             let Some(set) = observation.set else { continue };
             let lifetime = lifetimes.entry(set).or_default();
             if observation.step == begin {
@@ -310,8 +310,8 @@ impl<'a> ArmSamples<'a> {
         changes.into_iter().map(sum).collect()
     }
 
-    fn wanted(&self, operation: Operation) -> StepCurve {
-        self.layer_events(operation)
+    fn wanted(&self, layer: Layer) -> StepCurve {
+        self.layer_events(layer)
             .filter(|(_, observation)| observation.step == Step::Decision)
             .filter_map(|(time, observation)| observation.value.map(|sets| (time, sets)))
             .collect()

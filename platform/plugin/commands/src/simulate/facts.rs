@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
+use tally_model::{ByLayer, Layer};
+use tally_platform_history::LayerSample;
 use tally_platform_reports::SimulationError;
 use tally_simulated::Costs;
 
@@ -61,13 +63,19 @@ impl Facts {
 }
 
 impl Facts {
-    /// One value for each operator's layer, and for later layers only if one of them had sets.
-    pub(crate) fn by_layer(seconds: [f64; tally_model::Operation::LAYERS.len()]) -> Vec<f64> {
-        let (operators, later) = seconds.split_at(tally_model::Operation::ALL.len());
-        if later.iter().any(|seconds| *seconds > 0.0) {
-            seconds.into()
-        } else {
-            operators.into()
+    /// One value for each operator's layer, and for later layers only if one of them had sets; positions are those of
+    /// a sample.
+    pub(crate) fn by_layer(seconds: &ByLayer<f64>) -> Vec<f64> {
+        let mut sums = vec![0.0; Layer::NAMED.len()];
+        for (layer, seconds) in seconds.iter() {
+            sums[LayerSample::position(layer)] += seconds;
         }
+        if sums[Layer::OPERATORS.len()..]
+            .iter()
+            .all(|seconds| *seconds <= 0.0)
+        {
+            sums.truncate(Layer::OPERATORS.len());
+        }
+        sums
     }
 }

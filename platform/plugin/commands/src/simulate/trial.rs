@@ -251,12 +251,12 @@ impl SimulatedRunner<'_> {
             pending: self.world.pending(),
             ..LayerSample::default()
         };
-        for layer in self.world.layers() {
-            let index = layer.operation.index();
-            sample.visible[index] = layer.visible;
-            sample.in_flight[index] = layer.in_flight;
-            sample.ready[index] = layer.ready;
-            sample.starting[index] = layer.starting;
+        for view in self.world.layers() {
+            let index = LayerSample::position(view.layer);
+            sample.visible[index] += view.visible;
+            sample.in_flight[index] += view.in_flight;
+            sample.ready[index] += view.ready;
+            sample.starting[index] += view.starting;
         }
         self.writer.sample(&sample.with_cpu_time(self.world.cpu_time()))?;
         let history = self.world.set_history();
@@ -337,7 +337,7 @@ impl SimulatedRunner<'_> {
             events: work.events,
             turns: work.turns,
             pod_seconds: usage.pod_seconds,
-            set_seconds: Facts::by_layer(usage.set_seconds),
+            set_seconds: Facts::by_layer(&usage.set_seconds),
             pod_start: self.setup.costs.pod_start,
             ran_dry: self.world.requests_exhausted(),
             machine: self.setup.calibration.map(|calibration| calibration.costs),

@@ -182,7 +182,7 @@ fn apply(operation: Operation, left: Residue, right: Residue) -> Residue {
         Operation::Sub => left.subtract(right),
         Operation::Mul => left.multiply(right),
         Operation::Div => left.divide(right),
-        Operation::Call | Operation::Shared => unreachable!("only operators are drawn"),
+        Operation::Call => unreachable!("only operators are drawn"),
     }
 }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use tally_config::{Diagnostics, Field, FromValue, Reader, Table};
 use tally_model::function::{MAX_SYNTHETIC_FUNCTIONS, NAME_RULE, is_name};
-use tally_model::{PlatformConfig, Pools, Work};
+use tally_model::{PlatformConfig, Work};
 
 use super::work::{self, ServiceTime};
 
@@ -35,7 +35,7 @@ impl FromValue for Declared {
     }
 }
 
-/// Refuses too many synthetic functions, and any without a shared pool.
+/// Refuses too many synthetic functions.
 pub(super) fn check(config: &PlatformConfig, table: &Reader, diagnostics: &mut Diagnostics) {
     let count = config.functions.len();
     if count > MAX_SYNTHETIC_FUNCTIONS {
@@ -48,12 +48,5 @@ pub(super) fn check(config: &PlatformConfig, table: &Reader, diagnostics: &mut D
             )
             .label("too many")
             .help(format!("declare at most {MAX_SYNTHETIC_FUNCTIONS}"));
-    }
-    if count > 0 && config.pools != Pools::Shared {
-        let message = "a function with a service time runs in the slots of a shared pool";
-        table
-            .invalid("functions", "F0210", message, diagnostics)
-            .label("not supported")
-            .help("add `pools = \"shared\"` to [platform]");
     }
 }

@@ -1,7 +1,15 @@
-//! `pools` and `slots`: the defaults of a shared pool, and the settings that do not go with one.
+//! `pools` and `slots`: their defaults, and the settings that do not go with them.
 
 use tally_config::{Diagnostics, Reader};
-use tally_model::{PlatformConfig, Pools, WorkKind};
+use tally_model::{Layer, PlatformConfig, Pools, WorkKind};
+
+/// With `per-function`, gives a layer to each synthetic function and to each of `modules`.
+pub(super) fn assign_layers<'a>(config: &mut PlatformConfig, modules: impl Iterator<Item = &'a String>) {
+    if config.pools == Pools::PerFunction {
+        config.function_layers = config.functions.keys().cloned().chain(modules.cloned()).collect();
+        config.function_layers.sort();
+    }
+}
 
 /// Sets `slots`, and the defaults that depend on `pools`.
 pub(super) fn apply_defaults(config: &mut PlatformConfig, slots: Option<u32>, table: &Reader) {
@@ -38,24 +46,35 @@ pub(super) fn check(config: &PlatformConfig, table: &Reader, diagnostics: &mut D
             .help("write an `in_flight` that is above `slots`");
     }
 
-    let is_shared = config.pools == Pools::Shared;
+    let (pools, has_other_pools) = (config.pools, config.pools != Pools::PerOperation);
     let mut refuse = |key, message: String, help: &str| {
         table
             .invalid(key, "F0210", message, diagnostics)
             .label("not supported")
             .help(help);
     };
-    if is_shared && config.queues_tasks() {
+    let functions = config.function_layers.len();
+    if pools == Pools::PerFunction && !(1..=Layer::MAX_FUNCTIONS).contains(&functions) {
         refuse(
             "pools",
-            "`dispatch = \"report\"` polls a queue for each operation, and a shared pool has none".to_owned(),
+            format!(
+                "`per-function` needs 1 to {} `functions`, and there are {functions}",
+                Layer::MAX_FUNCTIONS
+            ),
+            "change `functions`, or write `pools = \"shared\"`",
+        );
+    }
+    if has_other_pools && config.queues_tasks() {
+        refuse(
+            "pools",
+            format!("`dispatch = \"report\"` polls a queue for each operation, and `pools` is \"{pools}\""),
             "leave `pools` out, or write `dispatch = \"event\"`",
         );
     }
-    if is_shared && config.scaling.spares > Some(0) {
+    if has_other_pools && config.scaling.spares > Some(0) {
         refuse(
             "spares",
-            "a warm spare has too little memory for the functions that a shared pool runs".to_owned(),
+            "a warm spare has too little memory for the functions that these pools run".to_owned(),
             "leave `spares` out, and raise `min` instead",
         );
     }
@@ -63,7 +82,7 @@ pub(super) fn check(config: &PlatformConfig, table: &Reader, diagnostics: &mut D
     let policies = std::iter::once(&config.scaler).chain(&config.scaling.shadows);
     for &policy in policies {
         if let Some(problem) = config.why_unsupported(policy) {
-            let key = if is_shared { "pools" } else { "slots" };
+            let key = if has_other_pools { "pools" } else { "slots" };
             refuse(
                 key,
                 problem,

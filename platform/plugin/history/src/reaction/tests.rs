@@ -8,7 +8,7 @@ const ADD: Layer = Layer::Add;
 
 fn set(number: u32) -> SetId {
     SetId {
-        operation: ADD,
+        layer: ADD,
         number,
     }
 }
@@ -178,7 +178,7 @@ fn each_layer_has_its_own_scale_ups() {
     let other = full_scale_up().into_iter().map(|mut event| {
         event.operation = Some(Layer::Mul);
         event.set = event.set.map(|set| SetId {
-            operation: Layer::Mul,
+            layer: Layer::Mul,
             ..set
         });
         event

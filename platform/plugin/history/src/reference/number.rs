@@ -94,7 +94,7 @@ impl Number {
             Operation::Sub => left - right,
             Operation::Mul => left * right,
             Operation::Div => left / right,
-            Operation::Call | Operation::Shared => unreachable!("the reference parses no calls"),
+            Operation::Call => unreachable!("the reference parses no calls"),
         })
     }
 }
@@ -106,7 +106,7 @@ fn compute_small(operation: Operation, [a, b, c, d]: [i128; 4]) -> Option<Number
         Operation::Sub => Number::small(a * d - c * b, b * d),
         Operation::Mul => Number::small(a * c, b * d),
         Operation::Div => Number::small(a * d, b * c),
-        Operation::Call | Operation::Shared => None,
+        Operation::Call => None,
     }
 }
 

@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 use memchr::memmem;
 use serde::Deserialize;
 use tally_history::{Frame, Result, parse_line};
-use tally_model::Operation as Layer;
+use tally_model::Layer;
 
 /// The times of one task.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -95,7 +95,7 @@ fn total_queue_wait(tasks: &[TaskTimes], dependencies: &[super::dependencies::Op
 mod tests {
     use std::borrow::Cow;
 
-    use tally_model::Operation as Layer;
+    use tally_model::Layer;
 
     use super::*;
 

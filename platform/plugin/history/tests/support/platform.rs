@@ -70,12 +70,15 @@ impl CertificateKind {
 
 /// The set that computes `operation`.
 pub(crate) fn set_of(operation: Operation) -> SetId {
-    SetId { operation, number: 0 }
+    SetId {
+        layer: operation.into(),
+        number: 0,
+    }
 }
 
 fn keys(set: SetId, index: u8) -> Keys {
     let mut seed = [index; 32];
-    seed[0] = set.operation.index() as u8;
+    seed[0] = set.layer.index() as u8;
     seed[1] = set.number as u8;
     Keys::generate(Suite::Modern, seed).unwrap()
 }
@@ -195,7 +198,7 @@ fn statement(set: SetId, epoch: u32, member: u8, root: &[u8; 32]) -> Vec<u8> {
     bytes.push(2);
     bytes.extend_from_slice(&1_u16.to_be_bytes());
     bytes.extend_from_slice(&CLUSTER);
-    bytes.push(set.operation.index() as u8);
+    bytes.push(set.layer.index() as u8);
     bytes.extend_from_slice(&set.number.to_be_bytes());
     bytes.extend_from_slice(&epoch.to_be_bytes());
     bytes.extend_from_slice(&0_u32.to_be_bytes());

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 use tally_history::Sample;
-use tally_model::{Instant, Observation, Operation, SetId, Step};
+use tally_model::{Instant, Layer, Observation, SetId, Step};
 use tally_platform_history::{LayerSample, LayerTimes, scale_ups, scale_ups_of};
 use tally_reports::{Attachment, Correctness, RunReport, TrialReport};
 
@@ -33,7 +33,7 @@ fn sample(n: u64, seconds: u64) -> Sample {
 }
 
 /// One scale-up of a layer from 1 to `sets` sets, and back.
-fn push_scale_up(operation: Operation, sets: u32, seconds: u64, events: &mut Vec<Observation>) {
+fn push_scale_up(operation: Layer, sets: u32, seconds: u64, events: &mut Vec<Observation>) {
     let at = |share: f64| Instant::from_nanos((seconds as f64 * share * 1e9) as u64);
     let layer = |share: f64, step: Step| Observation::new(at(share), step).with_operation(operation);
     let decision = |share: f64, sets: u32| layer(share, Step::Decision).with_value(f64::from(sets));
@@ -44,7 +44,10 @@ fn push_scale_up(operation: Operation, sets: u32, seconds: u64, events: &mut Vec
     events.push(decision(0.26, 2));
     events.push(decision(0.28, sets));
     for number in 1..sets {
-        let set = SetId { operation, number };
+        let set = SetId {
+            layer: operation,
+            number,
+        };
         let later = 0.001 * f64::from(number);
         events.push(Observation::new(at(0.281 + later), Step::CallAccepted).with_set(set));
         events.push(Observation::new(at(0.321 + later), Step::PodStarted).with_set(set));
@@ -58,8 +61,8 @@ fn push_scale_up(operation: Operation, sets: u32, seconds: u64, events: &mut Vec
 
 pub(crate) fn events(seconds: u64) -> Vec<Observation> {
     let mut events = Vec::new();
-    push_scale_up(Operation::Add, 4, seconds, &mut events);
-    push_scale_up(Operation::Mul, 2, seconds, &mut events);
+    push_scale_up(Layer::Add, 4, seconds, &mut events);
+    push_scale_up(Layer::Mul, 2, seconds, &mut events);
     events.sort_by_key(|event| event.at);
     events
 }
@@ -98,7 +101,7 @@ pub(crate) fn trial(number: u32, seconds: u64) -> TrialReport {
         compute: quantiles(9_000 - n as u64 * 2_000, 24 * MS),
         operations: None,
     };
-    let layers: Vec<LayerTimes> = Operation::ALL.into_iter().enumerate().map(layer).collect();
+    let layers: Vec<LayerTimes> = Layer::OPERATORS.into_iter().enumerate().map(layer).collect();
     trial.summary.extra.set("layers", &layers);
     trial.summary.extra.set("scale_ups", &scale_ups(&events(seconds)));
     for window in &mut trial.summary.windows {

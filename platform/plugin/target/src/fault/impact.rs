@@ -195,7 +195,7 @@ fn explain_member(
     let own = first(&|set| sets.contains(set) && !drained_sets.contains(set));
     // A set that lost too many members becomes ready again but answers nothing: its tasks go to another set of the layer.
     let is_in_layer =
-        |set: &SetId| sets.iter().any(|own| own.operation == set.operation) && !drained_sets.contains(set);
+        |set: &SetId| sets.iter().any(|own| own.layer == set.layer) && !drained_sets.contains(set);
     // A spare set may get no task for a long time, which says nothing about its repair.
     let spare =
         caught_up_at(answered, &is_in_layer, restored_at).filter(|done| own.is_some_and(|own| *done < own));
@@ -240,7 +240,7 @@ fn is_idle_stall(record: &FaultRecord, effective: u64, answered: &[Answered]) ->
         return false;
     };
     let sets: Vec<SetId> = targets(record).iter().filter_map(|node| node.set()).collect();
-    let is_in_layer = |set: &SetId| sets.iter().any(|own| own.operation == set.operation);
+    let is_in_layer = |set: &SetId| sets.iter().any(|own| own.layer == set.layer);
     let may_have_waited = |request: &Answered| {
         request.intended <= healed.at
             && request

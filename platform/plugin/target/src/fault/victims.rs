@@ -8,7 +8,7 @@ use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 use tally_core::{FaultError, Injection, Pick};
-use tally_model::{FaultType, MemberRole, NodeId, Operation, PlatformConfig, SetRecord, SetState};
+use tally_model::{FaultType, Layer, MemberRole, NodeId, PlatformConfig, SetRecord, SetState};
 use tally_platform_config::MemberSelector;
 
 use crate::gateway::Client;
@@ -123,7 +123,7 @@ impl Selection {
         let mut ready: Vec<&SetRecord> = sets
             .iter()
             .filter(|set| set.state == SetState::Ready)
-            .filter(|set| wanted.is_none_or(|operation| set.id.operation.serves(operation)))
+            .filter(|set| wanted.is_none_or(|wanted| is_aimed_at(set.id.layer, wanted)))
             .collect();
         ready.sort_by_key(|set| set.id);
         ready.shuffle(&mut rng);
@@ -145,7 +145,7 @@ impl Selection {
                     incarnation: member.incarnation,
                     pod: format!("{name}-{}", member.incarnation),
                     address: member.address.clone(),
-                    newest: newest(set.id.operation, sets),
+                    newest: newest(set.id.layer, sets),
                 });
             }
             if victims.len() == self.count {
@@ -164,10 +164,18 @@ impl Selection {
     }
 }
 
+/// Whether a fault that names `wanted` may hit the sets of `layer`. An operation stands for every layer that takes it.
+fn is_aimed_at(layer: Layer, wanted: Layer) -> bool {
+    match wanted.operation() {
+        Some(operation) if wanted == operation.into() => layer.serves(operation),
+        _ => layer == wanted,
+    }
+}
+
 /// The highest number of a set of that operation.
-fn newest(operation: Operation, sets: &[SetRecord]) -> u32 {
-    let layer = sets.iter().filter(|set| set.id.operation == operation);
-    layer.map(|set| set.id.number).max().unwrap_or(0)
+fn newest(layer: Layer, sets: &[SetRecord]) -> u32 {
+    let own = sets.iter().filter(|set| set.id.layer == layer);
+    own.map(|set| set.id.number).max().unwrap_or(0)
 }
 
 /// The replacement of a victim, once its set is ready again, or once another set is ready in place of one that lost too
@@ -181,7 +189,7 @@ pub(super) fn replaced(sets: &[SetRecord], victim: &Victim) -> Option<String> {
     let member = member.filter(|member| member.incarnation > victim.incarnation);
     let Some(member) = member else {
         let newer = |other: &&SetRecord| {
-            other.id.operation == set.id.operation
+            other.id.layer == set.id.layer
                 && other.id.number > victim.newest
                 && other.state == SetState::Ready
         };
@@ -196,13 +204,13 @@ pub(super) fn replaced(sets: &[SetRecord], victim: &Victim) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use tally_model::{Epoch, Instant, Member, Operation, SetId};
+    use tally_model::{Epoch, Instant, Member, SetId};
 
     use super::*;
 
     fn set(number: u32, state: SetState) -> SetRecord {
         let id = SetId {
-            operation: Operation::Add,
+            layer: Layer::Add,
             number,
         };
         let member = |node| Member {

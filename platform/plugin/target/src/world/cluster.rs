@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tally_agents::{AgentHosts, attach, wall};
 use tally_core::Capabilities;
-use tally_model::{Observation, PlatformConfig, Step};
+use tally_model::{Layer, Observation, PlatformConfig, Step};
 use tally_platform_cluster::{Agents, LOAD, LiveFact, Platform, SYSTEM};
 use tally_platform_history::HpaLine;
 
@@ -30,8 +30,8 @@ impl World for Cluster {
         Some(self.0.deploy_token().to_owned())
     }
 
-    fn activate_functions(&self) -> Result<(), String> {
-        self.0.activate_functions().map_err(|error| error.to_string())
+    fn activate(&self, layers: &[Layer]) -> Result<(), String> {
+        self.0.activate(layers).map_err(|error| error.to_string())
     }
 
     fn logs(&self) -> String {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 use tally_history::HpaCondition;
-use tally_model::{Instant, Observation, Operation, Step};
+use tally_model::{Instant, Layer, Observation, Step};
 use tally_platform_cluster::{AutoscalerSummary, LiveFact};
 use tally_platform_history::{HPA_SETTLES, HpaFact, HpaLine};
 
@@ -57,7 +57,7 @@ pub(super) fn lines(
 /// The facts about an autoscaler: its spec if that changed, then its status.
 fn autoscaler(fact: AutoscalerSummary, specs: &mut BTreeMap<String, Value>) -> Vec<HpaFact> {
     let mut facts = Vec::new();
-    let operation = fact.operation.as_deref().and_then(Operation::from_name);
+    let operation = fact.operation.as_deref().and_then(Layer::from_name);
     if let Some(operation) = operation
         && specs.get(&fact.name) != Some(&fact.spec)
     {
@@ -120,7 +120,7 @@ mod tests {
         let begin = Instant::ZERO + Duration::from_mins(10);
         let served = |seconds| {
             Observation::new(begin + Duration::from_secs(seconds), Step::MetricServed)
-                .with_operation(Operation::Mul)
+                .with_operation(Layer::Mul)
                 .with_value(9.0)
         };
         let observations = [
@@ -139,7 +139,7 @@ mod tests {
         let metric_line = HpaLine {
             at: 1_000_000_000,
             fact: HpaFact::Answer {
-                operation: Operation::Mul,
+                operation: Layer::Mul,
                 metric: "tally_layer_depth".to_owned(),
                 value: Some(9.0),
             },

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 use tally_kubernetes::Change;
-use tally_model::{Instant, Observation, Operation, Step};
+use tally_model::{Instant, Layer, Observation, Step};
 use tally_platform_kubernetes::{ApiClient, AutoscalerSummary, Autoscalers, DeploymentSummary};
 use tally_ports::Clock;
 use tally_runtime::SystemClock;
@@ -73,8 +73,8 @@ pub(crate) async fn watch_autoscalers(autoscalers: Autoscalers, shared: Arc<Shar
             match change {
                 Change::Applied(fact) => {
                     let mut seen = last_states.update(now, &fact);
-                    if let Some(operation) = layer_above_target(&seen) {
-                        seen.extend(sample(&autoscalers, operation, now).await);
+                    if let Some(layer) = layer_above_target(&seen) {
+                        seen.extend(sample(&autoscalers, layer, now).await);
                     }
                     shared.with(|view| {
                         view.observations.extend(seen);
@@ -93,19 +93,19 @@ pub(crate) async fn watch_autoscalers(autoscalers: Autoscalers, shared: Arc<Shar
 }
 
 /// The layer whose CPU use an autoscaler has just read as above its target.
-fn layer_above_target(seen: &[Observation]) -> Option<Operation> {
+fn layer_above_target(seen: &[Observation]) -> Option<Layer> {
     let visible = seen.iter().find(|one| one.step == Step::MetricVisible)?;
     visible.operation
 }
 
 /// The age of the sample on which an autoscaler acted at `now`; none if it is unknown.
-async fn sample(autoscalers: &Autoscalers, operation: Operation, now: Instant) -> Option<Observation> {
+async fn sample(autoscalers: &Autoscalers, layer: Layer, now: Instant) -> Option<Observation> {
     let taken = autoscalers
-        .sampled(operation)
+        .sampled(layer)
         .await
         .inspect_err(|error| tracing::debug!(%error, "the age of a sample is not known"));
     let age = age(&taken.ok()??, now)?;
-    let sampled = Observation::new(now, Step::MetricSampled).with_operation(operation);
+    let sampled = Observation::new(now, Step::MetricSampled).with_operation(layer);
     Some(sampled.with_value(age))
 }
 
@@ -119,33 +119,33 @@ fn age(taken: &str, now: Instant) -> Option<f64> {
 /// The last state of each layer's autoscaler.
 #[derive(Debug, Default)]
 struct LastStates {
-    wanted: BTreeMap<Operation, u32>,
-    busy: BTreeSet<Operation>,
+    wanted: BTreeMap<Layer, u32>,
+    busy: BTreeSet<Layer>,
 }
 
 impl LastStates {
     /// What changed: CPU use above the target, or another number of pods. The use comes first, because the decision
     /// follows from it.
     fn update(&mut self, now: Instant, fact: &AutoscalerSummary) -> Vec<Observation> {
-        let Some(operation) = fact.operation.as_deref().and_then(Operation::from_name) else {
+        let Some(layer) = fact.operation.as_deref().and_then(Layer::from_name) else {
             return Vec::new();
         };
         let observe = |step, value| {
             Observation::new(now, step)
-                .with_operation(operation)
+                .with_operation(layer)
                 .with_value(value)
         };
         let mut seen = Vec::new();
         let over = fact.utilization().filter(|percent| Some(*percent) > target(fact));
         if let Some(percent) = over {
-            if self.busy.insert(operation) {
+            if self.busy.insert(layer) {
                 let note = format!("HorizontalPodAutoscaler {} read this percentage", fact.name);
                 seen.push(observe(Step::MetricVisible, percent as f64).with_note(note));
             }
         } else {
-            self.busy.remove(&operation);
+            self.busy.remove(&layer);
         }
-        if fact.desired > 0 && self.wanted.insert(operation, fact.desired) != Some(fact.desired) {
+        if fact.desired > 0 && self.wanted.insert(layer, fact.desired) != Some(fact.desired) {
             let note = format!("HorizontalPodAutoscaler {} at {} pod(s)", fact.name, fact.current);
             seen.push(observe(Step::Decision, f64::from(fact.desired)).with_note(note));
         }

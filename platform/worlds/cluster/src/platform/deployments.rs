@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use tally_model::{Operation, sync_phase};
-use tally_platform_kubernetes::{Autoscaler, Metric, OPERATION};
+use tally_model::{Layer, sync_phase};
+use tally_platform_kubernetes::{Autoscaler, DeploymentCopy, Metric, OPERATION};
 use tally_process::Error;
 
 use super::{Options, Sets};
@@ -27,24 +27,17 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, cluster: &str) -> R
         Sets::Deployed(pods) => pods,
     };
 
-    let arithmetic = format!("{},{OPERATION}!={}", platform_selector(), Operation::Call);
-    let deployments = operator.call(async |api| api.scale(WORKERS, &arithmetic, pods).await)?;
     operator.autoscalers(async |autoscalers| autoscalers.delete_all().await)?;
-    for operation in Operation::ALL {
-        let name = format!("worker-{operation}");
-        if !deployments.contains(&name) {
-            return Err(Error::Start(format!(
-                "there is no Deployment {name} in {WORKERS}: apply an overlay scaling-hpa-* first"
-            )));
-        }
-        let Some(metric) = metric(options.sets, operation) else {
+    for layer in options.platform.initial_layers() {
+        let name = scale(operator, layer, pods, options.cpu_request())?;
+        let Some(metric) = metric(options.sets, layer) else {
             continue;
         };
         let wanted = Autoscaler {
             // For five minutes (its stabilisation window) the controller remembers its recommendations by the object's
             // name, even if the object was deleted. A new name keeps those for an earlier platform from having an effect.
             name: format!("{name}-{}", cluster.get(..DIGITS).unwrap_or(cluster)),
-            operation,
+            operation: layer,
             deployment: name,
             min: bounds.min,
             max: bounds.max,
@@ -57,27 +50,66 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, cluster: &str) -> R
     Ok(())
 }
 
-/// The Deployment for functions has no autoscaler.
-pub(crate) fn activate_functions(operator: &Operator, sets: Sets) -> Result<(), Error> {
-    let pods = match sets {
+/// Starts the Deployments of layers that run on demand. They have no autoscaler.
+pub(crate) fn activate(operator: &Operator, options: &Options, layers: &[Layer]) -> Result<(), Error> {
+    let pods = match options.sets {
         Sets::Managed => return Ok(()),
         Sets::ScaledByCpu(_) | Sets::ScaledByDepth(_) => 1,
         Sets::Deployed(pods) => pods.max(1),
     };
+    layers
+        .iter()
+        .try_for_each(|layer| scale(operator, *layer, pods, options.cpu_request()).map(drop))
+}
 
-    let functions = format!("{},{OPERATION}={}", platform_selector(), Operation::Call);
-    operator
-        .call(async |api| api.scale(WORKERS, &functions, pods).await)
-        .map(drop)
+/// Sets the pods of a layer's Deployment, and returns its name. The manifests have one for each operation. Any other
+/// layer runs functions, and gets a copy of the one for calls.
+fn scale(operator: &Operator, layer: Layer, pods: u32, cpu_millis: Option<u32>) -> Result<String, Error> {
+    let name = deployment_name(layer);
+    if !Layer::PER_OPERATION.contains(&layer) {
+        let copy = DeploymentCopy {
+            original: deployment_name(Layer::Call),
+            name: name.clone(),
+            layer,
+            pods,
+            cpu_millis,
+        };
+        operator.call(async |api| api.copy_deployment(WORKERS, &copy).await)?;
+        return Ok(name);
+    }
+
+    let selector = format!("{},{OPERATION}={layer}", platform_selector());
+    let scaled = operator.call(async |api| api.scale(WORKERS, &selector, pods).await)?;
+    if !scaled.contains(&name) {
+        return Err(Error::Start(format!(
+            "there is no Deployment {name} in {WORKERS}: apply an overlay scaling-hpa-* first"
+        )));
+    }
+    Ok(name)
+}
+
+fn deployment_name(layer: Layer) -> String {
+    format!("worker-{layer}")
+}
+
+impl Options {
+    /// What a copied Deployment requests, in millicores: the same as the platform's own members. None for the request of
+    /// the manifests, of which an autoscaler's target for CPU is a share.
+    fn cpu_request(&self) -> Option<u32> {
+        match self.sets {
+            Sets::ScaledByCpu(_) => None,
+            _ => Some(self.platform.member_requests().cpu_millis),
+        }
+    }
 }
 
 /// The metric of the live autoscaler; none if there is no such autoscaler.
-fn metric(sets: Sets, operation: Operation) -> Option<Metric> {
+fn metric(sets: Sets, layer: Layer) -> Option<Metric> {
     match sets {
         Sets::ScaledByCpu(percent) => Some(Metric::Cpu { percent }),
         Sets::ScaledByDepth(average) => Some(Metric::External {
             name: "tally_layer_depth".to_owned(),
-            labels: BTreeMap::from([("operation".to_owned(), operation.name().to_owned())]),
+            labels: BTreeMap::from([("operation".to_owned(), layer.to_string())]),
             average,
         }),
         Sets::Managed | Sets::Deployed(_) => None,
@@ -90,20 +122,21 @@ fn metric(sets: Sets, operation: Operation) -> Option<Metric> {
 ///
 /// # Errors
 /// If an autoscaler does not read its metric within three minutes; the error quotes its status.
-pub(crate) fn await_autoscalers(operator: &Operator, sets: Sets, seed: u64) -> Result<(), Error> {
-    if !matches!(sets, Sets::ScaledByCpu(_) | Sets::ScaledByDepth(_)) {
+pub(crate) fn await_autoscalers(operator: &Operator, options: &Options) -> Result<(), Error> {
+    if !matches!(options.sets, Sets::ScaledByCpu(_) | Sets::ScaledByDepth(_)) {
         return Ok(());
     }
+    let layers: Vec<String> = options
+        .platform
+        .initial_layers()
+        .iter()
+        .map(Layer::to_string)
+        .collect();
     let all_active = operator.wait_autoscalers(SCALING_ACTIVE_TIMEOUT, |all| {
-        let active = |operation: Operation| {
-            let matches_operation = |one: &&tally_platform_kubernetes::AutoscalerSummary| {
-                one.operation.as_deref() == Some(operation.name())
-            };
+        layers.iter().all(|layer| {
             all.iter()
-                .find(matches_operation)
-                .is_some_and(|one| one.active == Some(true))
-        };
-        Operation::ALL.into_iter().all(active)
+                .any(|one| one.operation.as_ref() == Some(layer) && one.active == Some(true))
+        })
     });
     all_active.map_err(|all| {
         let inactive = all.iter().filter(|one| one.active != Some(true));
@@ -115,6 +148,6 @@ pub(crate) fn await_autoscalers(operator: &Operator, sets: Sets, seed: u64) -> R
             reported.join("; ")
         ))
     })?;
-    std::thread::sleep(sync_phase(SYNC_PERIOD, seed));
+    std::thread::sleep(sync_phase(SYNC_PERIOD, options.platform.seed));
     Ok(())
 }

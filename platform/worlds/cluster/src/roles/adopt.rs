@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tally_kubernetes::Change;
 use tally_model::{
-    Epoch, Instant, Member, NodeId, Observation, Operation, Precondition, SetId, SetRecord, SetState, Step,
+    Epoch, Instant, Layer, Member, NodeId, Observation, Precondition, SetId, SetRecord, SetState, Step,
 };
 use tally_platform_kubernetes::{ApiClient, COMPONENT, PART_OF, PLATFORM, PodSummary, with_port};
 use tally_ports::{Clock, MetadataStore};
@@ -139,10 +139,10 @@ impl Reconciler {
                 }
                 Change::Deleted(pod) => (pod, false),
             };
-            let Some(operation) = pod.operation.as_deref().and_then(Operation::from_name) else {
+            let Some(layer) = pod.operation.as_deref().and_then(Layer::from_name) else {
                 continue;
             };
-            let id = set_of_pod(operation, &pod.name);
+            let id = set_of_pod(layer, &pod.name);
             if exists {
                 self.on_pod_applied(now, id, pod, &mut steps);
             } else if self.observed.remove(&id).is_some() {

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
-use tally_model::{NodeId, Operation, PlatformConfig, SetId};
+use tally_model::{Layer, NodeId, PlatformConfig, SetId};
 
 use crate::Role;
 
@@ -139,15 +139,15 @@ impl Reader<'_> {
 
     /// The node that the cluster service assigned, or the one that a pod of a Deployment derives for itself.
     fn node(&mut self) -> Option<(NodeId, u32)> {
-        if let Some(operation) = self.optional("TALLY_OPERATION") {
-            let Some(operation) = Operation::from_name(&operation) else {
+        if let Some(layer) = self.optional("TALLY_OPERATION") {
+            let Some(layer) = Layer::from_name(&layer) else {
                 self.problems.push(format!(
-                    "TALLY_OPERATION=`{operation}`: expected add, sub, mul, div or call"
+                    "TALLY_OPERATION=`{layer}`: expected a layer, such as add, call, shared or fn3"
                 ));
                 return None;
             };
             let pod = self.text("TALLY_POD_NAME", "");
-            return Some((NodeId::Worker(set_of_pod(operation, &pod)), 0));
+            return Some((NodeId::Worker(set_of_pod(layer, &pod)), 0));
         }
         let node = self.text("TALLY_NODE", "");
         let incarnation = self.text("TALLY_INCARNATION", "0");
@@ -159,13 +159,13 @@ impl Reader<'_> {
 
 /// The set of a worker that belongs to a Deployment. Its number is derived from the pod's name, so that everybody who sees
 /// the pod knows it. Two pods hardly ever get the same of 2^31 numbers; if they do, the second one is refused.
-pub(crate) fn set_of_pod(operation: Operation, pod: &str) -> SetId {
+pub(crate) fn set_of_pod(layer: Layer, pod: &str) -> SetId {
     let mut hasher = blake3::Hasher::new_derive_key("tally 2026 set of a deployment's pod");
     hasher.update(pod.as_bytes());
     let mut word = [0; 4];
     hasher.finalize_xof().fill(&mut word);
     SetId {
-        operation,
+        layer,
         number: u32::from_be_bytes(word) >> 1,
     }
 }

@@ -22,7 +22,7 @@ use super::config::Config;
 use super::ports::{Pods, Stores};
 use super::recording::HISTORY_PREFIX;
 use super::serving::{Ready, bind, grpc, serve_grpc};
-use super::{adopt, cpu_request, hints, metrics};
+use super::{adopt, hints, metrics};
 use crate::Role;
 
 /// Capacity of the stream event channel.
@@ -192,7 +192,7 @@ impl ControlPlane<'_> {
             namespace: wanted.namespace.clone(),
             template: Template::parse(&text, wanted.image.as_deref())
                 .map_err(failed)?
-                .with_min_cpu(cpu_request::min_millis(&self.config.platform)),
+                .with_min_cpu(self.config.platform.member_requests().cpu_millis),
             owner: Some(OWNER.to_owned()),
             port: self.config.grpc.port(),
         };

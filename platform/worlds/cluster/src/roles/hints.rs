@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tally_model::{Change, Depth, NodeId, Operation, Precondition};
+use tally_model::{ByLayer, Change, Depth, Layer, NodeId, Precondition};
 use tally_ports::{MetadataStore, Watch};
 use tally_process::scheduler::Hints;
 use tally_process::{LayerDepths, RoleContext, World};
@@ -31,16 +31,15 @@ const MIN_PUBLISH_INTERVAL: Duration = Duration::from_millis(100);
 const LOST_MAX: usize = 1_024;
 
 /// The value of [`LAYERS_KEY`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Layers {
     /// Changes when the scheduler restarts.
     life: u64,
-    /// In the order of [`Operation::LAYERS`].
-    layers: [Layer; Operation::LAYERS.len()],
+    layers: ByLayer<LayerCounters>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Layer {
+struct LayerCounters {
     /// The tasks that have arrived so far.
     arrivals: u64,
     visible: u64,
@@ -58,14 +57,14 @@ pub(crate) fn start_publisher<W: World>(context: &RoleContext<W>) -> Hints {
     context.tasks.spawn(publish_layers(context.clone(), changes));
     context.tasks.spawn(publish_lost(context.clone(), broken));
     Hints {
-        enqueued: Box::new(move |operation: Operation, count| {
-            arrivals.send_modify(|state| state.layers[operation.index()].arrivals += count);
+        enqueued: Box::new(move |layer: Layer, count| {
+            arrivals.send_modify(|state| state.layers[layer].arrivals += count);
         }),
-        depth: Box::new(move |operation: Operation, depth: Depth| {
+        depth: Box::new(move |layer: Layer, depth: Depth| {
             depths.send_modify(|state| {
-                let layer = &mut state.layers[operation.index()];
-                layer.visible = depth.visible;
-                layer.in_flight = depth.in_flight;
+                let counters = &mut state.layers[layer];
+                counters.visible = depth.visible;
+                counters.in_flight = depth.in_flight;
             });
         }),
         lost: Box::new(move |node| {
@@ -78,7 +77,7 @@ pub(crate) fn start_publisher<W: World>(context: &RoleContext<W>) -> Hints {
 async fn publish_layers<W: World>(context: RoleContext<W>, mut changes: watch::Receiver<Layers>) {
     let publishing = async {
         loop {
-            let layers = *changes.borrow_and_update();
+            let layers = changes.borrow_and_update().clone();
             if !put(&context, LAYERS_KEY, &layers).await {
                 tokio::time::sleep(RETRY_DELAY).await;
                 continue;
@@ -154,24 +153,28 @@ impl LayersReader {
         let Some(now) = stored.and_then(|stored| serde_json::from_str::<Layers>(&stored.value).ok()) else {
             return Vec::new();
         };
-        let before = match self.last.replace(now) {
+        let before = match self.last.replace(now.clone()) {
             Some(before) if before.life == now.life => before,
             // Earlier tasks are part of the depth already.
-            None if first => now,
-            _ => Layers::default(),
+            None if first => now.clone(),
+            _ => {
+                // A new scheduler has no counters yet for some layers of its predecessor.
+                self.depths.clear();
+                Layers::default()
+            }
         };
 
         let mut events = Vec::new();
-        for operation in Operation::LAYERS {
-            let Layer {
+        for (layer, counters) in now.layers.iter() {
+            let LayerCounters {
                 arrivals,
                 visible,
                 in_flight,
-            } = now.layers[operation.index()];
-            self.depths.set(operation, Depth { visible, in_flight });
-            let count = arrivals.saturating_sub(before.layers[operation.index()].arrivals);
+            } = *counters;
+            self.depths.set(layer, Depth { visible, in_flight });
+            let count = arrivals.saturating_sub(before.layers[layer].arrivals);
             if count > 0 {
-                events.push(autoscaler::Event::Enqueued { operation, count });
+                events.push(autoscaler::Event::Enqueued { layer, count });
             }
         }
         events
@@ -225,7 +228,7 @@ mod tests {
             life,
             ..Layers::default()
         };
-        layers.layers[Operation::Mul.index()] = Layer {
+        layers.layers[Layer::Mul] = LayerCounters {
             arrivals,
             visible: arrivals / 2,
             in_flight: 1,
@@ -245,7 +248,7 @@ mod tests {
         let mut reader = LayersReader::default();
         let arrived = |count| {
             [autoscaler::Event::Enqueued {
-                operation: Operation::Mul,
+                layer: Layer::Mul,
                 count,
             }]
         };
@@ -265,8 +268,8 @@ mod tests {
                 visible: arrivals / 2,
                 in_flight: 1,
             };
-            assert_eq!(reader.depths.get(Operation::Mul), depth);
-            assert_eq!(reader.depths.get(Operation::Add), Depth::default());
+            assert_eq!(reader.depths.get(Layer::Mul), depth);
+            assert_eq!(reader.depths.get(Layer::Add), Depth::default());
         }
     }
 }

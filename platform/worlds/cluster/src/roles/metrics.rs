@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tally_listen::{Certificate, Page, Pages, serve_pages};
-use tally_model::{Instant, Observation, Operation, Step};
+use tally_model::{ByLayer, Instant, Layer, Observation, Step};
 use tally_ports::Clock;
 use tally_process::{Error, RoleContext, World};
 use tally_roles::autoscaler;
@@ -48,8 +48,8 @@ pub(crate) async fn start<W: World>(
     let (counted, clock) = (Arc::clone(&rates), context.clock);
     context.tasks.spawn(async move {
         while let Some(event) = receiver.recv().await {
-            if let autoscaler::Event::Enqueued { operation, count } = event {
-                counted.count(clock.now(), operation, count);
+            if let autoscaler::Event::Enqueued { layer, count } = event {
+                counted.count(clock.now(), layer, count);
             }
         }
     });
@@ -74,7 +74,7 @@ struct Adapter<W: World> {
     context: RoleContext<W>,
     rates: Arc<Rates>,
     /// Layers that were above the threshold when they were last asked for.
-    over_threshold: Mutex<[bool; Operation::LAYERS.len()]>,
+    over_threshold: Mutex<ByLayer<bool>>,
 }
 
 impl<W: World> Adapter<W> {
@@ -82,16 +82,16 @@ impl<W: World> Adapter<W> {
         if path == ROOT {
             return (200, resources().to_string());
         }
-        let (metric, operations) = match parse_request(path, query) {
+        let (metric, layers) = match parse_request(path, query, &self.context.platform.initial_layers()) {
             Ok(requested) => requested,
             Err((code, problem)) => return (code, status(code, &problem).to_string()),
         };
         let mut items = Vec::new();
-        for operation in operations {
-            let value = self.value(metric, operation).await;
-            self.observe_response(metric, operation, &value);
+        for layer in layers {
+            let value = self.value(metric, layer).await;
+            self.observe_response(metric, layer, &value);
             match value {
-                Ok(value) => items.push(item(metric, operation, &value, wall_clock())),
+                Ok(value) => items.push(item(metric, layer, &value, wall_clock())),
                 Err(problem) => return (503, status(503, &problem).to_string()),
             }
         }
@@ -101,21 +101,21 @@ impl<W: World> Adapter<W> {
         (200, list.to_string())
     }
 
-    async fn value(&self, metric: &str, operation: Operation) -> Result<String, String> {
+    async fn value(&self, metric: &str, layer: Layer) -> Result<String, String> {
         if metric == RATE {
-            return Ok(self.rates.milli(self.context.clock.now(), operation));
+            return Ok(self.rates.milli(self.context.clock.now(), layer));
         }
-        let requested = self.context.layer_depth(operation).await;
+        let requested = self.context.layer_depth(layer).await;
         let depth = requested.map_err(|error| error.to_string())?;
         let depth = depth.visible + depth.in_flight;
-        self.observe_threshold(operation, depth);
+        self.observe_threshold(layer, depth);
         Ok(depth.to_string())
     }
 
     /// Records every response: these and the current scale are the only inputs of a live autoscaler.
-    fn observe_response(&self, metric: &str, operation: Operation, answer: &Result<String, String>) {
+    fn observe_response(&self, metric: &str, layer: Layer, answer: &Result<String, String>) {
         let step = Observation::new(self.context.clock.now(), Step::MetricServed)
-            .with_operation(operation)
+            .with_operation(layer)
             .with_metric(metric);
         self.context.observe(&match answer {
             Ok(quantity) => match parse_quantity(quantity) {
@@ -127,15 +127,14 @@ impl<W: World> Adapter<W> {
     }
 
     /// The metric counts as visible when its first value above the threshold is served.
-    fn observe_threshold(&self, operation: Operation, depth: u64) {
+    fn observe_threshold(&self, layer: Layer, depth: u64) {
         let is_over = depth > u64::from(self.context.platform.threshold);
         let was_over = {
             let mut over_threshold = self.over_threshold.lock().unwrap_or_else(PoisonError::into_inner);
-            std::mem::replace(&mut over_threshold[operation.index()], is_over)
+            std::mem::replace(&mut over_threshold[layer], is_over)
         };
         if is_over && !was_over {
-            let step =
-                Observation::new(self.context.clock.now(), Step::MetricVisible).with_operation(operation);
+            let step = Observation::new(self.context.clock.now(), Step::MetricVisible).with_operation(layer);
             self.context
                 .observe(&step.with_value(depth as f64).with_note("external metric served"));
         }
@@ -144,23 +143,21 @@ impl<W: World> Adapter<W> {
 
 /// Tasks enqueued lately, per layer.
 #[derive(Debug, Default)]
-struct Rates([Mutex<VecDeque<(Instant, u64)>>; Operation::LAYERS.len()]);
+struct Rates(Mutex<ByLayer<VecDeque<(Instant, u64)>>>);
 
 impl Rates {
-    fn count(&self, now: Instant, operation: Operation, count: u64) {
-        let mut arrivals = self.0[operation.index()]
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        evict_expired(&mut arrivals, now);
+    fn count(&self, now: Instant, layer: Layer, count: u64) {
+        let mut layers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let arrivals = &mut layers[layer];
+        evict_expired(arrivals, now);
         arrivals.push_back((now, count));
     }
 
     /// Tasks per second as a quantity with the suffix `m`.
-    fn milli(&self, now: Instant, operation: Operation) -> String {
-        let mut arrivals = self.0[operation.index()]
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        evict_expired(&mut arrivals, now);
+    fn milli(&self, now: Instant, layer: Layer) -> String {
+        let mut layers = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let arrivals = &mut layers[layer];
+        evict_expired(arrivals, now);
         let total: u64 = arrivals.iter().map(|(_, count)| count).sum();
         format!("{}m", total * 1000 / WINDOW.as_secs())
     }
@@ -175,16 +172,16 @@ fn evict_expired(arrivals: &mut VecDeque<(Instant, u64)>, now: Instant) {
 /// An error response: HTTP status and message.
 type Refusal = (u16, String);
 
-/// The metric and the layers that a request asks for.
-fn parse_request(path: &str, query: &str) -> Result<(&'static str, Vec<Operation>), Refusal> {
+/// The metric that a request asks for, and which of `layers`.
+fn parse_request(path: &str, query: &str, layers: &[Layer]) -> Result<(&'static str, Vec<Layer>), Refusal> {
     let metric = path
         .strip_prefix(ROOT)
         .and_then(|rest| rest.strip_prefix("/namespaces/")?.split_once('/'))
         .and_then(|(_, metric)| [DEPTH, RATE].into_iter().find(|known| *known == metric))
         .ok_or_else(|| (404, "there is no such metric".to_owned()))?;
     let selector = Selector::from_query(query).map_err(|problem| (400, problem))?;
-    let wanted = |operation: &Operation| selector.matches("operation", operation.name());
-    Ok((metric, Operation::ALL.into_iter().filter(wanted).collect()))
+    let wanted = |layer: &Layer| selector.matches("operation", &layer.to_string());
+    Ok((metric, layers.iter().copied().filter(wanted).collect()))
 }
 
 /// Parses a quantity that this adapter wrote: whole, or in thousandths.
@@ -195,9 +192,9 @@ fn parse_quantity(quantity: &str) -> Option<f64> {
     }
 }
 
-fn item(metric: &str, operation: Operation, value: &str, timestamp: String) -> Value {
+fn item(metric: &str, layer: Layer, value: &str, timestamp: String) -> Value {
     json!({
-        "metricName": metric, "metricLabels": { "operation": operation.name() }, "timestamp": timestamp, "value": value,
+        "metricName": metric, "metricLabels": { "operation": layer.to_string() }, "timestamp": timestamp, "value": value,
     })
 }
 
@@ -230,12 +227,13 @@ mod tests {
     #[test]
     fn requests_are_read_as_kubernetes_writes_them() {
         let path = |metric: &str| format!("{ROOT}/namespaces/tally-workers/{metric}");
+        let parse_request = |path: &str, query: &str| parse_request(path, query, &Layer::OPERATORS);
         let depth = parse_request(&path(DEPTH), "labelSelector=operation%3Dmul");
-        assert_eq!(depth, Ok((DEPTH, vec![Operation::Mul])));
+        assert_eq!(depth, Ok((DEPTH, vec![Layer::Mul])));
         let all = parse_request(&path(RATE), "");
-        assert_eq!(all, Ok((RATE, Operation::ALL.to_vec())));
+        assert_eq!(all, Ok((RATE, Layer::OPERATORS.to_vec())));
         let two = parse_request(&path(DEPTH), "labelSelector=operation+in+%28add%2Cdiv%29");
-        assert_eq!(two, Ok((DEPTH, vec![Operation::Add, Operation::Div])));
+        assert_eq!(two, Ok((DEPTH, vec![Layer::Add, Layer::Div])));
         assert_eq!(
             parse_request(&path(DEPTH), "labelSelector=operation%3Dpow"),
             Ok((DEPTH, vec![]))
@@ -251,10 +249,10 @@ mod tests {
     fn a_rate_counts_only_its_window() {
         let rates = Rates::default();
         let at = |seconds| Instant::from_nanos(0) + Duration::from_secs(seconds);
-        rates.count(at(1), Operation::Add, 40);
-        rates.count(at(5), Operation::Add, 10);
-        assert_eq!(rates.milli(at(6), Operation::Add), "5000m");
-        assert_eq!(rates.milli(at(12), Operation::Add), "1000m");
-        assert_eq!(rates.milli(at(12), Operation::Sub), "0m");
+        rates.count(at(1), Layer::Add, 40);
+        rates.count(at(5), Layer::Add, 10);
+        assert_eq!(rates.milli(at(6), Layer::Add), "5000m");
+        assert_eq!(rates.milli(at(12), Layer::Add), "1000m");
+        assert_eq!(rates.milli(at(12), Layer::Sub), "0m");
     }
 }

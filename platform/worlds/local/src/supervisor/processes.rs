@@ -279,7 +279,7 @@ impl Cluster for Processes {
     async fn list_services(&self) -> Result<Vec<Service>, Error> {
         Ok(self.table(|table| {
             let worker_of = |operation, entry: &Entry| match entry.pod.node {
-                NodeId::Worker(set) if set.operation == operation => entry.pod.address.clone(),
+                NodeId::Worker(set) if set.layer == operation => entry.pod.address.clone(),
                 NodeId::Worker(_) | NodeId::Replica(..) | NodeId::Control => None,
             };
             let filled = |service: &Service| Service {

@@ -1,5 +1,7 @@
 //! Every value is correct, byte for byte, and no crash makes the platform give up a request.
 
+use tally_model::PlatformConfig;
+
 use crate::invariant::{CheckResult, Invariant, Oracle};
 use crate::timeline::Request;
 
@@ -7,11 +9,17 @@ use crate::timeline::Request;
 #[derive(Debug)]
 pub(super) struct Answers {
     oracle: Oracle,
+    /// How the call of each synthetic function begins: `f(`.
+    calls: Vec<String>,
 }
 
 impl Answers {
-    pub(super) const fn new(oracle: Oracle) -> Self {
-        Self { oracle }
+    pub(super) fn new(oracle: Oracle, config: &PlatformConfig) -> Self {
+        let calls = config.functions.keys().map(|name| format!("{name}("));
+        Self {
+            oracle,
+            calls: calls.collect(),
+        }
     }
 }
 
@@ -28,7 +36,10 @@ impl Invariant for Answers {
         let Some(answer) = &request.answer else {
             return Ok(());
         };
-        let expected = (self.oracle)(&request.expression);
+        // A synthetic function returns its input, so its call is a pair of parentheses.
+        let calls = self.calls.iter();
+        let arithmetic = calls.fold(request.expression.clone(), |text, call| text.replace(call, "("));
+        let expected = (self.oracle)(&arithmetic);
         match &answer.outcome {
             outcome if *outcome == expected => Ok(()),
             outcome => Err(format!(

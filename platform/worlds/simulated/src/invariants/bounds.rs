@@ -49,11 +49,11 @@ impl Invariant for Bounds {
         } else {
             self.sets.insert(record.id);
         }
-        let operation = record.id.operation;
-        let sets = self.sets.iter().filter(|id| id.operation == operation).count();
+        let layer = record.id.layer;
+        let sets = self.sets.iter().filter(|id| id.layer == layer).count();
         if sets > self.sets_max {
             return Err(format!(
-                "{sets} sets of {operation}, at most {} are allowed",
+                "{sets} sets of {layer}, at most {} are allowed",
                 self.sets_max
             ));
         }
@@ -98,13 +98,13 @@ impl Invariant for Bounds {
 
 #[cfg(test)]
 mod tests {
-    use tally_model::{Epoch, Instant, Member, Operation};
+    use tally_model::{Epoch, Instant, Layer, Member};
 
     use super::*;
 
     fn set(number: u32) -> SetId {
         SetId {
-            operation: Operation::Add,
+            layer: Layer::Add,
             number,
         }
     }

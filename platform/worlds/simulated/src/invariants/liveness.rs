@@ -41,16 +41,16 @@ impl Invariant for Liveness {
                 return Err(format!("{left} message(s) are left in `{queue}`"));
             }
         }
-        let wanted = state.config.bounds.min;
-        for layer in state.layers {
-            let left = layer.visible + layer.in_flight;
+        for view in state.layers {
+            let (layer, left) = (view.layer, view.visible + view.in_flight);
             if left > 0 {
-                return Err(format!("{left} task(s) are left in layer `{}`", layer.operation));
+                return Err(format!("{left} task(s) are left in layer `{layer}`"));
             }
-            if layer.ready < wanted {
+            let wanted = state.config.min_sets(layer);
+            if view.ready < wanted {
                 return Err(format!(
-                    "only {} set(s) of an operation work, {wanted} must",
-                    layer.ready
+                    "only {} set(s) of layer `{layer}` work, {wanted} must",
+                    view.ready
                 ));
             }
         }

@@ -22,6 +22,8 @@ const EXTRA_FAULTS_SALT: u64 = 0xc10c_1e55;
 const DISPATCH_SALT: u64 = 0xd159_a7c4;
 /// Salt of the random stream that chooses pools and slots.
 const POOLS_SALT: u64 = 0x9001_5107;
+/// Salt of the random stream that chooses synthetic functions.
+const FUNCTIONS_SALT: u64 = 0xf0c7_1035;
 
 impl SwarmCase {
     /// Draws everything from `seed`, for one of `protocols`.
@@ -32,6 +34,7 @@ impl SwarmCase {
         let mut config = config(seed, protocol, rng);
         config.dispatch = dispatch(protocol, &mut ChaCha8Rng::seed_from_u64(seed ^ DISPATCH_SALT));
         draw_pools(&mut config, &mut ChaCha8Rng::seed_from_u64(seed ^ POOLS_SALT));
+        draw_functions(&mut config, &mut ChaCha8Rng::seed_from_u64(seed ^ FUNCTIONS_SALT));
         let requests = rng.random_range(20..120);
         let every = SAFETY_PHASE / requests as u32;
         let mut draw = Self {
@@ -212,6 +215,29 @@ fn draw_pools(config: &mut PlatformConfig, rng: &mut ChaCha8Rng) {
     }
     if config.pools == Pools::Shared || chance(rng, 10) {
         config.slots = [1, 2, 16][rng.random_range(0..3)];
+    }
+}
+
+/// Some platforms have three synthetic functions. Half of those that can then have a layer for each of the first two, so
+/// that the third runs on demand.
+fn draw_functions(config: &mut PlatformConfig, rng: &mut ChaCha8Rng) {
+    if !chance(rng, 15) {
+        return;
+    }
+
+    for name in ["f", "g", "h"] {
+        let work = Work {
+            kind: WorkKind::Delay,
+            mean: Duration::from_millis(rng.random_range(1..80)),
+            distribution: WorkDistribution::Exponential,
+            replicas: chance(rng, 20),
+            processor: 0,
+        };
+        config.functions.insert(name.to_owned(), work);
+    }
+    if !config.queues_tasks() && chance(rng, 50) {
+        config.pools = Pools::PerFunction;
+        config.function_layers = config.functions.keys().take(2).cloned().collect();
     }
 }
 

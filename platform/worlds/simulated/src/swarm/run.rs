@@ -194,11 +194,12 @@ fn run_until_quiescent(world: &mut World, until: Instant) {
 fn timeline(draw: &SwarmCase) -> Timeline {
     let mut rng = ChaCha8Rng::seed_from_u64(draw.seed ^ 0x7a11);
     let every = draw.every;
+    let functions: Vec<&String> = draw.config.functions.keys().collect();
     let schedule: Vec<TimelineRequest> = (0..draw.requests)
         .map(|n| TimelineRequest {
             n,
             due: every * n as u32,
-            expression: expression(&mut rng),
+            expression: expression(&mut rng, &functions),
             work_key: rng.random(),
         })
         .collect();
@@ -212,14 +213,18 @@ fn timeline(draw: &SwarmCase) -> Timeline {
     }
 }
 
-/// Short expressions of all kinds; some divide by zero, some are invalid.
-fn expression(rng: &mut ChaCha8Rng) -> String {
+/// Short expressions of all kinds; some divide by zero, some are invalid. Their parts may pass through `functions`.
+fn expression(rng: &mut ChaCha8Rng, functions: &[&String]) -> String {
     const OPERATORS: [char; 4] = ['+', '-', '*', '/'];
     if rng.random_range(0..50) == 0 {
         return "1+".to_owned();
     }
     let mut text = rng.random_range(0..20).to_string();
     for _ in 0..rng.random_range(0..5) {
+        if !functions.is_empty() && rng.random_range(0..2) == 0 {
+            text = format!("{}({text})", functions[rng.random_range(0..functions.len())]);
+            continue;
+        }
         let sign = OPERATORS[rng.random_range(0..4)];
         let operand = rng.random_range(0..20);
         text = if rng.random_range(0..2) == 0 {

@@ -2,7 +2,7 @@
 
 use tally_consensus::Keys;
 use tally_model::{
-    Epoch, Job, Member, Operation, Outcome, PlatformConfig, RequestId, SetId, SetState, Suite, TaskId,
+    Epoch, Job, Layer, Member, Operation, Outcome, PlatformConfig, RequestId, SetId, SetState, Suite, TaskId,
     TaskMessage,
 };
 
@@ -10,7 +10,7 @@ use super::*;
 use crate::worker::{WorkerCommand, WorkerEvent, WorkerRole};
 
 const SET: SetId = SetId {
-    operation: Operation::Mul,
+    layer: Layer::Mul,
     number: 1,
 };
 const WORKER: NodeId = NodeId::Worker(SET);

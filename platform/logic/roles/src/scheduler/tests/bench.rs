@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tally_model::{
-    Change, Delivery, Epoch, Instant, Machine, Member, NodeId, Operation, Outcome, PlatformConfig, Protocol,
+    Change, Delivery, Epoch, Instant, Layer, Machine, Member, NodeId, Outcome, PlatformConfig, Protocol,
     QueueName, Receipt, RequestId, RequestMessage, SetId, SetRecord, SetState, TaskMessage, Versioned,
 };
 
@@ -87,19 +87,13 @@ impl Bench {
         self.deliver(QueueName::Inbound, serde_json::to_string(&message).unwrap())
     }
 
-    pub(super) fn set(&mut self, operation: Operation, number: u32, state: SetState) -> SetId {
-        self.set_of(operation, number, state, 0)
+    pub(super) fn set(&mut self, layer: Layer, number: u32, state: SetState) -> SetId {
+        self.set_of(layer, number, state, 0)
     }
 
     /// Adds a set with the given number of replicas.
-    pub(super) fn set_of(
-        &mut self,
-        operation: Operation,
-        number: u32,
-        state: SetState,
-        replicas: u8,
-    ) -> SetId {
-        let id = SetId { operation, number };
+    pub(super) fn set_of(&mut self, layer: Layer, number: u32, state: SetState, replicas: u8) -> SetId {
+        let id = SetId { layer, number };
         let member = |node| Member {
             node,
             incarnation: 0,

@@ -1,11 +1,11 @@
 //! Sets that answer nothing, or wrongly.
 
-use tally_model::{PlatformConfig, SetRecord, Work, WorkDistribution, WorkKind};
+use tally_model::{Layer, PlatformConfig, SetRecord, Work, WorkDistribution, WorkKind};
 
 use super::*;
 
 const SET: SetId = SetId {
-    operation: Operation::Add,
+    layer: Layer::Add,
     number: 0,
 };
 
@@ -20,7 +20,7 @@ fn blamed(
         config.protocol = Protocol::Pbft;
         configure(config);
     });
-    let set = bench.set_of(Operation::Add, 0, SetState::Ready, 4);
+    let set = bench.set_of(Layer::Add, 0, SetState::Ready, 4);
     let mut record = bench.scheduler.sets.record(set).unwrap().clone();
     change(&mut record);
     bench.store(&record);
@@ -102,7 +102,7 @@ fn a_long_service_time_is_not_silence() {
 #[test]
 fn a_worker_is_quarantined_after_a_wrong_answer() {
     let mut bench = Bench::new(|config| config.protocol = Protocol::Collect);
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     bench.requested("1+2");
     let (worker, task) = bench.assigned().remove(0);
     for _ in 0..3 {
@@ -121,7 +121,7 @@ fn a_worker_is_quarantined_after_a_wrong_answer() {
 #[test]
 fn an_uncertified_answer_is_refused() {
     let mut bench = Bench::new(|config| config.protocol = Protocol::Collect);
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     bench.requested("1+2");
     let (worker, task) = bench.assigned().remove(0);
     bench.done(worker, task, "4");

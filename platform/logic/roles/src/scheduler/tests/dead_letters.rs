@@ -1,8 +1,8 @@
 //! Tests of messages that were received too often.
 
 use tally_model::{
-    AnswerMessage, Failure, Outcome, Precondition, Put, QueueName, RequestId, RequestMessage, SetState,
-    Versioned,
+    AnswerMessage, Failure, Layer, Operation, Outcome, Precondition, Put, QueueName, RequestId,
+    RequestMessage, SetState, Versioned,
 };
 
 use super::bench::{Bench, deleted};
@@ -69,7 +69,7 @@ fn earlier(value: &str, version: u64) -> Put {
 #[test]
 fn a_request_that_outlived_its_receivers_is_computed() {
     let mut bench = Bench::new(|_| {});
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     let dead = bench.deliver(QueueName::Dead, request());
     let (token, value, when) = started_test_run(&mut bench);
     assert_eq!((value.as_str(), when), ("1", Precondition::Absent));
@@ -124,7 +124,7 @@ fn a_suspected_request_keeps_its_lease() {
 #[test]
 fn a_record_that_was_written_after_all_counts_once() {
     let mut bench = Bench::new(|config| config.limits.receives = 2);
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     bench.deliver(QueueName::Dead, request());
     let (token, ..) = started_test_run(&mut bench);
     bench.port(PortEvent::PutDone(token, Ok(earlier("1", 3))));
@@ -212,7 +212,7 @@ fn one_suspect_is_tested_at_a_time() {
 #[test]
 fn dead_letter_and_inbound_copies_are_one_request() {
     let mut bench = Bench::new(|_| {});
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     let inbound = bench.request(5, "1+2");
     let dead = bench.deliver(QueueName::Dead, request());
     assert!(writes_of_test_runs(&bench.out).is_empty());
@@ -234,7 +234,7 @@ fn a_dead_lettered_task_is_redriven_while_needed() {
     assert!(deleted(&bench.out, QueueName::Dead).is_empty());
     assert_eq!(bench.confirm_sends(), [(layer, task.clone())]);
     assert_eq!(deleted(&bench.take(), QueueName::Dead), [dead]);
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     bench.deliver(layer, task.clone());
     bench.run_to_answer();
     let late = bench.deliver(QueueName::Dead, task);
@@ -269,8 +269,8 @@ fn a_dead_lettered_answer_is_kept_until_redriven() {
 #[test]
 fn an_obsolete_task_frees_capacity_on_timeout() {
     let mut bench = Bench::new(|config| config.limits.in_flight = 1);
-    bench.set(Operation::Add, 0, SetState::Ready);
-    bench.set(Operation::Div, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
+    bench.set(Layer::Div, 0, SetState::Ready);
     bench.request(5, "(1/0)+(1+2)");
     for (queue, body) in bench.confirm_sends() {
         bench.deliver(queue, body);

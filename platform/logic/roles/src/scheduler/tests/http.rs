@@ -18,7 +18,7 @@ fn longest_headers() -> Vec<(String, String)> {
 /// A scheduler that has given the largest request to a set.
 fn with_largest_request() -> (Bench, NodeId, TaskMessage) {
     let mut bench = Bench::new(|_| {});
-    bench.set(Operation::Call, 1, SetState::Ready);
+    bench.set(Layer::Call, 1, SetState::Ready);
     let http = HttpRequest {
         method: "POST".into(),
         target: "/fn/f".into(),

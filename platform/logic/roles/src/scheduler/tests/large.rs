@@ -1,6 +1,6 @@
 //! Tests of answers that are larger than a message, against a queue that takes a mebibyte, as SQS does.
 
-use tally_model::{AnswerMessage, Failure, Outcome};
+use tally_model::{AnswerMessage, Failure, Layer, Operation, Outcome};
 
 use super::bench::{Bench, deleted};
 use super::*;
@@ -15,8 +15,8 @@ fn long(operations: usize) -> String {
 
 fn bench() -> Bench {
     let mut bench = Bench::new(|_| {});
-    for operation in Operation::ALL {
-        bench.set(operation, 0, SetState::Ready);
+    for layer in Layer::OPERATORS {
+        bench.set(layer, 0, SetState::Ready);
     }
     bench
 }

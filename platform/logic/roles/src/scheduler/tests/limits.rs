@@ -1,6 +1,6 @@
 //! Tests of the limits on how much a scheduler holds.
 
-use tally_model::{Failure, Outcome};
+use tally_model::{Failure, Layer, Outcome};
 
 use super::bench::Bench;
 use super::*;
@@ -23,7 +23,7 @@ fn inbound_limit(bench: &mut Bench) -> Option<usize> {
 
 /// The first task of a request fails, which decides the request, and its answer becomes durable.
 fn end(bench: &mut Bench, id: u128) {
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     let (worker, task) = bench.assigned().remove(0);
     assert_eq!(task.job.task.request, RequestId(id));
     bench.answered(worker, task, Outcome::Error(Failure::Overflow));
@@ -85,7 +85,7 @@ fn stale_tasks_take_no_room() {
         config.dispatch = Dispatch::Report;
         config.limits.in_flight = 2;
     });
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     bench.take();
     bench.deliver(layer, body);
     bench.advance(Duration::from_millis(100));

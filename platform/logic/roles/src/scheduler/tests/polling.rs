@@ -5,7 +5,7 @@ use super::*;
 use crate::port::LONG_WAIT;
 
 const PERIOD: Duration = Duration::from_millis(100);
-const LAYER: QueueName = QueueName::Layer(Operation::Add);
+const LAYER: QueueName = QueueName::Layer(Layer::Add);
 
 fn report() -> Bench {
     Bench::new(|config| {
@@ -31,14 +31,14 @@ fn waits(bench: &mut Bench) -> Vec<Duration> {
 #[test]
 fn a_task_goes_out_at_the_next_tick() {
     let mut bench = report();
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     bench.advance(PERIOD);
     assert_eq!(waits(&mut bench), [Duration::ZERO], "a tick");
     bench.port(PortEvent::Received(LAYER, Ok(Vec::new())));
     bench.advance(PERIOD / 4);
     bench.request(1, "1+2");
     let sent = bench.confirm_sends();
-    bench.set(Operation::Add, 1, SetState::Ready);
+    bench.set(Layer::Add, 1, SetState::Ready);
     bench.advance(PERIOD / 4);
     assert_eq!(waits(&mut bench), [], "between two ticks");
     assert!(bench.assigned().is_empty());
@@ -58,7 +58,7 @@ fn a_failed_poll_waits_for_the_next_tick() {
         config.dispatch = Dispatch::Report;
         config.timing.report_poll = RETRY * 3;
     });
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     bench.advance(RETRY * 3);
     assert_eq!(waits(&mut bench), [Duration::ZERO]);
     let error = PortError {
@@ -76,7 +76,7 @@ fn a_failed_poll_waits_for_the_next_tick() {
 #[test]
 fn a_dependent_task_waits_for_a_poll() {
     let mut bench = report();
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     bench.requested("1+2+3");
     let (worker, task) = bench.assigned().remove(0);
     bench.done(worker, task, "3");
@@ -92,7 +92,7 @@ fn a_dependent_task_waits_for_a_poll() {
 #[test]
 fn other_modes_long_poll_the_layers() {
     let mut bench = Bench::new(|_| {});
-    bench.set(Operation::Add, 0, SetState::Ready);
+    bench.set(Layer::Add, 0, SetState::Ready);
     assert_eq!(waits(&mut bench), [LONG_WAIT]);
     bench.port(PortEvent::Received(LAYER, Ok(Vec::new())));
     assert_eq!(waits(&mut bench), [LONG_WAIT]);

@@ -1,7 +1,7 @@
 //! Which tasks a set is given, and when: from memory, late, and in turns.
 
 use tally_model::function::Version;
-use tally_model::{Outcome, Pools, RequestMessage, Work, WorkDistribution, WorkKind};
+use tally_model::{Layer, Operation, Outcome, Pools, RequestMessage, Work, WorkDistribution, WorkKind};
 
 use super::bench::Bench;
 use super::*;
@@ -10,7 +10,7 @@ const SLOW: Duration = Duration::from_millis(400);
 const BRIEF: Duration = Duration::from_micros(50);
 
 /// A platform with one set that takes calls: of a shared pool, or of the layer of calls.
-fn with_one_set(pools: Pools) -> (Bench, Operation) {
+fn with_one_set(pools: Pools) -> (Bench, Layer) {
     let mut bench = Bench::new(|config| config.pools = pools);
     let layer = bench.scheduler.config.layer_of(Operation::Call);
     bench.set(layer, 1, SetState::Ready);
@@ -57,8 +57,8 @@ fn finish(bench: &mut Bench, (from, task): (NodeId, TaskMessage), worked: Durati
 fn tasks_cost_no_queue_operations() {
     let messages = |dispatch| {
         let mut bench = Bench::new(|config| config.dispatch = dispatch);
-        for operation in Operation::ALL {
-            bench.set(operation, 1, SetState::Ready);
+        for layer in Layer::OPERATORS {
+            bench.set(layer, 1, SetState::Ready);
         }
         bench.request(1, "((3+5)*(4/2))");
 
@@ -95,7 +95,7 @@ fn other_roles_are_told_the_depth_before_the_arrivals() {
         in_flight: 3,
     };
     let depth = commands.iter().position(
-        |command| matches!(command, Command::Depth { operation, depth } if *operation == layer && *depth == expected),
+        |command| matches!(command, Command::Depth { layer: told, depth } if *told == layer && *depth == expected),
     );
     let arrival = commands
         .iter()
@@ -113,6 +113,23 @@ fn a_set_of_a_shared_pool_takes_every_operation() {
 }
 
 #[test]
+fn a_call_goes_only_to_the_layer_of_its_function() {
+    let mut bench = Bench::new(|config| {
+        config.pools = Pools::PerFunction;
+        config.function_layers = vec!["a".into(), "b".into()];
+    });
+    let [of_b, of_others] =
+        [Layer::Function(1), Layer::Call].map(|layer| bench.set(layer, 1, SetState::Ready));
+    for (id, function) in (0..).zip(["a", "b", "c"]) {
+        call(&mut bench, function, id..id + 1);
+    }
+
+    let workers: Vec<NodeId> = bench.assigned().into_iter().map(|(worker, _)| worker).collect();
+    assert_eq!(workers, [of_b, of_others].map(NodeId::Worker));
+    assert_eq!(bench.scheduler.tasks.depth(Layer::Function(0)).visible, 1);
+}
+
+#[test]
 fn a_set_gets_one_task_more_than_it_has_slots() {
     for slots in [1, 16] {
         let mut bench = Bench::new(|config| {
@@ -126,7 +143,7 @@ fn a_set_gets_one_task_more_than_it_has_slots() {
                 processor: 0,
             });
         });
-        bench.set(Operation::Shared, 1, SetState::Ready);
+        bench.set(Layer::Shared, 1, SetState::Ready);
         for id in 0..30 {
             bench.request(id, "1+2");
         }

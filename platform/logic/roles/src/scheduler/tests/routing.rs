@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tally_model::{NodeId, Operation, SetId, SetState, TaskMessage};
+use tally_model::{Layer, NodeId, SetId, SetState, TaskMessage};
 
 use super::bench::Bench;
 use crate::scheduler::Event;
@@ -11,7 +11,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 
 fn two_sets() -> (Bench, [SetId; 2]) {
     let mut bench = Bench::new(|config| config.timing.task_timeout = TIMEOUT);
-    let sets = [0, 1].map(|number| bench.set_of(Operation::Add, number, SetState::Ready, 4));
+    let sets = [0, 1].map(|number| bench.set_of(Layer::Add, number, SetState::Ready, 4));
     (bench, sets)
 }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use tally_model::{
-    AnswerMessage, Dispatch, NodeId, Operation, PlatformConfig, QueueName, SetState, Work, WorkDistribution,
-    WorkKind,
+    AnswerMessage, Dispatch, Layer, NodeId, Operation, PlatformConfig, QueueName, SetState, Work,
+    WorkDistribution, WorkKind,
 };
 
 use super::bench::{Bench, deleted};
@@ -16,8 +16,8 @@ fn whole(config: &mut PlatformConfig) {
 /// A bench with a set for every operation.
 fn bench(change: impl FnOnce(&mut PlatformConfig)) -> Bench {
     let mut bench = Bench::new(change);
-    for operation in Operation::ALL {
-        bench.set(operation, 0, SetState::Ready);
+    for layer in Layer::OPERATORS {
+        bench.set(layer, 0, SetState::Ready);
     }
     bench.take();
     bench
@@ -76,7 +76,7 @@ fn a_whole_expression_is_rerouted_as_one_task() {
     let mut bench = bench(whole);
     bench.requested("(1+2)*3");
     let (worker, task) = bench.assigned().remove(0);
-    let second = bench.set(Operation::Mul, 1, SetState::Ready);
+    let second = bench.set(Layer::Mul, 1, SetState::Ready);
     bench.take();
     bench.event(super::Event::PeerLost(worker));
     assert_eq!(bench.assigned(), [(NodeId::Worker(second), task)]);
@@ -97,7 +97,7 @@ fn service_time_extends_the_task_timeout() {
             processor: 0,
         });
     });
-    let first = bench.set(Operation::Add, 0, SetState::Ready);
+    let first = bench.set(Layer::Add, 0, SetState::Ready);
     for id in [1, 2] {
         bench.request(id, "1+2+3+4+5");
         for (queue, body) in bench.confirm_sends() {
@@ -105,7 +105,7 @@ fn service_time_extends_the_task_timeout() {
         }
     }
     assert_eq!(bench.assigned().len(), 2, "one running, one queued");
-    let second = bench.set(Operation::Add, 1, SetState::Ready);
+    let second = bench.set(Layer::Add, 1, SetState::Ready);
     bench.take();
     bench.advance(Duration::from_millis(20_990));
     assert_eq!(bench.assigned().len(), 0, "16 s of work and 5 s of timeout");

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use tally_model::{NodeId, Observation, Operation, Protocol, SetId, SetRecord, SetState, Step};
+use tally_model::{Layer, NodeId, Observation, Protocol, SetId, SetRecord, SetState, Step};
 use tally_roles::fleet;
 
 use super::{World, WorldEvent};
@@ -73,12 +73,12 @@ impl World {
     /// Asserts that the wanted sets exist and nothing is left over.
     pub(crate) fn assert_converged(&self, wanted: [usize; 4], context: &str) {
         let records = self.records();
-        for operation in Operation::ALL {
-            let sets = records.keys().filter(|id| id.operation == operation).count();
+        for layer in Layer::OPERATORS {
+            let sets = records.keys().filter(|id| id.layer == layer).count();
             assert_eq!(
                 sets,
-                wanted[operation.index()],
-                "{context}: sets of {operation}: {records:#?}"
+                wanted[layer.index()],
+                "{context}: sets of {layer}: {records:#?}"
             );
         }
         let mut members = BTreeSet::new();

@@ -53,17 +53,17 @@ impl World {
                 self.deliver(role, generation, PortEvent::Pods(all));
             }
             PortCommand::Depth {
-                queue: QueueName::Layer(operation),
+                queue: QueueName::Layer(layer),
             } => {
                 let depth = Depth {
-                    visible: self.depths[operation.index()],
+                    visible: self.depths[layer.index()],
                     in_flight: 0,
                 };
                 let result = if fails { Err(transient_error()) } else { Ok(depth) };
                 self.respond(
                     role,
                     generation,
-                    PortEvent::Depth(QueueName::Layer(operation), result),
+                    PortEvent::Depth(QueueName::Layer(layer), result),
                 );
             }
             PortCommand::Send {

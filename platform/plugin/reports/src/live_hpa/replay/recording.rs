@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use tally_history::HpaCondition;
-use tally_model::Operation;
+use tally_model::Layer;
 use tally_platform_history::{HPA_SETTLES, HpaFact, HpaLine};
 
 /// A status belongs to the metric reading before it if it came within this many nanoseconds; a later one belongs to a reconcile
@@ -24,7 +24,7 @@ pub(super) struct Recording<'a> {
 pub(super) struct Object<'a> {
     since: i64,
     pub(super) name: &'a str,
-    pub(super) operation: Operation,
+    pub(super) operation: Layer,
     pub(super) spec: &'a Value,
     /// Whether another spec was recorded later.
     pub(super) changed: bool,
@@ -33,7 +33,7 @@ pub(super) struct Object<'a> {
 #[derive(Debug)]
 struct MetricReading<'a> {
     at: i64,
-    operation: Operation,
+    operation: Layer,
     metric: &'a str,
     value: Option<f64>,
 }

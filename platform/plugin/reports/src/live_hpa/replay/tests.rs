@@ -1,7 +1,7 @@
 //! Tests with written records: one that agrees with the model, and others that differ or cannot be recomputed.
 
 use serde_json::{Value, json};
-use tally_model::Operation;
+use tally_model::Layer;
 use tally_platform_history::HpaFact;
 
 use super::*;
@@ -15,7 +15,7 @@ fn at(seconds: f64, fact: HpaFact) -> HpaLine {
     }
 }
 
-fn reading(seconds: f64, operation: Operation, value: Option<f64>) -> HpaLine {
+fn reading(seconds: f64, operation: Layer, value: Option<f64>) -> HpaLine {
     let metric = "tally_layer_depth".to_owned();
     let fact = HpaFact::Answer {
         operation,
@@ -65,7 +65,7 @@ fn object() -> HpaLine {
     });
     let fact = HpaFact::Object {
         name: NAME.to_owned(),
-        operation: Operation::Mul,
+        operation: Layer::Mul,
         spec,
     };
     at(-40.0, fact)
@@ -99,11 +99,11 @@ fn record() -> Vec<HpaLine> {
         object(),
         status(-40.0, 0, Value::Null, &[]),
         status(-35.0, 0, Value::Null, &metric_unavailable),
-        reading(-20.0, Operation::Add, Some(99.0)),
-        reading(-20.0, Operation::Mul, Some(0.0)),
+        reading(-20.0, Layer::Add, Some(99.0)),
+        reading(-20.0, Layer::Mul, Some(0.0)),
         status(-19.9, 1, average("0"), &idle),
-        reading(-5.0, Operation::Mul, Some(0.0)),
-        reading(10.0, Operation::Mul, Some(10.0)),
+        reading(-5.0, Layer::Mul, Some(0.0)),
+        reading(10.0, Layer::Mul, Some(10.0)),
         size(10.1, 3, 1),
         status(10.2, 3, average("10"), &all("True/SucceededRescale")),
     ]

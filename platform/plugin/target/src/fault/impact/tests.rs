@@ -1,6 +1,6 @@
 //! Tests what is concluded from observations and answers.
 
-use tally_model::{Instant, Operation};
+use tally_model::{Instant, Layer};
 
 use super::*;
 
@@ -40,7 +40,7 @@ fn observation(at: u64, step: Step, node: &str) -> Observation {
 #[test]
 fn only_later_observations_of_the_victim_count() {
     let set = SetId {
-        operation: Operation::Add,
+        layer: Layer::Add,
         number: 0,
     };
     let observations = [
@@ -71,7 +71,7 @@ fn only_later_observations_of_the_victim_count() {
 #[test]
 fn a_set_that_answers_nothing_has_not_recovered() {
     let set = |number| SetId {
-        operation: Operation::Add,
+        layer: Layer::Add,
         number,
     };
     let observations = [
@@ -99,7 +99,7 @@ fn an_idle_set_has_recovered_when_nothing_waits_for_it() {
         intended,
         done: Some(done),
         sets: vec![SetId {
-            operation: Operation::Add,
+            layer: Layer::Add,
             number,
         }],
     };
@@ -183,7 +183,7 @@ fn a_stale_answer_from_a_lost_set_does_not_count_as_recovery() {
         intended: 10,
         done: Some(done),
         sets: vec![SetId {
-            operation: Operation::Add,
+            layer: Layer::Add,
             number,
         }],
     };

@@ -3,15 +3,13 @@
 use std::collections::VecDeque;
 
 use tally_core::{Selector, Silent};
-use tally_model::{
-    Epoch, FaultType, Instant as Moment, Member, NodeId, Operation, SetId, SetRecord, SetState,
-};
+use tally_model::{Epoch, FaultType, Instant as Moment, Layer, Member, NodeId, SetId, SetRecord, SetState};
 use tally_roles::lies::Lie;
 
 use super::*;
 
 const SET: SetId = SetId {
-    operation: Operation::Add,
+    layer: Layer::Add,
     number: 1,
 };
 const FIRST: NodeId = NodeId::Replica(SET, 1);

@@ -1,0 +1,189 @@
+//! Which layers a platform has, which tasks each of them takes, and the settings that differ between them.
+
+use std::borrow::Cow;
+
+use tally_scaling::Scaler;
+
+use crate::{Job, Layer, Operation, PlatformConfig, Pools, Timing};
+
+/// What a member requests of a Kubernetes node, with the manifests of deploy/.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ResourceRequests {
+    /// CPU in millicores. It is the pod's weight on a busy node, but it also limits how many pods fit there.
+    pub cpu_millis: u32,
+    /// Memory in MiB.
+    pub memory_mib: u32,
+}
+
+impl ResourceRequests {
+    /// Those of the pod template, which are for one slot.
+    pub const TEMPLATE: Self = Self {
+        cpu_millis: 10,
+        memory_mib: 16,
+    };
+    /// On kind, the workers use about this much CPU for each slot that is busy with tasks of 70 ms.
+    const MILLIS_PER_SLOT: u32 = 6;
+    /// For members that agree on an answer: a set of five then weighs a little more than the gateway.
+    const AGREEING_MILLIS: u32 = 25;
+    /// What all members together may request, so that they fit on a two-core node beside the control plane.
+    const BUDGET_MILLIS: u32 = 1_000;
+}
+
+impl PlatformConfig {
+    /// The layers that get their first sets at the start, and are sized by `scaler` within `bounds`.
+    pub fn initial_layers(&self) -> Vec<Layer> {
+        match self.pools {
+            Pools::PerOperation => Layer::OPERATORS.into(),
+            Pools::Shared => vec![Layer::Shared],
+            Pools::PerFunction => (0..self.function_layers.len())
+                .map_while(Layer::of_function)
+                .collect(),
+        }
+    }
+
+    /// The layers for all other tasks. They have no sets until their first task, and are sized by their work.
+    pub const fn on_demand_layers(&self) -> &'static [Layer] {
+        match self.pools {
+            Pools::PerOperation => &[Layer::Call],
+            Pools::Shared => &[],
+            Pools::PerFunction => &Layer::PER_OPERATION,
+        }
+    }
+
+    /// All layers, the initial ones first.
+    pub fn layers(&self) -> Vec<Layer> {
+        [self.initial_layers().as_slice(), self.on_demand_layers()].concat()
+    }
+
+    /// The layer that takes an operation, apart from the calls of functions with a layer of their own.
+    pub fn layer_of(&self, operation: Operation) -> Layer {
+        match self.pools {
+            Pools::PerOperation | Pools::PerFunction => operation.into(),
+            Pools::Shared => Layer::Shared,
+        }
+    }
+
+    /// The layer that takes the calls of a function.
+    pub fn layer_of_function(&self, name: &str) -> Layer {
+        let number = self
+            .function_layers
+            .binary_search_by(|other| other.as_str().cmp(name));
+        let own = number.ok().and_then(Layer::of_function);
+        own.unwrap_or_else(|| self.layer_of(Operation::Call))
+    }
+
+    /// The layer that takes a job.
+    pub fn layer_of_job(&self, job: &Job) -> Layer {
+        match (job.operation, job.left.split_once('@')) {
+            (Operation::Call, Some((name, _version))) => self.layer_of_function(name),
+            (operation, _) => self.layer_of(operation),
+        }
+    }
+
+    /// The fewest sets that a layer keeps.
+    pub fn min_sets(&self, layer: Layer) -> u32 {
+        if self.on_demand_layers().contains(&layer) {
+            0
+        } else {
+            self.bounds.min
+        }
+    }
+
+    /// The timeouts of one layer. One that runs functions waits four times as long for its members, which do not finish a
+    /// long call at the same time.
+    pub fn timing_of(&self, layer: Layer) -> Timing {
+        let mut timing = self.timing;
+        if layer.serves(Operation::Call) {
+            timing.quorum_timeout *= 4;
+            timing.task_timeout *= 4;
+        }
+        timing
+    }
+
+    /// The configuration as it applies to one layer.
+    pub fn of_layer(&self, layer: Layer) -> Cow<'_, Self> {
+        let mut config = Cow::Borrowed(self);
+        if self.timing_of(layer) != self.timing {
+            config.to_mut().timing = self.timing_of(layer);
+        }
+
+        if self.on_demand_layers().contains(&layer) {
+            let config = config.to_mut();
+            config.bounds.min = 0;
+            if let Scaler::Fixed(sets) = self.scaler {
+                config.bounds.max = self.bounds.max.min(sets);
+            }
+            config.scaler = Scaler::Kalman;
+        }
+        config
+    }
+
+    /// What each member requests. Slots and agreement raise its CPU, as far as the most members that the platform can
+    /// have still fit on a small node.
+    pub fn member_requests(&self) -> ResourceRequests {
+        let template = ResourceRequests::TEMPLATE;
+        let mut wanted =
+            template.cpu_millis + self.slots.saturating_sub(1) * ResourceRequests::MILLIS_PER_SLOT;
+        if self.replicas_per_set() > 0 && self.protocol.has_worker() {
+            wanted = wanted.max(ResourceRequests::AGREEING_MILLIS);
+        }
+
+        let sets = match self.scaler {
+            Scaler::Fixed(sets) => sets,
+            _ => self.bounds.max,
+        };
+        let pods = sets * self.initial_layers().len() as u32 * self.members_per_set()
+            + self.scaling.spares.unwrap_or(0);
+        let affordable = ResourceRequests::BUDGET_MILLIS / pods.max(1);
+        ResourceRequests {
+            cpu_millis: wanted.min(affordable).max(template.cpu_millis),
+            ..template
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Protocol;
+
+    #[test]
+    fn a_function_without_a_layer_of_its_own_is_served_on_demand() {
+        let config = PlatformConfig {
+            pools: Pools::PerFunction,
+            function_layers: vec!["invoice".into(), "resize".into()],
+            ..PlatformConfig::default()
+        };
+        assert_eq!(config.initial_layers(), [Layer::Function(0), Layer::Function(1)]);
+
+        for (name, layer, min, scaler) in [
+            ("resize", Layer::Function(1), 1, Scaler::Threshold),
+            ("echo", Layer::Call, 0, Scaler::Kalman),
+        ] {
+            assert_eq!(config.layer_of_function(name), layer);
+            let own = config.of_layer(layer);
+            assert_eq!((own.bounds.min, own.scaler), (min, scaler), "{name}");
+        }
+    }
+
+    #[test]
+    fn members_request_more_only_while_all_of_them_fit() {
+        let (layers, shared) = (PlatformConfig::default(), PlatformConfig::shared_pool());
+        for (pools, protocol, scaler, millis) in [
+            (&layers, Protocol::Pbft, Scaler::Fixed(1), 25),
+            (&layers, Protocol::Pbft, Scaler::Fixed(4), 12),
+            (&layers, Protocol::Pbft, Scaler::Threshold, 10),
+            (&layers, Protocol::Direct, Scaler::Fixed(1), 10),
+            (&layers, Protocol::None, Scaler::Fixed(1), 10),
+            (&shared, Protocol::None, Scaler::Kalman, 100),
+            (&shared, Protocol::Pbft, Scaler::Kalman, 25),
+        ] {
+            let config = PlatformConfig {
+                protocol,
+                scaler,
+                ..pools.clone()
+            };
+            assert_eq!(config.member_requests().cpu_millis, millis, "{protocol} {scaler}");
+        }
+    }
+}
