@@ -42,8 +42,8 @@ topics=(
   'leaders 1 cargo run --release --example leaders -- 100'
   'agreement 2 cargo bench --features peer --bench platform agreement'
   'simulation 3 tests/simulation.py local "$TALLY"'
-  'kubernetes 100 "$TALLY" evaluate --target kind --out reports/results'
-  'simulated-kind 1 tests/simulation.py kind "$TALLY"'
+  'kubernetes 115 "$TALLY" evaluate --target kind --out reports/results'
+  'simulated-kind 2 tests/simulation.py kind "$TALLY"'
 )
 
 stop() {

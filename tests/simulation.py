@@ -2,7 +2,7 @@
 """Compares the simulation with real runs of the same requests, and prints Markdown tables.
 
   tests/simulation.py local TALLY    with local processes; also times the simulation
-  tests/simulation.py kind TALLY     with the bursts that `tally evaluate --target kind` has recorded
+  tests/simulation.py kind TALLY     with the trials that `tally evaluate --target kind` has recorded
 """
 
 import json
@@ -13,6 +13,7 @@ import time
 from typing import Any, NoReturn
 
 KIND_TRIALS = 6
+KIND_TOPICS = ("functions", "burst", "slots", "recovery")
 
 
 def stop(problem: str) -> NoReturn:
@@ -61,16 +62,17 @@ def local() -> None:
 
 
 def kind() -> None:
-    bursts = f"evaluate --only burst --trials {KIND_TRIALS} --target"
-    (recorded,) = tally(bursts, "kind", "--dry-run")["topics"]
-    if recorded["done"] < recorded["trials"]:
-        stop(f"error: first run `tally {bursts} kind`")
-    simulated, real = (tally(bursts, target)["topics"][0]["comparison"] for target in ("sim", "kind"))
-    head("scaler", "on kind")
-    for index, arm in enumerate(simulated["arms"][: len(real["arms"])]):
-        for key in ("latency_p50", "latency_p99", "set_seconds"):
-            number = metric(simulated, key)
-            row(arm["label"], number, number["arms"][index], metric(real, key)["arms"][index])
+    head("topic and arm", "on kind")
+    for topic in KIND_TOPICS:
+        command = f"evaluate --only {topic} --trials {KIND_TRIALS} --target"
+        (recorded,) = tally(command, "kind", "--dry-run")["topics"]
+        if recorded["done"] < recorded["trials"]:
+            stop(f"error: first run `tally {command} kind`")
+        simulated, real = (tally(command, target)["topics"][0]["comparison"] for target in ("sim", "kind"))
+        for index, arm in enumerate(simulated["arms"][: len(real["arms"])]):
+            for key in ("latency_p50", "latency_p99", "pod_seconds"):
+                number = metric(simulated, key)
+                row(f"{topic}: {arm['label']}", number, number["arms"][index], metric(real, key)["arms"][index])
 
 
 if __name__ == "__main__":

@@ -222,7 +222,7 @@ impl MetricResult {
     }
 
     /// The median on an arm, or why there is none.
-    pub(crate) fn show_median(&self, arm: usize) -> String {
+    pub fn show_median(&self, arm: usize) -> String {
         match self.median(arm) {
             Some(median) => self.show(median),
             None if self.key.starts_with("latency_") => "too few".to_owned(),

@@ -24,8 +24,10 @@ fn an_evaluation_says_how_long_it_takes_before_it_touches_a_cluster() {
         .expect(0)
         .out;
     for part in [
-        "burst: 24 of 24 trials to run (hpa-queue+tuned, kalman, hpa-queue, fixed-3)",
-        "recovery: 18 of 18 trials to run (kubelet, direct, pbft)",
+        "functions: 18 of 18 trials to run (hpa-queue+per-function, kalman+shared, kpa+per-function)",
+        "burst: 18 of 18 trials to run (hpa-queue+tuned, kalman, fixed-",
+        "recovery: 12 of 12 trials to run (kubelet, direct)",
+        "Further topics run with --only dependent,scaling,cold.",
         "This takes about 1 h ",
     ] {
         assert!(plan.contains(part), "{plan}");
@@ -102,7 +104,7 @@ fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
     let medians = |metric: &serde_json::Value| [0, 1].map(|arm| metric["arms"][arm]["median"].as_f64());
     assert_eq!(
         medians(&recovery["pod_seconds"]).map(|cost| (cost.unwrap() / 48.0).round() as u32),
-        [8, 12]
+        [2, 3]
     );
     let windows = recovery["windows"].as_array().unwrap();
     assert_eq!(windows.len(), 4);
@@ -118,7 +120,7 @@ fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
     assert_eq!(result["topics"][0]["recoveries"][1]["arms"][1], "pbft");
 
     let figures = std::fs::read_to_string(sandbox.path("runs/evaluation-sim/recovery.csv")).unwrap();
-    let lies = format!("\nwrong,plain pods,1,19500,{}\n", windows[3]["wrong"][0]);
+    let lies = format!("\nwrong,plain pods,1,29500,{}\n", windows[3]["wrong"][0]);
     assert!(figures.contains(&lies), "{figures}");
 
     let markdown = std::fs::read_to_string(sandbox.path("runs/evaluation-sim/README.md")).unwrap();
@@ -129,6 +131,8 @@ fn recovery_is_evaluated_fault_by_fault_and_replaces_only_its_own_topic() {
         "| platform.protocol ",
         "| CPU-seconds ",
         "| Recovery: wrong answers",
+        "Dependent expressions: With expressions whose parts",
+        "Recovery: When a worker was killed, the longest wait was ",
         "times the latencies of a burst on kind",
     ] {
         assert!(markdown.contains(part), "{part}: {markdown}");
@@ -172,7 +176,14 @@ fn a_scaling_topic_lists_its_settings_plots_its_costs_and_stores_its_figures() {
     assert_eq!(read("scaling-cost.svg").matches("<circle").count(), 3);
 
     let figures = read("scaling.csv");
-    for metric in ["first_reaction", "pod_seconds", "cpu_seconds"] {
+    for metric in [
+        "first_reaction",
+        "pod_seconds",
+        "cpu_seconds",
+        "requested_cpu",
+        "requested_memory",
+        "final_pods",
+    ] {
         let prefix = format!("{metric},threshold,1,19300,");
         let value = figures.lines().find_map(|line| line.strip_prefix(&prefix));
         assert!(value.unwrap().parse::<f64>().unwrap() > 0.0, "{figures}");

@@ -18,8 +18,11 @@ use tally_commands::Global;
 /// Runs the trials that are still missing, then writes the report.
 pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Output) -> Exit {
     let target = Location::from_name(&args.target).unwrap_or(Location::Sim);
-    let is_selected =
-        |topic: &&Topic| args.only.is_empty() || args.only.iter().any(|name| name == topic.name);
+    let skips_extras = args.only.is_empty() && venue(target) == Venue::Cluster;
+    let is_selected = |topic: &&Topic| {
+        let is_named = args.only.iter().any(|name| name == topic.name);
+        is_named || (args.only.is_empty() && !(skips_extras && topic.is_extra))
+    };
     let (topics, impossible): (Vec<&Topic>, Vec<&Topic>) = TOPICS
         .iter()
         .filter(is_selected)
@@ -41,6 +44,14 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
     };
     let remaining = schedule.remaining();
     print_plan(&remaining, &schedule, output);
+    if skips_extras {
+        let extras: Vec<&str> = TOPICS
+            .iter()
+            .filter(|topic| topic.is_extra)
+            .map(|topic| topic.name)
+            .collect();
+        output.line(&format!("Further topics run with --only {}.", extras.join(",")));
+    }
     if args.dry_run {
         let topic = |left: &Remaining| json!({ "name": left.topic, "arms": left.arms, "trials": left.trials, "done": left.done, "seconds": left.time.as_secs() });
         output

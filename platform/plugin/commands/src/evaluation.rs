@@ -1,8 +1,9 @@
-//! The evaluation: the platform beside its Kubernetes baselines under bursts, dependent expressions, scaling and faults.
+//! The evaluation: the platform beside its Kubernetes baselines under many functions, bursts, dependent expressions, scaling and faults.
 //!
 //! Each topic is an ordinary comparison. All of them are recorded below one directory, where a later call finds the trials that
 //! are done.
 
+mod functions;
 mod merge;
 mod topic;
 mod topics;
@@ -191,6 +192,9 @@ impl Schedule {
         Ok(EvaluationSection {
             name: topic.name,
             title: topic.title,
+            situation: topic.situation,
+            baseline: topic.baseline,
+            second_baseline: topic.second_baseline,
             method: topic.method(self.venue),
             venue: topic.venue(self.venue),
             plots_cost: topic.plots_cost(),

@@ -5,8 +5,12 @@ mod section;
 use tally_reports::{Comparison, Detail, Document, Error, Options, Table, Text};
 
 use crate::simulation_error::SimulationError;
-use section::PLUGINS;
-pub use section::{EvaluationSection, Venue};
+pub use section::{EvaluationSection, SecondBaseline, Venue};
+use section::{PLUGINS, by_sentence};
+
+const INTRODUCTION: &str = "Tally's platform runs small tasks on workers that it scales and repairs itself. This report compares it \
+    with the same workers, under the same load, when Kubernetes does that instead. The p99 latency is the time within which 99 % \
+    of the requests were answered, and a pod-second is one worker running for one second.";
 
 /// Comparisons that ran on one target.
 #[derive(Debug)]
@@ -66,44 +70,37 @@ impl Venue {
 impl Evaluation {
     fn write(&self, doc: &mut Document) {
         doc.title(self.venue.title());
+        doc.lead(Text::strong(match self.venue {
+            Venue::Simulation => {
+                "These figures are simulated, not measured. The platform's own code ran in virtual time on a model of a two-core \
+                 machine, and every baseline is a model too: no Kubernetes took part."
+            }
+            Venue::Processes => "These figures were measured on local processes. Every baseline is a model: no Kubernetes took part.",
+            Venue::Cluster => "These figures were measured on a Kubernetes cluster, against its own autoscaler and kubelet.",
+        }));
+        doc.paragraph(by_sentence(INTRODUCTION));
+        for section in self.sections.iter().filter(|section| section.summarized > 0) {
+            doc.paragraph(section.finding());
+        }
+
+        doc.table(self.summary());
         let origin = Text::from("Written by ")
             .then_code(&self.command)
             .then(format!(" ({}).", self.builds()));
         if self.venue == Venue::Simulation {
-            doc.lead(Text::strong(
-                "These figures are simulated, not measured. The platform's own code ran in virtual time on a model of a two-core \
-                 machine, and every baseline is a model too: no Kubernetes took part.",
-            ));
             doc.paragraph(SimulationError::ClusterModel.to_string());
             let advice = origin.then(" To measure the same on a kind cluster, run that command with ");
             doc.paragraph(advice.then_code("--target kind").then("."));
-        } else if self.venue == Venue::Processes {
-            doc.lead(Text::strong("These figures were measured on local processes. Every baseline is a model: no Kubernetes took part."));
-            doc.paragraph(origin);
         } else {
-            doc.lead(Text::strong("These figures were measured on a Kubernetes cluster, against its own autoscaler and kubelet."));
             doc.paragraph(origin);
-        }
-
-        let summarized = self.sections.iter().filter(|section| section.summarized > 0);
-        let pairs: Vec<String> = summarized.map(EvaluationSection::summarized_arms).collect();
-        doc.paragraph(
-            Text::from(format!("This table compares {}. ", pairs.join(", ")))
-                .then("The sections describe all arms, the settings in which they differ, and their limits."),
-        );
-        doc.table(self.summary());
-        for section in &self.sections {
-            if let Some(sentence) = section.dominance() {
-                doc.paragraph(format!("{}. {sentence}", section.title));
-            }
         }
         doc.paragraph(
             "Values are medians over the trials. A difference is estimated from pairs of trials that had the same requests, so it need \
              not equal the ratio of the medians. Its 95 % interval is in brackets, and needs six pairs.",
         );
         doc.paragraph(
-            "Better or worse needs the whole interval on that side, for ratios by more than 2 %. A setting shown as \
-             none has its default, or does not apply to that arm.",
+            "Better or worse needs the whole interval on that side, for ratios by more than 2 %. Each section lists its \
+             configurations, or arms. A setting shown as none has its default, or does not apply to that arm.",
         );
 
         for section in &self.sections {

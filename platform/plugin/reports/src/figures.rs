@@ -1,29 +1,54 @@
 //! The metrics that an evaluation adds to those of a comparison.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize as _;
-use tally_history::{Function, Metric};
+use tally_history::{Function, Metric, RunReader, Window};
 use tally_model::PlatformConfig;
-use tally_platform_history::{LayerSample, PlatformScaling};
+use tally_platform_history::{HistoryLine, LayerSample, Operation, PlatformHistory, PlatformScaling};
 use tally_reports::{Arm, ComparedMetric, ComparedRun, MetricResult, TrialReport, Unit};
 
 use crate::metrics::{events, scaling};
 
+/// How long a function must have had no call for the next one to follow a quiet time, in nanoseconds. Knative removes its
+/// last pod after that long.
+const QUIET_TIME: u64 = 60_000_000_000;
+
 type Figure = fn(&ComparedRun, &TrialReport) -> Option<f64>;
 
-const FIGURES: [(&str, &str, Unit, Figure); 4] = [
+const FIGURES: [(&str, &str, Unit, Figure); 8] = [
     ("pod_seconds", "pod-seconds", Unit::SetSeconds, pod_seconds),
+    (
+        "requested_cpu",
+        "requested CPU, core-seconds",
+        Unit::SetSeconds,
+        requested_cpu,
+    ),
+    (
+        "requested_memory",
+        "requested memory, GiB-seconds",
+        Unit::SetSeconds,
+        requested_memory,
+    ),
+    ("final_pods", "pods at the end", Unit::Count, final_pods),
     ("cpu_seconds", "CPU-seconds", Unit::SetSeconds, cpu_seconds),
     (
         "first_reaction",
-        "onset to first answer",
+        "time to the first answer of a new worker",
         Unit::Nanoseconds,
         first_reaction,
     ),
     ("longest_wait", "longest wait", Unit::Nanoseconds, longest_wait),
+    (
+        "quiet_p99",
+        "p99 latency after a quiet minute",
+        Unit::Nanoseconds,
+        quiet_p99,
+    ),
 ];
 
-/// The costs, the first reaction and the longest wait of arms whose runs have one trial each, in the order of their pairs.
-pub fn evaluation_metrics(arms: &[Arm]) -> [MetricResult; 4] {
+/// The costs, the first reaction and the longest waits of arms whose runs have one trial each, in the order of their pairs.
+pub fn evaluation_metrics(arms: &[Arm]) -> [MetricResult; 8] {
     FIGURES.map(|(key, name, unit, figure)| {
         let of_run = |run: &ComparedRun| {
             figure(
@@ -44,16 +69,43 @@ pub fn evaluation_metrics(arms: &[Arm]) -> [MetricResult; 4] {
     })
 }
 
+/// States a metric whose first arm is the baseline, and whose second is the platform.
+pub(crate) fn metric_sentence(situation: &str, metric: &MetricResult, baseline: &str) -> String {
+    format!(
+        "{situation}, the {} was {} on Tally's platform and {} with {baseline}.",
+        metric.name,
+        metric.show_median(1),
+        metric.show_median(0)
+    )
+}
+
+fn platform(run: &ComparedRun) -> Option<PlatformConfig> {
+    PlatformConfig::deserialize(&run.settings["platform"]).ok()
+}
+
 /// Workers, replicas and spares over the measure phase.
 pub(crate) fn pod_seconds(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
-    let members = PlatformConfig::deserialize(&run.settings["platform"])
-        .ok()?
-        .members_per_set();
+    let members = platform(run)?.members_per_set();
     let measure = trial.measure_phase()?;
     let samples = trial.samples.iter().map(LayerSample::of).collect();
 
     let scaling = PlatformScaling::new(samples, Vec::new(), events(trial), Some(members), measure.to);
     scaling.number(Function::Value, Metric::PodSeconds, &[measure])
+}
+
+fn requested_cpu(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
+    Some(pod_seconds(run, trial)? * f64::from(platform(run)?.member_requests().cpu_millis) / 1_000.0)
+}
+
+fn requested_memory(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
+    Some(pod_seconds(run, trial)? * f64::from(platform(run)?.member_requests().memory_mib) / 1_024.0)
+}
+
+/// In the last sample of the measure phase. It shows whether an arm has shrunk again, and so has paid its whole cost.
+fn final_pods(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
+    let end = trial.measure_phase()?.to;
+    let last = trial.samples.iter().rfind(|sample| sample.at <= end)?;
+    Some(LayerSample::of(last).sets() * f64::from(platform(run)?.members_per_set()))
 }
 
 /// Over the whole trial. A kind cluster is everything on its machine but Tally itself.
@@ -77,4 +129,70 @@ fn first_reaction(_: &ComparedRun, trial: &TrialReport) -> Option<f64> {
 fn longest_wait(_: &ComparedRun, trial: &TrialReport) -> Option<f64> {
     let latency = &trial.summary.window("always")?.latency;
     (latency.count > 0).then_some(latency.max as f64)
+}
+
+/// Of an experiment with a load for each synthetic function.
+fn quiet_p99(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
+    if platform(run)?.functions.is_empty() {
+        return None;
+    }
+    let readers = RunReader::open(&run.directory, &run.directory.display().to_string()).ok()?.trials().ok()?;
+    let lines = PlatformHistory::lines(readers.first()?).ok()?.0.into_iter();
+    let requests = lines.filter_map(|line| match line {
+        HistoryLine::Op(request) => Some(request),
+        _ => None,
+    });
+
+    let mut latencies = quiet_latencies(requests.collect(), trial.measure_phase()?);
+    latencies.sort_unstable();
+    let rank = (latencies.len() * 99).div_ceil(100);
+    Some(latencies[rank.checked_sub(1)?] as f64)
+}
+
+/// The latencies of the measured requests that were the first of their load, or the first for [`QUIET_TIME`]. One that
+/// was never answered waits until the end of the phase.
+fn quiet_latencies(mut requests: Vec<Operation>, measure: Window) -> Vec<u64> {
+    requests.sort_by_key(|request| request.intended);
+    let mut last_due = BTreeMap::new();
+    let mut latencies = Vec::new();
+    for request in requests {
+        let previous = last_due.insert(request.load, request.intended);
+        let is_after_quiet = previous.is_none_or(|previous| request.intended - previous >= QUIET_TIME);
+        if is_after_quiet && measure.contains(request.intended) {
+            latencies.push(
+                request
+                    .done
+                    .unwrap_or(measure.to)
+                    .saturating_sub(request.intended),
+            );
+        }
+    }
+    latencies
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_first_call_of_a_function_in_a_minute_follows_a_quiet_time() {
+        const SECOND: u64 = 1_000_000_000;
+        let calls = [
+            (0, 1, 1),
+            (0, 20, 2),
+            (1, 21, 3),
+            (0, 79, 4),
+            (0, 139, 5),
+            (1, 22, 6),
+        ];
+        let requests = calls.map(|(load, second, latency)| Operation {
+            done: Some(second * SECOND + latency),
+            ..Operation::planned(0, load, "f(1)", second * SECOND)
+        });
+        let measure = Window {
+            from: 10 * SECOND,
+            to: 200 * SECOND,
+        };
+        assert_eq!(quiet_latencies(requests.into(), measure), [3, 5]);
+    }
 }

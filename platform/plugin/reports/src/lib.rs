@@ -17,7 +17,8 @@ mod simulation_error;
 pub use arms::scaler_name;
 pub use calibration::{Calibration, CalibrationError};
 pub use evaluation::{
-    Evaluation, EvaluationSection, Venue, evaluation_html, evaluation_markdown, evaluation_summary,
+    Evaluation, EvaluationSection, SecondBaseline, Venue, evaluation_html, evaluation_markdown,
+    evaluation_summary,
 };
 pub use figures::evaluation_metrics;
 pub use live_hpa::{Agreement, LiveAutoscaler, LiveReconcile, against_model, hpa_text};

@@ -8,6 +8,7 @@ use tally_reports::{
     Arm, ComparedMetric, Comparison, Document, MetricResult, Table, Text, Unit, named_row, unit,
 };
 
+use crate::figures::metric_sentence;
 use trial::{Trial, WindowResult};
 
 /// The key and name of a duration, and its value in a window.
@@ -177,6 +178,19 @@ impl Recovery {
         &self.exit_codes
     }
 
+    /// What clients saw of the first fault, and of all of them, in plain sentences.
+    pub(crate) fn finding(&self, situation: &str, baseline: &str) -> Option<String> {
+        let [theirs, ours] = self.wrong_answers();
+        let first = metric_sentence(situation, &self.windows.get(1)?.outage, baseline);
+        Some(format!(
+            "{first} Under all faults together, clients got {ours} wrong answers against {theirs}."
+        ))
+    }
+
+    fn wrong_answers(&self) -> [String; 2] {
+        [0, 1].map(|arm| unit::count(self.windows.iter().map(|window| window.wrong[arm]).sum()))
+    }
+
     /// Its rows in the summary of an evaluation.
     pub(crate) fn summary(&self, title: &str) -> Vec<Vec<Text>> {
         let faults = self.windows.iter().skip(1);
@@ -184,8 +198,7 @@ impl Recovery {
             .filter_map(|window| row(&format!("{title}, {}", window.name), &window.outage))
             .collect();
 
-        let wrong = [0, 1].map(|arm| unit::count(self.windows.iter().map(|window| window.wrong[arm]).sum()));
-        rows.push(total(title, "wrong answers", wrong));
+        rows.push(total(title, "wrong answers", self.wrong_answers()));
         rows
     }
 

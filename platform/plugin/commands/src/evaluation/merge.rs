@@ -31,20 +31,28 @@ fn is_row_of(line: &str, title: &str) -> bool {
         .is_some_and(|cells| cells.starts_with(title))
 }
 
-/// `new`, with the sections and summary rows of the topics that only `earlier` has. Each of those keeps the line that names
+/// Whether a paragraph of the opening states the result of a topic.
+fn is_finding_of(paragraph: &str, title: &str) -> bool {
+    paragraph
+        .strip_prefix(title)
+        .is_some_and(|rest| rest.starts_with(": "))
+}
+
+/// `new`, with the sections, findings and summary rows of the topics that only `earlier` has. Each of those keeps the line that names
 /// its build. Simulated and measured reports, whose titles differ, are never mixed.
 pub(super) fn keep_other_topics(new: &str, earlier: &str) -> String {
     let earlier = earlier.trim_start_matches('\u{feff}').replace("\r\n", "\n");
     if new.lines().next() != earlier.lines().next() {
         return new.to_owned();
     }
-    let (mut rows, mut sections) = (Vec::new(), Vec::new());
+    let (mut findings, mut rows, mut sections) = (Vec::new(), Vec::new(), Vec::new());
     for title in TOPICS.iter().map(|topic| topic.title) {
         let is_kept = section(new, title).is_none();
         let report = if is_kept { &earlier } else { new };
         let Some(text) = section(report, title) else {
             continue;
         };
+        findings.extend(opening(report).lines().filter(|line| is_finding_of(line, title)));
         rows.extend(opening(report).lines().filter(|line| is_row_of(line, title)));
         sections.push(format!("## {title}"));
         if is_kept && !text.contains(ORIGIN) {
@@ -61,19 +69,29 @@ pub(super) fn keep_other_topics(new: &str, earlier: &str) -> String {
             lines.push(line);
         }
     }
-    format!("{}\n\n{}\n", lines.join("\n"), sections.join("\n\n"))
+
+    let with_rows = lines.join("\n");
+    let mut paragraphs = Vec::new();
+    for paragraph in with_rows.split("\n\n") {
+        if TOPICS.iter().any(|topic| is_finding_of(paragraph, topic.title)) {
+            paragraphs.append(&mut findings);
+        } else {
+            paragraphs.push(paragraph);
+        }
+    }
+    format!("{}\n\n{}\n", paragraphs.join("\n\n"), sections.join("\n\n"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const EARLIER: &str = "# T\n\nWritten by `a`.\n\n| metric |\n| Bursts: 1 |\n| Recovery, x: 2 |\n\n## Bursts\n\nb\n\n## Recovery\n\nold\n";
-    const NEW: &str = "# T\n\nWritten by `b`.\n\n| metric |\n| Recovery, y: 3 |\n\n## Recovery\n\nnew\n";
+    const EARLIER: &str = "# T\n\nBursts: one.\n\nRecovery: two.\n\nWritten by `a`.\n\n| metric |\n| Bursts: 1 |\n| Recovery, x: 2 |\n\n## Bursts\n\nb\n\n## Recovery\n\nold\n";
+    const NEW: &str = "# T\n\nRecovery: three.\n\nWritten by `b`.\n\n| metric |\n| Recovery, y: 3 |\n\n## Recovery\n\nnew\n";
 
     #[test]
-    fn other_topics_keep_their_rows_text_and_origin() {
-        let merged = "# T\n\nWritten by `b`.\n\n| metric |\n| Bursts: 1 |\n| Recovery, y: 3 |\n\n## Bursts\n\n\
+    fn other_topics_keep_their_finding_rows_text_and_origin() {
+        let merged = "# T\n\nBursts: one.\n\nRecovery: three.\n\nWritten by `b`.\n\n| metric |\n| Bursts: 1 |\n| Recovery, y: 3 |\n\n## Bursts\n\n\
                       Kept from an earlier report. Written by `a`.\n\nb\n\n## Recovery\n\nnew\n";
         for earlier in [
             EARLIER,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use tally_config::Experiment;
 use tally_model::sync_phase;
 use tally_platform_config::PlatformExperiment as _;
-use tally_platform_reports::Venue;
+use tally_platform_reports::{SecondBaseline, Venue};
 use tally_runner::comparison::{Arm, ComparisonPlan};
 use tally_runner::run::seed;
 
@@ -23,13 +23,21 @@ pub(crate) struct Topic {
     pub(super) title: &'static str,
     pub(super) question: Question,
     /// The experiment, with the settings that all arms share.
-    pub(super) source: &'static str,
+    pub(super) source: fn() -> String,
+    /// How the sentence with its result begins.
+    pub(super) situation: &'static str,
+    /// What the first arm is, in that sentence.
+    pub(super) baseline: &'static str,
+    /// What the third arm is, if it is a baseline too.
+    pub(super) second_baseline: Option<SecondBaseline>,
     /// What is run.
     pub(super) description: &'static str,
     /// Without them, the topic is simulated on every target.
     pub(super) on_cluster: Option<Arms>,
     /// In virtual time and on local processes. Without them, the topic needs a cluster.
     pub(super) modelled: Option<Arms>,
+    /// Whether a cluster runs it only if `--only` names it. With these topics, the whole would take over two hours.
+    pub is_extra: bool,
     /// The default number of trials of each arm.
     pub(super) trials: u32,
     /// Keys of the comparison's numbers that the report shows.
@@ -41,6 +49,9 @@ pub(crate) struct Topic {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Question {
     Latency,
+    /// Latency and cost under steady load.
+    Cost,
+    /// The same under changing load.
     Scaling,
     Recovery,
 }
@@ -59,7 +70,7 @@ impl Topic {
     }
 
     pub(super) fn plots_cost(&self) -> bool {
-        self.question == Question::Scaling
+        matches!(self.question, Question::Cost | Question::Scaling)
     }
 
     /// Where it runs in an evaluation on `wanted`.
@@ -92,7 +103,7 @@ impl Topic {
         let venue = self.venue(wanted);
         let shared = self.parse(&[])?;
         let mut plan = ComparisonPlan {
-            source: self.source.to_owned(),
+            source: (self.source)(),
             experiments: Vec::new(),
             arms: Vec::new(),
         };
@@ -134,7 +145,7 @@ impl Topic {
     }
 
     fn parse(&self, changes: &[(String, String)]) -> Result<Experiment, String> {
-        tally_platform_config::parse_live(self.source, changes, tally_platform_config::format()).map_err(
+        tally_platform_config::parse_live(&(self.source)(), changes, tally_platform_config::format()).map_err(
             |problems| {
                 let messages: Vec<&str> = problems.iter().map(|problem| problem.message.as_str()).collect();
                 format!("{}: {}", self.name, messages.join("; "))

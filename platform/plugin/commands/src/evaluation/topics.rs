@@ -1,5 +1,8 @@
 //! What the evaluation compares. docs/platform/evaluation.md says how the baselines were tuned.
 
+use tally_platform_reports::SecondBaseline;
+
+use super::functions;
 use super::topic::{ArmSpec, Arms, Question, Topic};
 
 /// The fewest that give an interval. With more, all topics together would take over two hours on kind.
@@ -7,17 +10,64 @@ const TRIALS: u32 = 6;
 
 const SCALER: &str = "platform.scaler";
 const PROTOCOL: &str = "platform.protocol";
+const POOLS: &str = "platform.pools";
+const MIN: &str = "platform.min";
+const MAX: &str = "platform.max";
+const THRESHOLD_KEY: &str = "platform.threshold";
 const TARGET: &str = "platform.hpa.target";
 const DOWN_WINDOW: &str = "platform.hpa.down_window";
 
 /// Beside a live autoscaler, the platform's own policy is idle.
 const LIVE: (&str, &str) = (SCALER, "fixed-1");
 const MODEL: (&str, &str) = (SCALER, "hpa");
+const SHARED: (&str, &str) = (POOLS, "shared");
+const PER_FUNCTION: (&str, &str) = (POOLS, "per-function");
+const QUICK_SYNC: (&str, &str) = ("platform.hpa.period", "1s");
 const TUNED_TARGET: (&str, &str) = (TARGET, "16");
 const TUNED_WINDOW: (&str, &str) = (DOWN_WINDOW, "60s");
 /// Scales up as soon as a task waits.
 const EAGER: (&str, &str) = (TARGET, "1");
 
+// The results of tests/benchmarks/tune.py.
+const EACH_MAX: (&str, &str) = (MAX, "2");
+const EACH_THRESHOLD: (&str, &str) = (THRESHOLD_KEY, "1");
+const ZERO: ArmSpec = (
+    "kpa+per-function",
+    &[
+        (SCALER, "kpa"),
+        PER_FUNCTION,
+        (MIN, "0"),
+        (MAX, "2"),
+        (THRESHOLD_KEY, "1"),
+    ],
+);
+const POOL_OF_TWENTY: ArmSpec = ("kalman+shared", &[(SCALER, "kalman"), SHARED, (MAX, "2")]);
+const POOL_OF_HUNDRED: ArmSpec = ("kalman+shared", &[(SCALER, "kalman"), SHARED, (MAX, "10")]);
+const BURST_POOLS: (&str, &str) = (POOLS, "per-operation");
+const BURST_MAX: (&str, &str) = (MAX, "3");
+const BURST_TARGET: (&str, &str) = (TARGET, "1");
+const BURST_WINDOW: (&str, &str) = (DOWN_WINDOW, "0s");
+const BURST_KALMAN: ArmSpec = (
+    "kalman",
+    &[
+        (SCALER, "kalman"),
+        SHARED,
+        (MAX, "12"),
+        ("platform.scale_down_after", "1s"),
+    ],
+);
+const BURST_FIXED: ArmSpec = (
+    "fixed-12",
+    &[(SCALER, "fixed-12"), SHARED, (MIN, "12"), (MAX, "12")],
+);
+const SLOTS_MAX: (&str, &str) = (MAX, "2");
+const SLOTS_TARGET: (&str, &str) = (TARGET, "16");
+const SLOTS_KALMAN: ArmSpec = ("kalman", &[(SCALER, "kalman"), (MAX, "1")]);
+
+const HPA_FOR_EACH: ArmSpec = (
+    "hpa+per-function",
+    &[MODEL, PER_FUNCTION, EACH_MAX, EACH_THRESHOLD],
+);
 const KALMAN: ArmSpec = ("kalman", &[(SCALER, "kalman")]);
 const THRESHOLD: ArmSpec = ("threshold", &[(SCALER, "threshold")]);
 const FIXED: ArmSpec = ("fixed-3", &[(SCALER, "fixed-3")]);
@@ -48,55 +98,179 @@ const WHOLE_AND_SPLIT: Arms = Arms {
 const LATENCY_AND_COST: &[&str] = &[
     "latency_p99",
     "pod_seconds",
+    "requested_cpu",
+    "requested_memory",
     "cpu_seconds",
     "latency_p50",
     "success_rate",
 ];
+const FUNCTION_NUMBERS: &[&str] = &[
+    "latency_p99",
+    "pod_seconds",
+    "quiet_p99",
+    "requested_cpu",
+    "requested_memory",
+    "cpu_seconds",
+    "latency_p50",
+    "success_rate",
+];
+const BURST_NUMBERS: &[&str] = &[
+    "latency_p99",
+    "pod_seconds",
+    "first_reaction",
+    "final_pods",
+    "requested_cpu",
+    "requested_memory",
+    "cpu_seconds",
+    "latency_p50",
+    "success_rate",
+];
+const SCALED_TO_ZERO: SecondBaseline = SecondBaseline {
+    name: "scaling to zero",
+    numbers: &["quiet_p99", "pod_seconds"],
+};
 
 /// All topics, in reading order.
 pub(crate) const TOPICS: &[Topic] = &[
     Topic {
+        name: "functions",
+        title: "Many functions",
+        question: Question::Cost,
+        source: functions::twenty,
+        situation: "With 20 functions, most of them rarely called",
+        baseline: "a Deployment for each function",
+        second_baseline: Some(SCALED_TO_ZERO),
+        is_extra: false,
+        description: "Twenty functions get 13 calls/s together. The busiest gets 10 a second, and eight get fewer than one a \
+            minute. Their mean durations are 20 to 400 ms. The platform has one pool for all of them. One baseline \
+            keeps at least one pod for each function, and the other scales each to zero by a model of Knative's \
+            autoscaler. Every pod has one slot. The second baseline starts with no pod, which lowers its cost.",
+        on_cluster: Some(Arms {
+            all: &[
+                (
+                    "hpa-queue+per-function",
+                    &[LIVE, PER_FUNCTION, EACH_MAX, EACH_THRESHOLD],
+                ),
+                POOL_OF_TWENTY,
+                ZERO,
+            ],
+            description: "The first baseline has a Deployment and a live HorizontalPodAutoscaler for each function. The \
+                pods of the second are created and probed by the platform, which is quicker than a Deployment.",
+        }),
+        modelled: Some(Arms {
+            all: &[HPA_FOR_EACH, POOL_OF_TWENTY, ZERO],
+            description: "The first baseline has a model of a HorizontalPodAutoscaler for each function.",
+        }),
+        trials: TRIALS,
+        numbers: FUNCTION_NUMBERS,
+        summarized: 2,
+    },
+    Topic {
+        name: "hundred",
+        title: "A hundred functions, simulated",
+        question: Question::Cost,
+        source: functions::hundred,
+        situation: "With 100 functions, most of them rarely called",
+        baseline: "a Deployment for each function",
+        second_baseline: Some(SCALED_TO_ZERO),
+        is_extra: false,
+        description: "Five groups of the same twenty functions get 67 calls/s together, for four minutes after a warm-up of \
+            one. The pool may grow five times as large.",
+        on_cluster: None,
+        modelled: Some(Arms {
+            all: &[HPA_FOR_EACH, POOL_OF_HUNDRED, ZERO],
+            description: "This topic runs in virtual time on every target, against models of both autoscalers.",
+        }),
+        trials: TRIALS,
+        numbers: FUNCTION_NUMBERS,
+        summarized: 0,
+    },
+    Topic {
         name: "burst",
         title: "Bursts",
         question: Question::Scaling,
-        source: include_str!("burst.toml"),
+        source: || include_str!("burst.toml").to_owned(),
+        situation: "When the load jumped from 4 to 140 requests/s and each worker held one task",
+        baseline: "a tuned Kubernetes autoscaler",
+        second_baseline: None,
+        is_extra: false,
         description: "The load rises from 4 to 140 requests/s for 35 s, over four operations of 70 ms each, and is then quiet \
-            for longer than that. The kalman policy and the tuned autoscaler were both tuned on another burst. The \
-            fixed capacity is the least that carries the peak, which it knows in advance. No arm has replicas. A \
-            trial ends before a scale-down window of a minute does.",
+            for a minute. Every pod has one slot, and no arm has replicas. The kalman policy and the autoscaler were \
+            tuned on another burst, the autoscaler also in the number of its Deployments. The fixed capacity \
+            knows the peak in advance.",
         on_cluster: Some(Arms {
             all: &[
-                ("hpa-queue+tuned", &[LIVE, TUNED_TARGET, TUNED_WINDOW]),
-                KALMAN,
-                ("hpa-queue", &[LIVE]),
-                FIXED,
+                (
+                    "hpa-queue+tuned",
+                    &[LIVE, BURST_POOLS, BURST_MAX, BURST_TARGET, BURST_WINDOW],
+                ),
+                BURST_KALMAN,
+                BURST_FIXED,
             ],
-            description: "The baselines are live HorizontalPodAutoscalers on queue depth.",
+            description: "The baseline has live HorizontalPodAutoscalers on queue depth.",
         }),
         modelled: Some(Arms {
             all: &[
-                ("hpa+tuned", &[MODEL, TUNED_TARGET, TUNED_WINDOW]),
-                KALMAN,
-                ("hpa", &[MODEL]),
-                FIXED,
+                (
+                    "hpa+tuned",
+                    &[MODEL, BURST_POOLS, BURST_MAX, BURST_TARGET, BURST_WINDOW],
+                ),
+                BURST_KALMAN,
+                BURST_FIXED,
                 (
                     "hpa+tuned+1s",
-                    &[MODEL, TUNED_TARGET, TUNED_WINDOW, ("platform.hpa.period", "1s")],
+                    &[
+                        MODEL,
+                        BURST_POOLS,
+                        BURST_MAX,
+                        BURST_TARGET,
+                        BURST_WINDOW,
+                        QUICK_SYNC,
+                    ],
                 ),
-                ("hpa+cheap", &[MODEL, (TARGET, "64"), (DOWN_WINDOW, "30s")]),
-                KNATIVE,
             ],
-            description: "The baselines are models of a HorizontalPodAutoscaler on queue depth, and of Knative's autoscaler.",
+            description: "The baseline has models of a HorizontalPodAutoscaler on queue depth. The last arm shows what an \
+                operator gains who can shorten their sync period.",
         }),
         trials: TRIALS,
-        numbers: LATENCY_AND_COST,
+        numbers: BURST_NUMBERS,
         summarized: 2,
+    },
+    Topic {
+        name: "slots",
+        title: "Slots",
+        question: Question::Scaling,
+        source: || include_str!("slots.toml").to_owned(),
+        situation: "When each worker held 16 tasks in the same burst",
+        baseline: "one Deployment of the same workers",
+        second_baseline: None,
+        is_extra: false,
+        description: "The burst of 140 requests/s meets workers with 16 slots. Its tasks only wait, and keep ten slots busy, \
+            so one pod can carry it, and tuning left the platform a maximum of one. Tasks that compute would gain nothing from slots.",
+        on_cluster: Some(Arms {
+            all: &[
+                ("hpa-queue+tuned", &[LIVE, SLOTS_MAX, SLOTS_TARGET]),
+                SLOTS_KALMAN,
+            ],
+            description: "The baseline is one Deployment under a live HorizontalPodAutoscaler on queue depth.",
+        }),
+        modelled: Some(Arms {
+            all: &[("hpa+tuned", &[MODEL, SLOTS_MAX, SLOTS_TARGET]), SLOTS_KALMAN],
+            description: "The baseline is one pool under a model of a HorizontalPodAutoscaler on queue depth.",
+        }),
+        trials: TRIALS,
+        numbers: BURST_NUMBERS,
+        summarized: 1,
     },
     Topic {
         name: "dependent",
         title: "Dependent expressions",
         question: Question::Latency,
-        source: include_str!("dependent.toml"),
+        source: || include_str!("dependent.toml").to_owned(),
+        situation: "With expressions whose parts depend on each other",
+        baseline: "one worker for each whole expression",
+        second_baseline: None,
+        is_extra: true,
         description: "Trees and chains of operations that take 30 ms each, on four workers for each operation. The platform \
             splits an expression into tasks and runs the independent ones in parallel.",
         on_cluster: Some(WHOLE_AND_SPLIT),
@@ -109,7 +283,11 @@ pub(crate) const TOPICS: &[Topic] = &[
         name: "scaling",
         title: "Scaling reaction",
         question: Question::Scaling,
-        source: include_str!("scaling.toml"),
+        source: || include_str!("scaling.toml").to_owned(),
+        situation: "When the load on one operation jumped from 4 to 45 requests/s",
+        baseline: "an eager Kubernetes autoscaler",
+        second_baseline: None,
+        is_extra: true,
         description: "The load on one operation of 50 ms rises from 4 to 45 requests/s. The reaction lasts from the onset of \
             the surge to the first answer of a new worker. The baseline is tuned for it: one waiting task is enough \
             to scale up. Its sync period of 15 s accounts for most of its delay, and the pairs are spread over it.",
@@ -122,7 +300,7 @@ pub(crate) const TOPICS: &[Topic] = &[
             all: &[
                 ("hpa+eager", &[MODEL, EAGER]),
                 THRESHOLD,
-                ("hpa+eager+1s", &[MODEL, EAGER, ("platform.hpa.period", "1s")]),
+                ("hpa+eager+1s", &[MODEL, EAGER, QUICK_SYNC]),
             ],
             description: "It is a model of a HorizontalPodAutoscaler on queue depth. The last arm shows what an operator \
                 gains who can shorten the period.",
@@ -144,7 +322,11 @@ pub(crate) const TOPICS: &[Topic] = &[
         name: "idle",
         title: "From zero, simulated",
         question: Question::Scaling,
-        source: include_str!("idle.toml"),
+        source: || include_str!("idle.toml").to_owned(),
+        situation: "With bursts between long silences",
+        baseline: "KEDA",
+        second_baseline: None,
+        is_extra: false,
         description: "No worker runs at first. For ten minutes, bursts of 30 requests/s and about 20 s alternate at random \
             with silences of about 100 s. No policy was tuned on this load.",
         on_cluster: None,
@@ -167,7 +349,11 @@ pub(crate) const TOPICS: &[Topic] = &[
         name: "trace",
         title: "A production trace, simulated",
         question: Question::Scaling,
-        source: include_str!("trace.toml"),
+        source: || include_str!("trace.toml").to_owned(),
+        situation: "On a production trace",
+        baseline: "a tuned Kubernetes autoscaler",
+        second_baseline: None,
+        is_extra: false,
         description: "Ten hours of requests to a load balancer, from the Numenta Anomaly Benchmark, are replayed 150 times \
             as fast over four operations of 140 ms each. The rate changes every 2 s. No policy was tuned on this load.",
         on_cluster: None,
@@ -188,7 +374,11 @@ pub(crate) const TOPICS: &[Topic] = &[
         name: "cold",
         title: "Cold starts",
         question: Question::Latency,
-        source: include_str!("cold.toml"),
+        source: || include_str!("cold.toml").to_owned(),
+        situation: "At the first call of a function",
+        baseline: "a Deployment that is scaled up from zero",
+        second_baseline: None,
+        is_extra: true,
         description: "No worker runs when a function gets its first call, so the longest wait is the cold start. The function \
             returns its input, and the image is already on the nodes.",
         on_cluster: Some(Arms {
@@ -206,30 +396,36 @@ pub(crate) const TOPICS: &[Topic] = &[
         name: "recovery",
         title: "Recovery",
         question: Question::Recovery,
-        source: include_str!("recovery.toml"),
+        source: || include_str!("recovery.toml").to_owned(),
+        situation: "When a worker was killed",
+        baseline: "two plain pods",
+        second_baseline: None,
+        is_extra: false,
         description: "Under 35 requests/s, each trial has a window of 12 s without a fault, the control, and then one for \
-            each fault: a member is killed (F1), hangs for 8 s (F2), and lies for 8 s (F3). For each operation, the \
-            baseline has two plain pods, direct has three replicas, and pbft has two sets of a worker and four \
-            replicas. Every replica spends the service time, so direct has half the capacity of the others. No arm \
+            each fault: a member is killed (F1), hangs for 8 s (F2), and lies for 8 s (F3). Each arm is one shared \
+            pool: the baseline has two plain pods, and direct has one set of three \
+            replicas. Every replica spends the service time, so direct has half the capacity of the baseline. No arm \
             has a spare. All have Tally's gateway, queues and scheduler, which sends a task elsewhere when a \
             connection breaks or after 500 ms, and then avoids the silent set. That timeout bounds the \
             baseline's wait after a hang; direct waits for no timeout.",
         on_cluster: Some(Arms {
-            all: &[("kubelet", &[]), DIRECT, PBFT],
+            all: &[("kubelet", &[]), DIRECT],
             description: "Only the kubelet repairs the baseline's pods. They are unready after three failed probes 1 s \
                 apart, where the default is 10 s, and a hang ends before they would be restarted. The platform's own \
-                probes are faster, which shortens its repairs and the waits of pbft. Members of pbft request 25m \
-                of CPU, and all others 10m.",
+                probes are faster, which shortens its repairs.",
         }),
         modelled: Some(Arms {
             all: &[("plain pods", &[]), DIRECT, PBFT],
             description: "There is no model of the kubelet: the platform detects and replaces the baseline's failed pods \
-                too, and diverts their tasks once a probe is 125 ms late. So this shows only what replication changes.",
+                too, and diverts their tasks once a probe is 125 ms late. So this shows only what replication changes. \
+                The arm pbft has two sets of a worker and four replicas.",
         }),
         trials: TRIALS,
         numbers: &[
             "latency_p50",
             "pod_seconds",
+            "requested_cpu",
+            "requested_memory",
             "cpu_seconds",
             "latency_p99",
             "success_rate",
@@ -281,6 +477,9 @@ mod tests {
                 .then(|| ClusterArm::of_label(&baseline.label).sets(plan.experiments[0][0].platform()))
         });
         let expected = [
+            Some(Sets::ScaledByDepth(1)),
+            None,
+            Some(Sets::ScaledByDepth(1)),
             Some(Sets::ScaledByDepth(16)),
             Some(Sets::Managed),
             Some(Sets::ScaledByDepth(1)),
@@ -293,13 +492,17 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_has_at_most_ten_rows() {
+    fn the_summary_has_at_most_fifteen_rows() {
         let rows = TOPICS.iter().map(|topic| {
             let faults = topic.plan(Venue::Cluster, Some(1)).unwrap().experiments[0][0]
                 .faults
                 .len();
-            topic.summarized + faults + usize::from(topic.is_recovery())
+            let second = topic.second_baseline.filter(|_| topic.summarized > 0);
+            topic.summarized
+                + second.map_or(0, |second| second.numbers.len())
+                + faults
+                + usize::from(topic.is_recovery())
         });
-        assert!(rows.sum::<usize>() <= 10);
+        assert!(rows.sum::<usize>() <= 15);
     }
 }

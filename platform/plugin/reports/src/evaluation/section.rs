@@ -2,16 +2,29 @@
 
 use tally_reports::chart::{Chart, latency_against_cost};
 use tally_reports::{
-    Arm, Comparison, Document, Error, Estimate, Layout, MetricResult, Plugins, Table, Text, named_row,
-    overview_chart, to_svg, unit,
+    Arm, ComparedMetric, Comparison, Document, Error, Estimate, Layout, MetricResult, Plugins, Table, Text,
+    named_row, overview_chart, to_svg, unit,
 };
 
+use crate::figures::metric_sentence;
 use crate::recovery::Recovery;
 use crate::sections::Platform;
 
 pub(super) const PLUGINS: Plugins<'static> = &[&Platform];
 /// The index of the arm that the summary compares with the baseline.
 const OWN: usize = 1;
+/// The index of the arm that is the second baseline, if there is one.
+const SECOND_BASELINE: usize = 2;
+const POD_SECONDS: &str = "pod_seconds";
+
+/// A further arm that the summary compares the platform with.
+#[derive(Clone, Copy, Debug)]
+pub struct SecondBaseline {
+    /// What it is, for a reader who knows no arms: `scaling to zero`.
+    pub name: &'static str,
+    /// The keys of the metrics that are compared.
+    pub numbers: &'static [&'static str],
+}
 
 /// Where trials run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +44,12 @@ pub struct EvaluationSection {
     pub name: &'static str,
     /// Its heading.
     pub title: &'static str,
+    /// How the sentence with its result begins: `When the load jumped from 4 to 140 requests/s`.
+    pub situation: &'static str,
+    /// What the first arm is, in that sentence: `a tuned Kubernetes autoscaler`.
+    pub baseline: &'static str,
+    /// What the third arm is, if it is a baseline too.
+    pub second_baseline: Option<SecondBaseline>,
     /// What was run, and what the baseline is.
     pub method: String,
     /// The keys of the metrics that it shows.
@@ -59,18 +78,70 @@ impl EvaluationSection {
             &self.numbers[..self.summarized],
             &format!("{}: ", self.title),
         );
+        if let Some(second) = self.second_baseline {
+            rows.extend(self.against_second_baseline().iter().filter_map(|metric| {
+                let mut row = Comparison::difference_row(metric, 1)?;
+                row[0] = format!("{}, against {}: {}", self.title, second.name, metric.name).into();
+                Some(row)
+            }));
+        }
         if let Some(recovery) = self.recoveries.first() {
             rows.extend(recovery.summary(self.title));
         }
         rows
     }
 
-    /// The two arms of those rows.
-    pub(super) fn summarized_arms(&self) -> String {
-        format!(
-            "{} with {} ({})",
-            self.arms[0].label, self.arms[OWN].label, self.name
-        )
+    /// The platform's metrics beside those of the second baseline; none if there is no such baseline.
+    fn against_second_baseline(&self) -> Vec<MetricResult> {
+        let keys = self.second_baseline.map_or(&[][..], |second| second.numbers);
+        let paired = |metric: &MetricResult| {
+            let values = [SECOND_BASELINE, OWN].map(|arm| metric.arms[arm].values.clone());
+            MetricResult {
+                key: metric.key.clone(),
+                name: metric.name.clone(),
+                ..MetricResult::of(
+                    &ComparedMetric::new("", "", metric.unit, |_| None),
+                    values.into(),
+                    true,
+                    &[],
+                )
+            }
+        };
+        keys.iter()
+            .filter_map(|key| self.comparison.metric(key))
+            .map(paired)
+            .collect()
+    }
+
+    /// Its result in sentences that name no arm, after its title.
+    pub(super) fn finding(&self) -> Text {
+        let cost = |metric: &MetricResult| {
+            format!(
+                "That took {} pod-seconds against {}.",
+                metric.show_median(1),
+                metric.show_median(0)
+            )
+        };
+        let mut sentences = vec![format!("{}:", self.title)];
+        if let Some(recovery) = self.recoveries.first() {
+            sentences.extend(recovery.finding(self.situation, self.baseline));
+        } else if let Some(metric) = self.numbers.first().and_then(|key| self.comparison.metric(key)) {
+            sentences.push(metric_sentence(self.situation, metric, self.baseline));
+        }
+        if self.numbers.contains(&POD_SECONDS) {
+            sentences.extend(self.comparison.metric(POD_SECONDS).map(cost));
+        }
+
+        if let Some(second) = self.second_baseline {
+            sentences.extend(self.against_second_baseline().iter().map(|metric| {
+                if metric.key == POD_SECONDS {
+                    cost(metric)
+                } else {
+                    metric_sentence("Under the same load", metric, second.name)
+                }
+            }));
+        }
+        by_sentence(&sentences.join(" "))
     }
 
     /// The files beside the Markdown, each with its name.
@@ -144,7 +215,7 @@ impl EvaluationSection {
     fn latency_and_cost(&self) -> Option<[&MetricResult; 2]> {
         self.plots_cost.then_some([
             self.comparison.metric("latency_p99")?,
-            self.comparison.metric("pod_seconds")?,
+            self.comparison.metric(POD_SECONDS)?,
         ])
     }
 
@@ -155,7 +226,7 @@ impl EvaluationSection {
     }
 
     /// Names the arms that are both faster and cheaper than the platform's; none unless every arm has both medians.
-    pub(super) fn dominance(&self) -> Option<String> {
+    fn dominance(&self) -> Option<String> {
         let [latency, cost] = self.latency_and_cost()?;
         let labels = self.labels();
 
@@ -189,12 +260,7 @@ impl EvaluationSection {
     }
 
     pub(super) fn write(&self, doc: &mut Document) {
-        // Sentence by sentence, because a single string has a length limit.
-        doc.paragraph(
-            self.method
-                .split_inclusive(". ")
-                .fold(Text::default(), Text::then),
-        );
+        doc.paragraph(by_sentence(&self.method));
         doc.table(self.settings());
 
         doc.chart(|| overview_chart(&self.arms, PLUGINS));
@@ -246,6 +312,11 @@ impl EvaluationSection {
             );
         }
     }
+}
+
+/// A long paragraph, because a single string has a length limit.
+pub(super) fn by_sentence(text: &str) -> Text {
+    text.split_inclusive(". ").fold(Text::default(), Text::then)
 }
 
 fn csv_lines(key: &str, arm: &Arm, estimate: &Estimate) -> Vec<String> {
