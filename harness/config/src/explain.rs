@@ -234,9 +234,10 @@ fn timeline(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut Str
         writeln!(
             out,
             "  Extra requests: a load whose outage is still open goes on, at no more than its own pace,\n  \
-             until {} past the deadline ({} after the last fault). They count in no figure.",
+             until {} past the deadline ({} after the last fault), or {} at a low rate. They count in no figure.",
             format_duration(Duration::from_nanos(tally_history::PROOF_TIME)),
-            format_duration(deadline)
+            format_duration(deadline),
+            format_duration(Duration::from_nanos(tally_history::LONGEST_PROOF_TIME))
         )?;
     }
     Ok(())

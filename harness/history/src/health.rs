@@ -8,7 +8,7 @@ mod overtime;
 mod standard;
 mod timeline;
 
-pub use overtime::PROOF_TIME;
+pub use overtime::{LONGEST_PROOF_TIME, PROOF_TIME};
 pub use timeline::Timeline;
 
 use std::cmp::Reverse;

@@ -92,7 +92,7 @@ pub use frame::{
     FRAME_AGE, FRAME_BYTES, FRAME_LIMIT, Frame, FrameDecoder, FrameReader, FrameWriter, Tail, fold_frames,
     parse_line, split_lines,
 };
-pub use health::{Lapse, PROOF_TIME, SETTLING, Timeline, Unrecovered};
+pub use health::{LONGEST_PROOF_TIME, Lapse, PROOF_TIME, SETTLING, Timeline, Unrecovered};
 pub use history::{Line, read_history};
 pub use host::HostLoad;
 pub use iteration::{Ending, Iteration};

@@ -3,28 +3,30 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use tally_core::{Context, Silent};
-use tally_history::FaultRecord;
+use tally_history::{FaultRecord, LONGEST_PROOF_TIME};
 use tally_trial::TrialError;
 
 use crate::lane::Requests;
-use crate::overtime::{Overtime, Unused, latest_end};
+use crate::overtime::{Overtime, Unused, overdue_from};
 use crate::sender::Sender;
 
 /// The shortest time between two looks at the outages, in nanoseconds.
 const REVIEW_INTERVAL: u64 = 100_000_000;
 
-/// Sends the `open_loads` until there are none, or until their [`latest_end`].
+/// Sends the `open_loads` until there are none, or until their time is up. That function gets the time since the deadline.
 pub(crate) fn run(
     sender: &Sender<'_>,
     unused: &Unused,
     faults: &[FaultRecord],
     deadline: Option<u64>,
-    open_loads: &(dyn Fn() -> Vec<u16> + Sync),
+    open_loads: &(dyn Fn(u64) -> Vec<u16> + Sync),
     cx: &dyn Context,
 ) -> Result<(), TrialError> {
     let plan = sender.plan;
     let began = cx.now();
-    let until = latest_end(plan, faults, deadline, began);
+    let due = overdue_from(plan, faults, deadline, began);
+    let until = due.saturating_add(LONGEST_PROOF_TIME);
+    let open_loads = || open_loads(cx.now().saturating_sub(due));
 
     // A request that hangs is recorded only when it times out, and may then reopen an outage that seemed to be over.
     loop {

@@ -355,11 +355,11 @@ impl Load for ServiceLoad<'_> {
 
     fn keep_trying(&self, faults: &[FaultRecord]) -> Result<(), TrialError> {
         let trial = self.trial;
-        let open_loads = || {
+        let open_loads = |overdue| {
             let timeline = self.timeline.lock().unwrap_or_else(PoisonError::into_inner);
-            timeline.open_loads(faults)
+            timeline.open_loads(faults, overdue)
         };
-        if self.must_stop() || open_loads().is_empty() {
+        if self.must_stop() || open_loads(0).is_empty() {
             return Ok(());
         }
         trial.step("the service has not visibly recovered, so the load goes on");

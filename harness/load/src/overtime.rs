@@ -7,19 +7,19 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use tally_base::nanos;
 use tally_config::{Arrival, MAX_OVERTIME_PACE, Plan};
-use tally_history::{FaultRecord, PROOF_TIME};
+use tally_history::FaultRecord;
 use tally_workloads::{Pattern, next_active};
 
 use crate::requests::RequestPosition;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// The end of an overtime that `began` after `faults`, if it decides nothing. `deadline` is the time that the service has for a
+/// From when an overtime that `began` after `faults` is beyond the deadline. `deadline` is the time that the service has for a
 /// recovery, if it owes one.
-pub(crate) fn latest_end(plan: &Plan, faults: &[FaultRecord], deadline: Option<u64>, began: u64) -> u64 {
+pub(crate) fn overdue_from(plan: &Plan, faults: &[FaultRecord], deadline: Option<u64>, began: u64) -> u64 {
     let healed = faults.iter().filter_map(FaultRecord::end).max().unwrap_or(0);
     let deadline = healed.saturating_add(deadline.unwrap_or_else(|| nanos(plan.default_deadline())));
-    deadline.max(began).saturating_add(PROOF_TIME)
+    deadline.max(began)
 }
 
 /// The first request number, and for each load the first iteration, that no request has had.

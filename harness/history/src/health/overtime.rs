@@ -2,12 +2,16 @@
 
 use super::outage::{Bad, Stretch};
 use super::timeline::{Lane, Timeline};
-use super::{Episode, Judged, SETTLING, SYMPTOMS};
+use super::{BURST, Episode, Judged, SETTLING, SYMPTOMS};
 use crate::record::FaultRecord;
 use crate::window::Window;
 
 /// How many nanoseconds the overtime may last beyond the deadline. Only failures after the deadline prove that it was missed.
 pub const PROOF_TIME: u64 = 5_000_000_000;
+/// The same for a load that fails after the deadline, but is too slow to prove in [`PROOF_TIME`] that this is no chance.
+pub const LONGEST_PROOF_TIME: u64 = 30_000_000_000;
+/// So many requests tell a service that fails half of them from one that failed none of 25 before the fault.
+const PROOF_REQUESTS: u64 = 150;
 /// The shortest time in which a service shows that it has recovered, or that it has missed its deadline.
 const SHORTEST_STREAK: u64 = 1_000_000_000;
 /// How many requests have to succeed after an outage that ended with its fault.
@@ -21,8 +25,9 @@ impl Timeline {
         !self.contract.loads.is_empty()
     }
 
-    /// The loads with an outage that has neither visibly ended nor certainly outlasted its deadline. All `faults` are over.
-    pub fn open_loads(&self, faults: &[FaultRecord]) -> Vec<u16> {
+    /// The loads with an outage that has neither visibly ended nor certainly outlasted its deadline. All `faults` are over, and the
+    /// overtime has lasted for `overdue` nanoseconds beyond the deadline.
+    pub fn open_loads(&self, faults: &[FaultRecord], overdue: u64) -> Vec<u16> {
         let mut episodes = self.episodes(faults);
         // Later requests say nothing about a fault that another has followed, or about one that is still in effect.
         episodes.retain(|episode| episode.next == u64::MAX && episode.end != u64::MAX);
@@ -30,12 +35,18 @@ impl Timeline {
         episodes
             .retain(|episode| episode.deadline != u64::MAX || episode.planned_end < self.promises.measure.to);
 
+        let load_end = self.promises.measure.to;
         let mut open = Vec::new();
         for (load, lanes) in self.lanes(faults) {
             let is_open = |episode| {
                 lanes
                     .iter()
-                    .any(|lane| SYMPTOMS.iter().any(|bad| lane.is_open(&lanes[0], episode, *bad)))
+                    .filter(|lane| overdue < PROOF_TIME || lane.needs_more_requests(episode))
+                    .any(|lane| {
+                        SYMPTOMS
+                            .iter()
+                            .any(|bad| lane.is_open(&lanes[0], episode, *bad, load_end))
+                    })
             };
             if episodes.iter().any(is_open) {
                 open.push(load);
@@ -47,7 +58,7 @@ impl Timeline {
 
 impl Judged<'_> {
     /// This asks for more than the verdict does: a lull at the end of a short load must not pass for a recovery.
-    fn is_open(&self, load: &Self, episode: &Episode, bad: Bad) -> bool {
+    fn is_open(&self, load: &Self, episode: &Episode, bad: Bad, load_end: u64) -> bool {
         let course = self.course(load, episode, bad);
         let Some(outage) = course.outage else {
             return false;
@@ -61,14 +72,26 @@ impl Judged<'_> {
 
         // Errors that are too few to show an outage yet may be the first of many.
         let observed = Stretch::new(load.slots, load.standard, episode).observed();
-        if observed < episode.deadline && self.is_over_budget_after(outage.last) {
+        if observed.min(load_end) < episode.deadline && self.is_over_budget_after(outage.last) {
             return true;
         }
 
         // A service has to work for as long as it had failed without a fault, because it may be flapping.
-        let streak_end = (recovered + course.lasted)
-            .min(episode.deadline.saturating_add(SETTLING))
-            .max(recovered + SHORTEST_STREAK);
+        let end_of_streak = |from: u64| {
+            (from + course.lasted)
+                .min(episode.deadline.saturating_add(SETTLING))
+                .max(from + SHORTEST_STREAK)
+        };
+        let mut streak_end = end_of_streak(recovered);
+        // Nobody watches the service while the last requests of the load hang, so that pause breaks a streak.
+        let later = load.slots.partition_point(|slot| slot.first_sent < load_end);
+        if let Some(resumed) = load.slots.get(later).map(|slot| slot.first_sent)
+            && streak_end > load_end
+            && resumed - load_end > BURST
+        {
+            streak_end = end_of_streak(resumed.max(recovered));
+        }
+
         // A step may be too rare for so many successes of its own.
         let counted = if matches!(self.lane, Lane::Step(_)) {
             load
@@ -85,6 +108,17 @@ impl Judged<'_> {
             MANY_SUCCESSES
         };
         successes < needed || observed < streak_end
+    }
+
+    /// Whether it has failed since the deadline, among too few requests to decide.
+    fn needs_more_requests(&self, episode: &Episode) -> bool {
+        let late = Window {
+            from: episode.deadline,
+            to: u64::MAX,
+        };
+        let (failed, served) = self.count(late);
+        let mut slots = self.slots.iter();
+        failed + served < PROOF_REQUESTS && slots.any(|slot| slot.has_proof && late.contains(slot.first_sent))
     }
 
     fn is_over_budget_after(&self, sent: u64) -> bool {

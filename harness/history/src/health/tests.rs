@@ -393,7 +393,7 @@ fn a_load_goes_on_only_while_its_outage_is_open() {
     ] {
         let requests = [load(0, 20, failing(2_000..until)), load(1, 20, failing(0..0))];
         let faults = explained(&[(2_000, healed)], &requests);
-        let open = recorded(&requests.concat()).open_loads(&faults);
+        let open = recorded(&requests.concat()).open_loads(&faults, 0);
         assert_eq!(open, Vec::from_iter(is_open.then_some(0)), "{healed} {until}");
     }
 }

@@ -12,7 +12,7 @@ use super::{ModelLoad, ModelUsers, read_final_state};
 use crate::contract::contract;
 use crate::lane::{Numbers, Requests};
 use crate::outcome::Completed;
-use crate::overtime::{Overtime, Unused, latest_end};
+use crate::overtime::{Overtime, Unused, overdue_from};
 use crate::read_back::Reader;
 use crate::users;
 
@@ -79,8 +79,10 @@ pub fn run_models(
         send(&requests);
 
         let mut from = reader.transport.now();
-        let until = latest_end(plan, reader.faults, deadline, from);
-        while from < until && timeline().open_loads(reader.faults).contains(&model.load) {
+        let due = overdue_from(plan, reader.faults, deadline, from);
+        let until = due.saturating_add(tally_history::LONGEST_PROOF_TIME);
+        let open_loads = |now: u64| timeline().open_loads(reader.faults, now.saturating_sub(due));
+        while from < until && open_loads(from).contains(&model.load) {
             let overtime = Overtime::new(plan, model.load, from, until.min(from + SLICE), &unused);
             send(&Requests::of_overtime(loads, &numbers, &overtime));
             from = overtime.until.max(reader.transport.now());

@@ -111,6 +111,20 @@ const FOR_BROKEN: &[Law] = &[
         forbids: |_, after| after == Exit::Pass,
     },
     Law {
+        name: "a service that goes on failing half of its requests fails a stated budget, however slow and short the load",
+        change: |case, random| {
+            let Some(fault) = case.faults.first().cloned() else {
+                return;
+            };
+            case.troubles = half_failing_after(&fault);
+            case.end = fault.end + random.random_range(1_000..5_000);
+            case.faults = vec![fault];
+            (case.expects, case.routine_errors) = (Expects::Latency, 0.0);
+            (case.arrivals, case.rate) = (Arrivals::Constant, pick(random, &[2, 3, 5]));
+        },
+        forbids: |before, after| before == Exit::Fail && after != Exit::Fail,
+    },
+    Law {
         name: "a service that acknowledges no write again does not pass, whichever refusals a check allows",
         change: |case, _| {
             let Some(fault) = case.faults.first() else {
@@ -263,6 +277,16 @@ const FOR_CORRECT: &[Law] = &[
         forbids: accuses,
     },
 ];
+
+/// The service is down for a little longer than `fault`, and from then on fails half of its requests.
+fn half_failing_after(fault: &std::ops::Range<u64>) -> Vec<Trouble> {
+    let down = |during| Trouble::total(during, Symptom::Status(503));
+    let half = Trouble {
+        share: 0.5,
+        ..down(fault.end..FOREVER)
+    };
+    vec![down(fault.start..fault.end + 1_000), half]
+}
 
 fn swap_arrivals(case: &mut Case, _: &mut ChaCha8Rng) {
     case.arrivals = match case.arrivals {
@@ -533,6 +557,43 @@ fn a_short_load_decides_whether_the_service_recovers_late_half_or_never() {
             450
         );
     }
+}
+
+/// Without a stated budget, the requests before the fault have to show that such errors are not routine.
+#[test]
+fn half_of_a_slow_load_failing_is_proven_if_enough_requests_preceded_the_fault() {
+    for (fault, exit) in [(30_000..31_000, Exit::Fail), (4_000..5_000, Exit::Inconclusive)] {
+        for seed in 0..4 {
+            let case = Case {
+                seed,
+                rate: 3,
+                end: fault.end + 4_000,
+                faults: vec![fault.clone()],
+                ..plain(Expects::Nothing, Arrivals::Constant, half_failing_after(&fault))
+            };
+            assert_eq!(case.judge().exit(), exit, "{case:?}");
+        }
+    }
+}
+
+#[test]
+fn a_service_that_flaps_while_the_last_requests_hang_does_not_pass() {
+    let seed = 7_202_871_u64;
+    let case = Case::draw(seed).shortened(&mut ChaCha8Rng::seed_from_u64(seed.rotate_left(32)));
+    assert_eq!(case.unwrap().judge().exit(), Exit::Fail);
+}
+
+#[test]
+fn a_lucky_stretch_around_the_deadline_does_not_end_the_overtime() {
+    let fault = 8_057..9_144;
+    let case = Case {
+        seed: 7_200_976,
+        rate: 5,
+        end: 10_252,
+        faults: vec![fault.clone()],
+        ..plain(Expects::Latency, Arrivals::Constant, half_failing_after(&fault))
+    };
+    assert_eq!(case.judge().exit(), Exit::Fail);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Lets a generated load go on in virtual time, for as long as the rule keeps its outage open.
 
-use tally_history::{FaultRecord, Line, PROOF_TIME, RequestRecord, Timeline};
+use tally_history::{FaultRecord, LONGEST_PROOF_TIME, Line, RequestRecord, Timeline};
 
 use super::case::{Arrivals, Case};
 use super::record::MILLISECOND;
@@ -26,7 +26,12 @@ impl Case {
             return Vec::new();
         };
         let mut now = load.iter().map(end).fold(healed, u64::max);
-        let until = (healed + deadline / MILLISECOND).max(now) + PROOF_TIME / MILLISECOND;
+        let overdue_from = (healed + deadline / MILLISECOND).max(now);
+        let until = overdue_from + LONGEST_PROOF_TIME / MILLISECOND;
+        let has_open_load = |timeline: &Timeline, now: u64| {
+            let overdue = now.saturating_sub(overdue_from) * MILLISECOND;
+            !timeline.open_loads(faults, overdue).is_empty()
+        };
         let nodes = u64::from(self.nodes);
         let senders = match self.arrivals {
             Arrivals::Users(each) => each * nodes,
@@ -35,7 +40,7 @@ impl Case {
         let pause = senders * 1_000 / self.rate;
 
         let mut records = Vec::new();
-        while self.has_overtime && now < until && !timeline.open_loads(faults).is_empty() {
+        while self.has_overtime && now < until && has_open_load(timeline, now) {
             let mut due: Vec<u64> = (0..senders)
                 .map(|sender| now + pause * sender / senders)
                 .collect();
@@ -56,7 +61,7 @@ impl Case {
                     timeline.add(Line::Request(&record));
                     records.push(record);
                 }
-                is_open = !timeline.open_loads(faults).is_empty();
+                is_open = has_open_load(timeline, now);
             }
 
             for record in in_flight {
