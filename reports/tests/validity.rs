@@ -140,7 +140,7 @@ fn a_headline_keeps_the_rule_of_the_table() {
 fn an_invalid_trial_is_marked_above_its_timings() {
     let mut report = answered(1_000);
     let shown = &format!(
-        "the generator was late, so its timings say nothing about the {}",
+        "the generator was late, so its timings are only upper bounds for the {}",
         synthetic::SUBJECT
     );
     assert!(!text(&report, 110, false).contains(shown) && !markdown(&report).contains(shown));

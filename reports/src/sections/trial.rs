@@ -1,6 +1,6 @@
 //! The sections on one trial.
 
-use tally_history::{Second, WindowSummary};
+use tally_history::{InvalidReason, Second, WindowSummary};
 
 use super::{breakdown, checks, cluster, evidence, faults, workload};
 use crate::chart::{self, Timeline};
@@ -200,10 +200,15 @@ pub(super) fn label(trial: &TrialReport) -> String {
 /// Warns above the timings of an invalid trial.
 pub(super) fn invalid(doc: &mut Document, trial: &TrialReport, subject: &Subject, which: &str) {
     if let Some(reason) = trial.validity().reason() {
-        let text = format!(
-            "{which}{reason}, so its timings say nothing about the {}",
-            subject.name
-        );
+        // An expectation that holds is listed nearby, and must not seem to contradict this.
+        let name = subject.name;
+        let text = if trial.validity().reasons() == [InvalidReason::GeneratorLate] {
+            format!("{which}{reason}, so its timings are only upper bounds for the {name}")
+        } else {
+            format!(
+                "{which}{reason}, so its timings say nothing about the {name}. Checks of correctness still count"
+            )
+        };
         doc.paragraph(Text::badge(Tone::Doubtful, "invalid").then(text));
     }
 }

@@ -551,7 +551,9 @@ impl Deployment for Containers<'_> {
             .map(|stall| format!("Tally's tunnel to the nodes stalled for {stall:.1?}"));
         for what in dropped.into_iter().chain(stalled) {
             warnings.push((
-                format!("{what}; the timings of this trial are invalid"),
+                format!(
+                    "{what}; the timings of this trial are invalid, but checks of correctness still count"
+                ),
                 "close other programs, or lower the load".to_owned(),
             ));
         }

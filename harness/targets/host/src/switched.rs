@@ -111,7 +111,7 @@ pub(crate) fn warnings(service: &Service, network: &Network, dropped: u64) -> Ve
     let mut warnings = Vec::new();
     if dropped > 0 {
         warnings.push((
-            format!("Tally could not keep up with the traffic between the nodes, and dropped {dropped} packet(s); the timings of this trial are invalid"),
+            format!("Tally could not keep up with the traffic between the nodes, and dropped {dropped} packet(s); the timings of this trial are invalid, but checks of correctness still count"),
             "close other programs, lower the load, or allow larger buffers: `sudo sysctl net.core.rmem_max=33554432`".to_owned(),
         ));
     }
