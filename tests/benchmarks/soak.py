@@ -36,6 +36,23 @@ LOADS = {
     "append": "model = 'append'\nbegin = 'MULTI'\ncommit = 'EXEC'\n"
     "read = 'LRANGE {{ key }} 0 -1'\nappend = 'RPUSH {{ key }} {{ value }}'",
 }
+# Redis refuses every write once it has restarted on its files, so the seconds of this case are overtime.
+OVERTIME = """version = 1
+name = "soak"
+phases = {{ warmup = "0s", measure = "3s" }}
+fault = [{{ name = "crash", kind = "kill", at = "2s", for = "100ms" }}]
+expect = [{{ that = "time_to_recover < {seconds}s" }}]
+[target]
+protocol = "redis"
+command = [
+  "sh", "-c",
+  "exec redis-server --bind 127.0.0.1 --port $0 --dir $1 --appendonly yes --min-replicas-to-write $(ls $1 | wc -l)",
+  "{{{{ port }}}}", "{{{{ folder }}}}",
+]
+[[load]]
+name = "l"
+rate = "{rate}/s"
+"""
 
 
 def unnamed_bytes(pid):
@@ -65,6 +82,7 @@ def measure(tally, folder):
 
 def main():
     cases = ["writes:50000:60", "writes:50000:600", "scenario:20000:25", "register:20000:25", "append:10000:25"]
+    cases += ["overtime:1000:20", "overtime:1000:200"]
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("tally", type=lambda path: Path(path).resolve())
     parser.add_argument("cases", nargs="*", default=cases, help="LOAD:RATE:SECONDS, such as writes:1000:28800")
@@ -76,7 +94,10 @@ def main():
         load, rate, seconds = case.split(":")
         with tempfile.TemporaryDirectory() as name:
             folder = args.out or Path(name)
-            text = HEAD.format(seconds=seconds, rate=rate, period=int(seconds) * 210) + LOADS[load]
+            if load == "overtime":
+                text = OVERTIME.format(seconds=seconds, rate=rate) + LOADS["writes"]
+            else:
+                text = HEAD.format(seconds=seconds, rate=rate, period=int(seconds) * 210) + LOADS[load]
             (folder / "soak.toml").write_text(text)
             planned = subprocess.check_output([args.tally, "run", "soak.toml", "--dry-run"], cwd=folder, text=True)
             verdict, sizes = measure(args.tally, folder)
