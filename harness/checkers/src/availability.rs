@@ -1,12 +1,12 @@
 //! Holds the service to its deadline for recovery, by the rule of [`Timeline`].
 //!
-//! The reads after the load extend what that sees: they show a service that stays silent.
+//! The reads after the load extend what that sees: they show a service that stays silent, or whose reads no longer work.
 
 use std::collections::BTreeMap;
 
 use tally_history::{
-    Cause, CheckResult, Doubt, FINAL_READS, Lapse, Line, Promises, RequestRecord, Result, SETTLING, Timeline,
-    Unrecovered,
+    Cause, CheckResult, Doubt, FINAL_READS, Lapse, Line, Promises, ReadBack, RequestRecord, Result, SETTLING,
+    Timeline, Unrecovered,
 };
 
 use crate::checker::{Checker, Trial, step};
@@ -55,6 +55,7 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
         faults,
         last: Last::default(),
         has_late_error: false,
+        unreadable: None,
     }))
 }
 
@@ -68,6 +69,8 @@ struct Availability {
     last: Last,
     /// Whether a request failed otherwise than by a timeout, at a time that no fault excuses.
     has_late_error: bool,
+    /// The first read-back that was given up for server errors, beyond the deadline.
+    unreadable: Option<ReadBack>,
 }
 
 /// The latest times at which things happened, in nanoseconds.
@@ -164,6 +167,30 @@ impl Availability {
         })
     }
 
+    /// The outage if a read-back that worked before the faults only gets server errors since.
+    fn failing_reads(&self) -> Option<Found> {
+        let read = self.unreadable.as_ref()?;
+        let effective = self.faults.iter().filter(|fault| fault.effective.is_some());
+        let fault = effective.max_by_key(|fault| fault.end())?;
+        let lasted = read.at.saturating_sub(fault.end()?);
+        let transcript = read.transcript.as_ref()?;
+        Some(Found {
+            lapse: Lapse::Proven,
+            text: format!(
+                "read-backs still got server errors {} after `{}` had ended, beyond the deadline of {}: {} -> {}",
+                seconds(lasted),
+                fault.name,
+                seconds(self.deadline?),
+                transcript.request,
+                transcript.response
+            ),
+            remedy: CHECK_PATH,
+            has_ended: false,
+            lasted,
+            request: Some(read.n),
+        })
+    }
+
     /// `has_overtime` says that Tally went on sending while an outage was open.
     fn unrecovered(&self, has_overtime: bool) -> Option<Found> {
         let Unrecovered {
@@ -256,7 +283,14 @@ impl Checker for Availability {
                 }
             }
             Line::ReadBack(read) => {
-                self.last.note(read.outage, read.sent.unwrap_or(read.at), read.at);
+                let sent = read.sent.unwrap_or(read.at);
+                self.last.note(read.outage, sent, read.at);
+                if read.unreadable && !self.is_excused(sent) {
+                    self.has_late_error = true;
+                    if self.unreadable.as_ref().is_none_or(|first| read.at < first.at) {
+                        self.unreadable = Some(read.clone());
+                    }
+                }
             }
             Line::Extra(_) | Line::Plugin(_) => {}
         }
@@ -282,11 +316,13 @@ impl Checker for Availability {
             report.error_budgets.insert(load, (budget * 1e6) as u32);
         }
 
-        let Some(found) = [self.silence(), self.unrecovered(!trial.contract.loads.is_empty())]
-            .into_iter()
-            .flatten()
-            .max_by_key(|found| found.lapse)
-        else {
+        // Of equal lapses the last one is reported.
+        let outages = [
+            self.failing_reads(),
+            self.silence(),
+            self.unrecovered(!trial.contract.loads.is_empty()),
+        ];
+        let Some(found) = outages.into_iter().flatten().max_by_key(|found| found.lapse) else {
             report.has_recovered =
                 self.faults.iter().map(|fault| fault.recovered.is_some()).min() == Some(true);
             return Ok(None);

@@ -55,6 +55,9 @@ pub struct ReadBack {
     /// A miss proves no loss: the check's `within` had not passed yet, or the check has not been seen to find such an item.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub provisional: bool,
+    /// Tally gave up on this read: it had worked for such an item, and has since got server errors for the length of a deadline.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub unreadable: bool,
     /// The read was sent right after a fault, while the load went on.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub early: bool,

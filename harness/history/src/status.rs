@@ -196,6 +196,11 @@ impl Status {
         }
     }
 
+    /// Whether it reports a defect of the service. A 503 does not: it may only ask a client to slow down.
+    pub fn is_malfunction(self) -> bool {
+        !matches!(self, Self::Named(..)) && matches!(self.http(), 500 | 502 | 504)
+    }
+
     /// What it says of the request.
     pub fn meaning(self) -> Meaning {
         match self {

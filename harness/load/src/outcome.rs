@@ -444,13 +444,27 @@ pub(crate) fn found(
     match checked(check, exchange, values) {
         (Found::Changed, why) if Empty::of(&check.request, exchange).is_some() => (Found::Gone, why),
         (Found::Changed, why) if has_other_success(check, exchange, values) => (Found::Unknown, why),
-        (Found::Changed, why) if check.is_listing => (Found::Gone, why),
+        (Found::Changed, why) if check.is_listing || looks_unwritten(check, exchange) => (Found::Gone, why),
         (Found::Kept, _) if missing.is_some() && Empty::of(&check.request, exchange) == missing => (
             Found::Gone,
             "the reply is empty, as for an item that was never written".to_owned(),
         ),
         checked => checked,
     }
+}
+
+/// Whether all that the check reads of a reply is as it was for an item that had not been written.
+fn looks_unwritten(check: &ReadBackCheck, exchange: &Exchange) -> bool {
+    let absent = check.absent_operands.get();
+    absent.is_some() && operands(check, exchange).as_ref() == absent
+}
+
+/// The values that the check reads from a reply.
+pub(crate) fn operands(check: &ReadBackCheck, exchange: &Exchange) -> Option<Vec<String>> {
+    decoded(check, exchange, |view| {
+        let parts = check.count.iter().chain([&check.that]);
+        Some(parts.flat_map(|part| part.operands(view)).collect())
+    })
 }
 
 /// How a reply fails the check, given what was `found` in it.

@@ -20,6 +20,7 @@ use std::time::Duration;
 use tally_clients::{Exchange, Failure};
 use tally_core::Context;
 use tally_history::{FaultRecord, Found, ReadBack, Transcript, is_retired};
+use tally_request::Values;
 use tally_trial::TrialError;
 
 use crate::empty_reply::Empty;
@@ -41,6 +42,8 @@ const BATCH: usize = if cfg!(debug_assertions) { 1 << 12 } else { 1 << 18 };
 /// How often in a row a write that was missed must be found, if Tally cannot choose the node: behind a load balancer, one hit may
 /// come from another node than the miss.
 const HITS: u8 = 4;
+/// By how many the server errors have to outnumber the other inconclusive responses, to show that the reads no longer work.
+const MALFUNCTIONS: i64 = 3;
 
 /// Reads back from a service that was hit by `faults`.
 pub struct Reader<'a> {
@@ -91,6 +94,10 @@ struct Progress {
     settled: Cell<usize>,
     /// The time of the last conclusive response.
     conclusive: Cell<u64>,
+    /// The server errors since then, less the other responses.
+    malfunctions: Cell<i64>,
+    /// Whether new logins have restarted that time. They do so once, because each pause may ask for more of them.
+    is_extended: Cell<bool>,
     kept: RefCell<Writes>,
 }
 
@@ -102,14 +109,39 @@ struct Pending {
     miss: Option<bool>,
     /// The node that has to be asked, because it lacked the write.
     node: Option<u16>,
-    /// How often it has been found since the last miss, and whether the last read did.
+    /// How often it has been found since the last miss.
     hits: u8,
-    was_hit: bool,
+    /// The last read has to be confirmed at once: by another hit, or under another name.
+    needs_follow_up: bool,
     /// Its reply is empty and passes the check, which the negative control has to explain.
     is_undecided: bool,
     has_unknown: bool,
+    /// See [`ReadBack::unreadable`].
+    is_unreadable: bool,
+    /// How many reads of a renamed item have missed it; see [`Pending::with_values`].
+    names_tried: u8,
     was_read: bool,
     is_settled: bool,
+}
+
+impl Pending {
+    /// Calls `with` on the values of its next read. If its item has had several names and lacks the latest, the others are tried,
+    /// and then the latest again: the write may have outlived a later rename.
+    fn with_values<T>(
+        self,
+        loads: &BoundLoads,
+        recorder: &Recorder,
+        check: &ReadBackCheck,
+        with: impl FnOnce(&Values<'_>) -> T,
+    ) -> T {
+        let (write, captured) = recorder.acked(self.write);
+        if let Some(index) = self.names_tried.checked_sub(1)
+            && let Some(session) = scenario::other_names(loads, write.which, check).get(usize::from(index))
+        {
+            return with(&session.values(&loads.load(write.which.load).rows));
+        }
+        loads.values_after(write.which, &captured, with)
+    }
 }
 
 impl Reader<'_> {
@@ -299,11 +331,13 @@ impl Reader<'_> {
         self.in_rounds(
             &|| (pass.progress)(progress.settled.get(), progress.total),
             || {
-                // Hits are confirmed at once, in a round of their own.
-                let confirms = open.iter().any(|pending| pending.was_hit);
+                // Follow-ups are sent at once, in a round of their own.
+                let confirms = open.iter().any(|pending| pending.needs_follow_up);
                 let mut is_silent = !confirms;
-                for group in open.chunk_by_mut(|a, b| (a.node, a.was_hit) == (b.node, b.was_hit)) {
-                    if group[0].was_hit == confirms && !stop() {
+                for group in
+                    open.chunk_by_mut(|a, b| (a.node, a.needs_follow_up) == (b.node, b.needs_follow_up))
+                {
+                    if group[0].needs_follow_up == confirms && !stop() {
                         is_silent &= self.round(pass, group, progress)?;
                     }
                 }
@@ -311,19 +345,24 @@ impl Reader<'_> {
                 let is_stuck = open.iter().all(|pending| !pending.was_read);
                 open.retain(|pending| !pending.is_settled);
                 // A round that was cut short goes on where it stopped.
-                open.sort_by_key(|pending| (pending.node, pending.was_hit, pending.was_read));
+                open.sort_by_key(|pending| (pending.node, pending.needs_follow_up, pending.was_read));
                 for pending in &mut open {
                     pending.was_read = false;
                 }
 
                 if scenario::log_in_again(self.loads, self.transport, self.cx)? {
-                    progress.conclusive.set(self.transport.now());
-                    return Ok(Round::Again);
+                    if !progress.is_extended.replace(true) {
+                        progress.conclusive.set(self.transport.now());
+                        is_silent = false;
+                    }
+                    if !is_silent {
+                        return Ok(Round::Again);
+                    }
                 }
                 let now = self.transport.now();
                 if open.is_empty() || ((is_silent || is_stuck) && now >= pass.deadline) {
                     Ok(Round::Done)
-                } else if is_stuck || open.iter().all(|pending| !pending.was_hit) {
+                } else if is_stuck || open.iter().all(|pending| !pending.needs_follow_up) {
                     scenario::age_sessions(self.loads);
                     Ok(Round::Wait {
                         deadline: pass.deadline,
@@ -342,17 +381,17 @@ impl Reader<'_> {
 
     /// Reads each of `group` once, from the node that they share. Returns whether responses have been inconclusive for too long.
     fn round(&self, pass: &Pass<'_>, group: &mut [Pending], progress: &Progress) -> Result<bool, TrialError> {
-        let order: Vec<u32> = group.iter().map(|pending| pending.write).collect();
+        let order = group.to_vec();
         let pace = Pace {
             node: pass.pace.node.or(group[0].node),
             ..pass.pace
         };
         let loads = self.loads;
         let recorder = self.recorder;
-        let request = &pass.check.request;
+        let check = pass.check;
+        let request = &check.request;
         let write = |index: usize, bytes: &mut Vec<u8>| {
-            let (write, captured) = recorder.acked(order[index]);
-            loads.values_after(write.which, &captured, |values| request.write(values, bytes));
+            order[index].with_values(loads, recorder, check, |values| request.write(values, bytes));
         };
 
         let is_silent = Cell::new(false);
@@ -371,15 +410,24 @@ impl Reader<'_> {
             let limit = progress.conclusive.get() + pass.timeout.as_nanos() as u64;
             // The history has to show for how long Tally tried.
             pending.has_unknown &= sent < limit;
+            let is_malfunction = (exchange.response.as_ref())
+                .is_some_and(|response| request.status(response).is_malfunction())
+                && self.unseen_request(pass.check, which).is_none();
+            let malfunctions = progress.malfunctions.get() + if is_malfunction { 1 } else { -1 };
+            progress.malfunctions.set(malfunctions);
+            pending.is_unreadable = is_malfunction && malfunctions >= MALFUNCTIONS && sent >= limit;
+
             let found = scenario::masked(loads, which, || self.record(pass, pending, exchange));
             if found != Found::Unknown {
                 progress.conclusive.set(at);
+                progress.malfunctions.set(0);
+                progress.is_extended.set(false);
             }
             is_silent.set(!pass.early && found == Found::Unknown && sent >= limit);
 
             pending.was_read = true;
             pending.is_settled = match found {
-                Found::Kept => !pending.was_hit,
+                Found::Kept => !pending.needs_follow_up,
                 Found::Unknown => pass.early && pending.miss.is_none(),
                 _ => sent >= pass.deadline,
             };
@@ -440,7 +488,7 @@ impl Reader<'_> {
             })
         };
 
-        pending.was_hit = false;
+        pending.needs_follow_up = false;
         pending.is_undecided = pass.empty_reply == EmptyReply::Undecided
             && Empty::of(&check.request, exchange).is_some()
             && alone().0 == Found::Kept;
@@ -449,8 +497,23 @@ impl Reader<'_> {
             return (Found::Kept, String::new());
         }
 
-        let (found, why) = scenario::found(self.loads, write.which, check, exchange, pass.early, missing)
-            .unwrap_or_else(alone);
+        let names = scenario::other_names(self.loads, write.which, check).len();
+        let is_searching = names > 0 && usize::from(pending.names_tried) <= names;
+        let read = scenario::Read {
+            exchange,
+            missing,
+            is_early: pass.early,
+            is_searching,
+        };
+        let (found, why) = scenario::found(self.loads, write.which, check, read).unwrap_or_else(alone);
+        if !is_searching && found != Found::Kept {
+            pending.names_tried = 0;
+        } else if found.is_miss() {
+            pending.names_tried += 1;
+            pending.needs_follow_up = true;
+            return (Found::Unknown, why);
+        }
+
         if found == Found::Kept {
             let has_content = Empty::of(&check.request, exchange).is_none();
             self.note_found(check, write.which, &captured, has_content);
@@ -470,7 +533,7 @@ impl Reader<'_> {
         } else if found == Found::Kept && write.missed.is_some() && !pass.early && self.loads.nodes.is_empty()
         {
             pending.hits += 1;
-            pending.was_hit = pending.hits < HITS;
+            pending.needs_follow_up = pending.hits < HITS;
         }
         (found, why)
     }
@@ -500,17 +563,18 @@ impl Reader<'_> {
     fn record(&self, pass: &Pass<'_>, pending: &mut Pending, exchange: &Exchange) -> Found {
         if self.is_before_routing(pass, exchange) {
             // It is read again like a miss, but shows neither a loss nor a deletion.
-            pending.was_hit = false;
+            pending.needs_follow_up = false;
             return Found::Gone;
         }
 
+        let asked = *pending;
         let (found, why) = self.judge(pass, pending, exchange);
         let is_unproven = self.is_unproven(pass, pending.write, exchange, found);
-        if pending.is_undecided || pending.was_hit {
+        if pending.is_undecided || pending.needs_follow_up {
             return found;
         }
 
-        let (write, captured) = self.recorder.acked(pending.write);
+        let (write, _) = self.recorder.acked(pending.write);
         let check = pass.check;
         let sent = exchange.sent.sent_ns;
         let in_scenario = scenario::is_overwritten(self.loads, write.which, check);
@@ -546,6 +610,7 @@ impl Reader<'_> {
                 .then(|| outage(&check.request, exchange))
                 .flatten(),
             provisional,
+            unreadable: pending.is_unreadable && found == Found::Unknown,
             early: pass.early,
             overwritten,
             ..ReadBack::default()
@@ -553,9 +618,9 @@ impl Reader<'_> {
         if found != Found::Kept || write.missed.is_some() {
             line.sent = sent;
             line.transcript = Some(Transcript {
-                request: self
-                    .loads
-                    .values_after(write.which, &captured, |values| check.request.transcript(values)),
+                request: asked.with_values(self.loads, self.recorder, check, |values| {
+                    check.request.transcript(values)
+                }),
                 response: describe(exchange, &check.request),
             });
         }

@@ -127,7 +127,7 @@ impl Reader<'_> {
         })
     }
 
-    /// Calls `with` on values that no write had, and on whether they make the request name another item.
+    /// [`Reader::vary_name`] with the values of a request of the load.
     fn with_unwritten<T>(
         &self,
         check: &ReadBackCheck,
@@ -137,31 +137,43 @@ impl Reader<'_> {
         with: impl FnOnce(&Values<'_>, bool) -> T,
     ) -> T {
         self.loads.values_after(which, captured, |values| {
-            let mut id = String::new();
-            let other = unwritten(captured);
-            self.loads.write_id(n, &mut id);
-            let mut is_formed = check.item.iter().any(|name| {
-                matches!(name, Name::Id | Name::Number) || (*name == Name::Captured && other.is_some())
-            });
-            let mut variables = values.variables.to_vec();
-            for index in scenario::item_variables(self.loads, which.load, check) {
-                let Some(cell) = values.variables.get(index) else {
-                    continue;
-                };
-                if let Some(text) = unwritten(cell.text()) {
-                    variables[index] = Cell::new(text, cell.kind());
-                    is_formed = true;
-                }
-            }
-            let values = Values {
-                id: &id,
-                n,
-                captured: other.as_deref().unwrap_or(captured),
-                variables: &variables,
-                ..*values
-            };
-            with(&values, is_formed && check.request.bound.check(&values).is_ok())
+            self.vary_name(check, which.load, values, n, with)
         })
+    }
+
+    /// Calls `with` on values like `values` that no write had, and on whether they make the request name another item.
+    pub(super) fn vary_name<T>(
+        &self,
+        check: &ReadBackCheck,
+        load: u16,
+        values: &Values<'_>,
+        n: u64,
+        with: impl FnOnce(&Values<'_>, bool) -> T,
+    ) -> T {
+        let mut id = String::new();
+        let other = unwritten(values.captured);
+        self.loads.write_id(n, &mut id);
+        let mut is_formed = check.item.iter().any(|name| {
+            matches!(name, Name::Id | Name::Number) || (*name == Name::Captured && other.is_some())
+        });
+        let mut variables = values.variables.to_vec();
+        for index in scenario::item_variables(self.loads, load, check) {
+            let Some(cell) = values.variables.get(index) else {
+                continue;
+            };
+            if let Some(text) = unwritten(cell.text()) {
+                variables[index] = Cell::new(text, cell.kind());
+                is_formed = true;
+            }
+        }
+        let values = Values {
+            id: &id,
+            n,
+            captured: other.as_deref().unwrap_or(values.captured),
+            variables: &variables,
+            ..*values
+        };
+        with(&values, is_formed && check.request.bound.check(&values).is_ok())
     }
 
     /// Sends the control; none if no response says anything about the item.

@@ -11,7 +11,7 @@ use tally_trial::TrialError;
 use super::control::UNWRITTEN;
 use super::{Pace, Pass, Reader, Round};
 use crate::empty_reply::Empty;
-use crate::outcome::{decoded, describe, found};
+use crate::outcome::{decoded, describe, found, operands};
 use crate::requests::RequestPosition;
 use crate::scenario::read_back as scenario;
 
@@ -155,14 +155,12 @@ impl Reader<'_> {
             return (Found::Changed, why);
         }
 
-        let operands = |exchange: Option<&Exchange>| {
-            decoded(check, exchange?, |view| {
-                let parts = check.count.iter().chain([&check.that]);
-                let all: Vec<_> = parts.flat_map(|part| part.operands(view)).collect();
-                view.status().is_success().then_some(all)
-            })
+        let compared = |exchange: Option<&Exchange>| {
+            let exchange = exchange?;
+            let is_success = decoded(check, exchange, |view| Some(view.status().is_success()))?;
+            is_success.then(|| operands(check, exchange))?
         };
-        let found = match [Some(exchange), absent[0].as_ref(), absent[1].as_ref()].map(operands) {
+        let found = match [Some(exchange), absent[0].as_ref(), absent[1].as_ref()].map(compared) {
             [Some(own), Some(first), Some(second)] => compare(&own, [&first, &second], values.n),
             _ => Found::Unknown,
         };

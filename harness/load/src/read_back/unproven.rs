@@ -152,7 +152,7 @@ impl Reader<'_> {
     }
 
     /// The request of this write or of its iteration after which the check's result has never been seen.
-    fn unseen_request(&self, check: &ReadBackCheck, which: RequestPosition) -> Option<String> {
+    pub(super) fn unseen_request(&self, check: &ReadBackCheck, which: RequestPosition) -> Option<String> {
         let load = self.loads.load(which.load);
         if load.scenario.is_some() {
             return scenario::unseen_request(self.loads, which, check);

@@ -63,6 +63,8 @@ pub(crate) struct Observations {
     states: BTreeMap<Path, Found>,
     /// One for each step of the rehearsal from a delete on.
     pub(crate) deletions: Vec<Deletion>,
+    /// How the rehearsed items failed the check on their way to the state that it wants.
+    pub(crate) unfinished: Vec<Mismatch>,
     /// By step with an `effect`: whether that has ever made a difference to the check.
     visibility: BTreeMap<usize, bool>,
     /// It has held for a reply with content.
@@ -121,6 +123,14 @@ impl Observations {
                     .all(|step| steps.contains(step))
         });
         alike.map(|deletion| deletion.is_undone_in(reply)).min() == Some(true)
+    }
+
+    /// Whether `reply` fails the check only by values that a rehearsed item had before one of its steps.
+    pub(crate) fn is_unfinished(&self, reply: &Mismatch) -> bool {
+        self.unfinished.iter().any(|state| {
+            let mut pairs = reply.clauses.iter().zip(&state.clauses);
+            reply.resembles(state) && pairs.all(|(own, earlier)| own.holds || own == earlier)
+        })
     }
 
     /// A step may do nothing in one iteration and something in the next, so the greater change counts.

@@ -1,6 +1,6 @@
 //! A read-back check, bound to one load.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tally_config::{Plan, Service};
@@ -40,6 +40,8 @@ pub(crate) struct ReadBackCheck {
     pub(crate) reads_content: bool,
     /// The headers that it reads, and that no response has had so far.
     pub(crate) unseen_headers: Mutex<Vec<String>>,
+    /// What it reads of an item that is not written, if the service answers that with content, such as a total of 0.
+    pub(crate) absent_operands: OnceLock<Vec<String>>,
     observed: Mutex<Observations>,
 }
 
@@ -112,6 +114,7 @@ impl ReadBackCheck {
         Ok(Some(Self {
             may_be_search,
             unseen_headers: that.headers().into(),
+            absent_operands: OnceLock::new(),
             observed: Mutex::default(),
             item: item
                 .flat_map(Template::names)

@@ -12,7 +12,7 @@ use tally_secrets::{credential_sources, is_credential_header, with_issued};
 use tally_trial::TrialError;
 
 use super::credentials::{SecretKeys, is_within};
-use super::items::{Items, Session};
+use super::items::{Item, Items, Session, Version};
 use super::origins;
 use super::program::Program;
 use super::variables::{Assignment, assignments, indices, variable};
@@ -391,13 +391,18 @@ impl BoundScenario {
     /// The session to read an iteration's item back with: that of its last write, with the credentials of a later login.
     pub(super) fn reader(&self, iteration: u32) -> Option<Session> {
         let item = self.items.get(iteration)?;
-        let mut session = item.versions[item.latest].session.clone();
+        Some(self.reader_of(&item, &item.versions[item.latest]))
+    }
+
+    /// The same for any `version` of an item.
+    pub(crate) fn reader_of(&self, item: &Item, version: &Version) -> Session {
+        let mut session = version.session.clone();
         if let Some(reader) = self.items.lock().readers.get(&item.user)
             && let Some(login) = &reader.session
         {
             self.adopt_login(&mut session, login);
         }
-        Some(session)
+        session
     }
 
     /// Gives `session` the credentials of a later `login` of its user.

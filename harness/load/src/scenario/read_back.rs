@@ -1,10 +1,12 @@
 //! Judges the read-back of a scenario's write: the item must be as that write left it, or as a later change may have.
 
+use std::collections::BTreeSet;
+
 use tally_clients::Exchange;
 use tally_config::Effect;
 use tally_core::Context;
 use tally_history::{Change, Found};
-use tally_request::Name;
+use tally_request::{CellType, Name};
 use tally_trial::TrialError;
 
 use super::step::Steps;
@@ -13,11 +15,25 @@ use crate::credential_names::is_credential_name;
 use crate::empty_reply::Empty;
 use crate::outcome;
 use crate::requests::observations::{Mismatch, Observations};
-use crate::requests::{BoundLoads, BoundScenario, Item, ReadBackCheck, RequestPosition, Version};
+use crate::requests::{BoundLoads, BoundScenario, Item, ReadBackCheck, RequestPosition, Session, Version};
 use crate::transport::Transport;
 
 /// How many users log in at once.
 const LOGINS: usize = 8;
+/// The most names besides the latest under which an item is sought.
+const OTHER_NAMES: usize = 8;
+
+/// The reply to a read-back, and its circumstances.
+#[derive(Clone, Copy)]
+pub(crate) struct Read<'a> {
+    pub(crate) exchange: &'a Exchange,
+    /// The kind of empty reply that is a miss even if it passes the check.
+    pub(crate) missing: Option<Empty>,
+    /// The load is still running. Nobody logs in again and not all items are known, so a miss proves nothing yet.
+    pub(crate) is_early: bool,
+    /// A miss is followed by a read under another name.
+    pub(crate) is_searching: bool,
+}
 
 /// Whether a write's iteration is still running, so that its item may yet change.
 pub(crate) fn is_changing(loads: &BoundLoads, which: RequestPosition) -> bool {
@@ -133,6 +149,29 @@ pub(crate) fn item_variables(loads: &BoundLoads, load: u16, check: &ReadBackChec
         .collect()
 }
 
+/// A session for each name besides the latest that the item has had, or may have got, since this write.
+pub(crate) fn other_names(loads: &BoundLoads, which: RequestPosition, check: &ReadBackCheck) -> Vec<Session> {
+    let Some(Steps { scenario, .. }) = Steps::of(loads, which.load) else {
+        return Vec::new();
+    };
+    let Some(item) = scenario.items.get(which.ordinal) else {
+        return Vec::new();
+    };
+    let since = item.versions.iter().skip_while(|version| version.n != which.n);
+    let writes = since.filter(|version| version.effect == Some(Effect::Write));
+
+    let keys = item_variables(loads, which.load, check);
+    let name = |version: &Version| {
+        let cells = keys.iter().map(|key| &version.session.variables[*key]);
+        let texts = cells.map(|cell| (cell.kind() != CellType::Unset).then(|| cell.text().to_owned()));
+        texts.collect::<Option<Vec<String>>>()
+    };
+    let mut known = BTreeSet::from([None, name(&item.versions[item.latest])]);
+    let renamed = writes.filter(|version| known.insert(name(version)));
+    let sessions = renamed.map(|version| scenario.reader_of(&item, version));
+    sessions.take(OTHER_NAMES).collect()
+}
+
 /// Whether `check` selects an item by a key that the service gave to it.
 pub(crate) fn reads_assigned_key(loads: &BoundLoads, load: u16, check: &ReadBackCheck) -> bool {
     let used = item_variables(loads, load, check);
@@ -175,16 +214,16 @@ pub(crate) fn masked<T>(loads: &BoundLoads, which: RequestPosition, describe: im
     }
 }
 
-/// What `exchange` shows of a write, and why; none unless it is a scenario's. While the load runs (`is_early`) nobody logs in again
-/// and not all items are known, so a miss proves nothing yet.
+/// What `read` shows of a write, and why; none unless it is a scenario's.
 pub(crate) fn found(
     loads: &BoundLoads,
     which: RequestPosition,
     check: &ReadBackCheck,
-    exchange: &Exchange,
-    is_early: bool,
-    missing: Option<Empty>,
+    read: Read<'_>,
 ) -> Option<(Found, String)> {
+    let Read {
+        exchange, missing, ..
+    } = read;
     let steps = Steps::of(loads, which.load)?;
     let scenario = steps.scenario;
     let item = steps.scenario.items.get(which.ordinal)?;
@@ -208,10 +247,18 @@ pub(crate) fn found(
             outcome::mismatch(check, exchange, &steps.values(&change.version.session), *found)
         }));
     }
-    let (found, why) = judge(steps, &item, &changes, own, &seen, &mismatches, &check.observed());
-    learn(&item, &changes, &seen, &mut check.observed());
+    let (mut found, mut why) = judge(steps, &item, &changes, own, &seen, &mismatches, &check.observed());
+    if !read.is_searching {
+        learn(&item, &changes, &seen, &mut check.observed());
+        if matches!(found, Found::Gone | Found::Changed)
+            && let Some(step) = unanswered_step(scenario, &item, &changes)
+        {
+            found = Found::Unknown;
+            why = format!("the step `{step}` was not acknowledged, so it is not known what to expect");
+        }
+    }
 
-    if is_early {
+    if read.is_early {
         let found = if found == Found::Kept {
             found
         } else {
@@ -264,6 +311,16 @@ pub(crate) fn found(
             "the item is absent, but its user's session may have expired".to_owned(),
         )
     })
+}
+
+/// The name of a last step that got no response, although only that says where the item is or what it should contain.
+fn unanswered_step<'a>(scenario: &'a BoundScenario, item: &Item, changes: &[Changed<'_>]) -> Option<&'a str> {
+    let open = changes.iter().find(|change| {
+        change.index > item.latest
+            && !change.version.is_acknowledged
+            && scenario.steps[change.version.step].needs_response
+    })?;
+    Some(&scenario.spec.steps[open.version.step].name)
 }
 
 /// Whether the response shows no version of the item.
@@ -350,21 +407,22 @@ fn judge(
     if let Some(index) = first(Found::Unknown).or_else(|| first(Found::Doubled)) {
         return seen[index].clone();
     }
-    let is_open = |change: &Changed<'_>| {
-        change.index > item.latest
-            && !change.version.is_acknowledged
-            && scenario.steps[change.version.step].needs_response
+    // The values of a step without an `effect` go into later writes, although the service may always ignore them.
+    let is_ignored = |index: &usize| {
+        let step = changes[*index].version.step;
+        !changes[*index].is_certain
+            && seen[*index].0.is_miss()
+            && observed.changes.get(&step) == Some(&Change::Unchanged)
+            && observed.sees(step) != Some(true)
     };
-    if let Some(index) = changes.iter().position(is_open) {
-        return (
+    match (first(Found::Kept), changes[due].effect) {
+        (Some(older), Effect::Write) if let Some(index) = (older..due).find(is_ignored) => (
             Found::Unknown,
             format!(
-                "the step `{}` was not acknowledged, so it is not known what to expect",
+                "the check wants the values of the step `{}`, which was never seen to change an item",
                 name(index)
             ),
-        );
-    }
-    match (first(Found::Kept), changes[due].effect) {
+        ),
         (kept, Effect::Delete) if kept.is_some() || is_alive_after(changes[due].index) => (
             Found::Gone,
             format!(
@@ -377,6 +435,14 @@ fn judge(
             format!(
                 "the item is as the step `{}` left it, without the later `{}`: {}",
                 name(older),
+                name(due),
+                seen[due].1
+            ),
+        ),
+        (None, Effect::Write) if mismatches.iter().any(|reply| observed.is_unfinished(reply)) => (
+            Found::Gone,
+            format!(
+                "the item is as it was before the step `{}`: {}",
                 name(due),
                 seen[due].1
             ),

@@ -19,7 +19,8 @@ use tally_trial::TrialError;
 
 use super::item::{Action, Item, Snapshot};
 use crate::empty_reply::Empty;
-use crate::outcome::{self, decoded, describe};
+use crate::outcome::{self, describe, operands};
+use crate::read_back::control::UNWRITTEN;
 use crate::read_back::listing;
 use crate::read_back::unproven::{NEVER_HELD, missing_field};
 use crate::requests::ReadBackCheck;
@@ -31,6 +32,8 @@ use crate::scenario::read_back::item_variables;
 const SHORT_WAIT: Duration = Duration::from_millis(200);
 /// How often a check waits to see whether a step without an `effect` removes the item some time later.
 const MAX_IDLE_WAITS: u32 = 3;
+/// How often a missing item is read if the reply says nothing, as one to a rate limit does.
+const ABSENCE_TRIES: usize = 2;
 
 /// A state in which the check was false. That is the state to expect there only if the service was working as it should.
 #[derive(Debug)]
@@ -72,6 +75,8 @@ pub(super) struct Witness<'a> {
     /// Changes may take time to appear.
     lags: bool,
     has_held: bool,
+    /// It has yet to see how the service reports a missing item.
+    needs_absence: bool,
     /// The declared effects after which it has not yet shown what it should.
     unmet: BTreeSet<usize>,
     met: BTreeSet<usize>,
@@ -87,9 +92,11 @@ const fn is_absent(found: Found) -> bool {
 
 impl<'a> Witness<'a> {
     pub(super) fn new(check: &'a ReadBackCheck) -> Self {
+        let observed = check.observed().clone();
         Self {
             check,
-            observed: check.observed().clone(),
+            needs_absence: check.reads_content && !check.is_listing && observed.changes.is_empty(),
+            observed,
             view: View::default(),
             open_misses: Vec::new(),
             waited: BTreeSet::new(),
@@ -172,6 +179,33 @@ impl<'a> Witness<'a> {
         Ok(())
     }
 
+    /// Learns how a missing item fails the check. If the service names its items, this reads a name that it has not given.
+    fn learn_absence(&self, item: &Item<'_>, action: &Action) -> Result<(), TrialError> {
+        let (check, reader) = (self.check, item.reader);
+        let mut reply = self.view.reply.clone();
+        let judge = |reply: &Exchange| self.judge(item, reply, &action.values);
+        for _ in 0..ABSENCE_TRIES {
+            if reply.as_ref().is_some_and(|reply| judge(reply) != Found::Unknown) {
+                break;
+            }
+            let own = action.values.values(item.load());
+            reply = reader.vary_name(check, item.which.load, &own, UNWRITTEN, |values, is_formed| {
+                if is_formed {
+                    reader.read_extra(check, item.which, values)
+                } else {
+                    Ok(None)
+                }
+            })?;
+        }
+
+        if let Some(reply) = reply.filter(|reply| judge(reply) == Found::Changed)
+            && let Some(absent) = operands(check, &reply).filter(|absent| !absent.is_empty())
+        {
+            check.absent_operands.get_or_init(|| absent);
+        }
+        Ok(())
+    }
+
     /// Reads the item after its latest request, and learns what that did.
     pub(super) fn read_after(&mut self, item: &mut Item<'_>) -> Result<(), TrialError> {
         let Some(action) = item.actions.last().cloned() else {
@@ -179,6 +213,9 @@ impl<'a> Witness<'a> {
         };
         if self.view.is_blind {
             return Ok(());
+        }
+        if std::mem::take(&mut self.needs_absence) {
+            self.learn_absence(item, &action)?;
         }
         let old = self.view.values.clone().unwrap_or_else(|| action.values.clone());
         let Some(reply) = self.settled_reply(item, &action, &old)? else {
@@ -363,12 +400,7 @@ impl<'a> Witness<'a> {
         }
 
         if is_write && item.actions.len() > 1 {
-            let operands = |reply: &Exchange| {
-                let parts = || self.check.count.iter().chain([&self.check.that]);
-                decoded(self.check, reply, |view| {
-                    Some(parts().flat_map(|part| part.operands(view)).collect::<Vec<_>>())
-                })
-            };
+            let operands = |reply: &Exchange| operands(self.check, reply);
             let is_same = self.view.state == Some(state)
                 && self.view.reply.as_ref().and_then(operands) == operands(reply);
             self.observed.note_visibility(action.step, !is_same);
@@ -389,6 +421,7 @@ impl<'a> Witness<'a> {
                 unfinished: self.view.unfinished.clone(),
             });
         } else if !self.view.is_deleted {
+            self.observed.unfinished.push(mismatch.clone());
             self.view.unfinished.push(mismatch);
         }
     }

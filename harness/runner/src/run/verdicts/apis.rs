@@ -1,11 +1,13 @@
 //! The laws of the verdict on durability, over generated APIs and flows.
 //!
 //! Each seed gives an API, an experiment on it, a crash at one of its requests and perhaps a defect. A service that kept its promises
-//! is never accused, and one that broke them never passes. `TALLY_TEST_SEEDS=0..100000` searches further.
+//! is never accused, and one that broke them never passes. No more writes count as lost than were undone, and none of them as wrong.
+//! `TALLY_TEST_SEEDS=0..100000` searches further.
 
 mod case;
 mod shop;
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use tally_checkers::{CheckReport, Options, Registry, Safety};
@@ -17,7 +19,7 @@ use tally_load::{
 use tally_output::Exit;
 use tally_trial::SharedWriter;
 
-use self::case::{Case, Defect, Delay, Marks, Read, Step, Victim};
+use self::case::{Case, Defect, Delay, Login, Marks, Read, Step, Victim};
 use self::shop::{DOWNTIME, Shop};
 
 fn send_load(case: &Case, shop: &Shop<'_>, loads: &BoundLoads, recorder: &Recorder) {
@@ -69,8 +71,15 @@ fn fault(case: &Case, at: u64) -> FaultRecord {
     }
 }
 
-/// Runs a case through the code of a real trial. Returns what the checkers make of its files, and whether the service did harm.
-fn run(case: &Case) -> (CheckReport, bool) {
+/// What the service really did.
+#[derive(Clone, Copy, Debug)]
+struct Truth {
+    exit: Exit,
+    undone_changes: u64,
+}
+
+/// Runs a case through the code of a real trial. Returns what the checkers make of its files.
+fn run(case: &Case) -> (CheckReport, Truth) {
     let format = tally_faults::format();
     let text = case.text();
     let experiment = tally_config::parse(&text, format).unwrap_or_else(|error| panic!("{text}\n{error:?}"));
@@ -108,12 +117,18 @@ fn run(case: &Case) -> (CheckReport, bool) {
     }
     writer.finish().unwrap();
 
-    let options = Options::default();
-    let report = Registry::default().check(&TrialReader::at(directory.path()), &options);
-    (report.unwrap(), shop.is_harmed())
+    static OPTIONS: LazyLock<Options> = LazyLock::new(Options::default);
+    let report = Registry::default().check(&TrialReader::at(directory.path()), &OPTIONS);
+    let exit = match case.defect {
+        _ if shop.is_harmed() => Exit::Unsafe,
+        Some(Defect::FailsReads | Defect::FailsOldReads) => Exit::Fail,
+        _ => Exit::Pass,
+    };
+    let undone_changes = shop.undone_changes();
+    (report.unwrap(), Truth { exit, undone_changes })
 }
 
-/// The verdict on durability alone; availability has laws of its own.
+/// The verdict on the read-backs. The load's own outages have laws of their own.
 fn verdict(report: &CheckReport) -> Exit {
     let durability = report
         .checkers
@@ -121,6 +136,7 @@ fn verdict(report: &CheckReport) -> Exit {
         .find(|result| result.checker == "durability");
     match durability.unwrap().validity {
         _ if report.safety == Safety::Unsafe => Exit::Unsafe,
+        _ if report.anomalies.iter().any(|anomaly| anomaly.name == "outage") => Exit::Fail,
         Validity::Valid => Exit::Pass,
         Validity::Violated => Exit::Fail,
         Validity::CannotTell => Exit::Inconclusive,
@@ -131,6 +147,9 @@ fn verdict(report: &CheckReport) -> Exit {
 struct Tally {
     accused: Vec<u64>,
     acquitted: Vec<u64>,
+    /// The verdict is true, but its counts are not.
+    miscounted: Vec<u64>,
+    panicked: Vec<u64>,
     /// The clear cases without a verdict.
     undecided: Vec<u64>,
     clear: usize,
@@ -139,23 +158,29 @@ struct Tally {
 }
 
 impl Tally {
-    fn add(&mut self, case: &Case, (report, is_harmed): &(CheckReport, bool)) {
+    fn add(&mut self, case: &Case, (report, truth): &(CheckReport, Truth)) {
         let exit = verdict(report);
         self.clear += usize::from(case.is_clear());
-        let list = match (exit, is_harmed) {
-            (Exit::Pass, false) => return self.passed += 1,
-            (Exit::Unsafe, true) => return self.caught += 1,
-            (Exit::Inconclusive, _) if !case.is_clear() => return,
-            (Exit::Inconclusive, _) => &mut self.undecided,
-            (Exit::Pass, true) => &mut self.acquitted,
-            _ => &mut self.accused,
+        let (lost, wrong) = (report.lost.count, report.wrong.count);
+        let is_miscounted =
+            lost + wrong > truth.undone_changes || (wrong > 0 && case.defect != Some(Defect::Empties));
+        let list = match exit {
+            Exit::Inconclusive if !case.is_clear() => return,
+            Exit::Inconclusive => &mut self.undecided,
+            Exit::Pass if truth.exit == Exit::Pass => return self.passed += 1,
+            Exit::Pass => &mut self.acquitted,
+            _ if exit != truth.exit => &mut self.accused,
+            _ if is_miscounted => &mut self.miscounted,
+            _ => return self.caught += 1,
         };
         list.push(case.seed);
         if list.len() <= 10 {
             let doubt = report.doubts().last().map(|doubt| &doubt.cause);
-            let example = report.lost.examples.iter().chain(&report.wrong.examples).next();
+            let example = report.wrong.examples.iter().chain(&report.lost.examples).next();
             let example = example.map(|example| &example.detail);
-            println!("{exit:?} for {case:?}\n  {doubt:?} {example:?}");
+            println!(
+                "{exit:?} for {case:?}\n  {lost} lost, {wrong} wrong; {truth:?}\n  {doubt:?} {example:?}"
+            );
         }
     }
 }
@@ -172,8 +197,12 @@ fn generated_apis_get_their_true_verdict() {
         for _ in 0..std::thread::available_parallelism().map_or(1, std::num::NonZero::get) {
             scope.spawn(|| {
                 while let Some(case) = next_case() {
-                    let result = run(&case);
-                    tally.lock().unwrap().add(&case, &result);
+                    let result = std::panic::catch_unwind(|| run(&case));
+                    let mut tally = tally.lock().unwrap();
+                    match result {
+                        Ok(result) => tally.add(&case, &result),
+                        Err(_) => tally.panicked.push(case.seed),
+                    }
                 }
             });
         }
@@ -181,18 +210,19 @@ fn generated_apis_get_their_true_verdict() {
 
     let tally = tally.into_inner().unwrap();
     println!(
-        "seeds {range}: {} passed, {} caught, {} wrongly accused, {} wrongly passed; {} of {} clear cases inconclusive",
+        "seeds {range}: {} passed, {} caught, {} wrongly accused, {} wrongly passed, {} miscounted; {} of {} clear cases inconclusive",
         tally.passed,
         tally.caught,
         tally.accused.len(),
         tally.acquitted.len(),
+        tally.miscounted.len(),
         tally.undecided.len(),
         tally.clear
     );
     assert_eq!(
-        (tally.accused, tally.acquitted),
-        (Vec::new(), Vec::new()),
-        "wrong verdicts"
+        [tally.accused, tally.acquitted, tally.miscounted, tally.panicked],
+        [[0_u64; 0]; 4],
+        "the seeds that were wrongly accused, wrongly passed, miscounted, and without an end"
     );
     assert!(tally.undecided.len() * 50 <= tally.clear, "{:?}", tally.undecided);
 }
@@ -211,6 +241,15 @@ fn the_laws_do_not_hold_without_the_rehearsal() {
     assert!(tally.undecided.len() * 50 > tally.clear);
 }
 
+const DECLARED: Option<Step> = Some(Step {
+    has_effect: true,
+    is_optional: false,
+});
+const UNMARKED: Option<Step> = Some(Step {
+    has_effect: false,
+    is_optional: true,
+});
+
 /// A correct API with one request, whose items are read by their ids.
 fn plain() -> Case {
     Case {
@@ -228,6 +267,8 @@ fn plain() -> Case {
         pay: None,
         delete: None,
         is_delete_soft: false,
+        rename: None,
+        checks_total: false,
         marks: Marks::Flags,
         has_search_load: false,
         is_slow_to_route: false,
@@ -240,15 +281,7 @@ fn plain() -> Case {
 
 #[test]
 fn each_kind_of_flow_has_its_verdict_and_that_of_its_broken_twin() {
-    use Exit::{Inconclusive, Pass, Unsafe};
-    const DECLARED: Option<Step> = Some(Step {
-        has_effect: true,
-        is_optional: false,
-    });
-    const UNMARKED: Option<Step> = Some(Step {
-        has_effect: false,
-        is_optional: true,
-    });
+    use Exit::{Fail, Inconclusive, Pass, Unsafe};
     const fn listing(page: usize) -> Read {
         Read::Listing {
             page,
@@ -257,7 +290,7 @@ fn each_kind_of_flow_has_its_verdict_and_that_of_its_broken_twin() {
     }
 
     #[rustfmt::skip]
-    let kinds: [(&str, fn(&mut Case), Exit, Defect, Exit); 11] = [
+    let kinds: [(&str, fn(&mut Case), Exit, Defect, Exit); 14] = [
         ("interrupted iteration", |case| case.pay = DECLARED, Pass, Defect::LosesLatest(1), Unsafe),
         ("unmarked delete", |case| case.delete = UNMARKED, Pass, Defect::Resurrects, Unsafe),
         ("search by POST", |case| case.has_search_load = true, Inconclusive, Defect::LosesAll, Inconclusive),
@@ -268,6 +301,9 @@ fn each_kind_of_flow_has_its_verdict_and_that_of_its_broken_twin() {
         ("denied control", |case| (case.read, case.denies_missing) = (Read::StatusOnly, true), Inconclusive, Defect::LosesAll, Inconclusive),
         ("denied after a delete", |case| (case.pay, case.delete, case.denies_missing) = (DECLARED, DECLARED, true), Inconclusive, Defect::ResurrectsAsNew, Inconclusive),
         ("pending", |case| case.delay = Delay::Accepted { is_polled: false }, Pass, Defect::LosesAll, Unsafe),
+        ("interrupted rename", |case| (case.rename, case.victim) = (DECLARED, Victim::Applied), Pass, Defect::RevertsUpdates, Unsafe),
+        ("reads that all get 500", |_| {}, Pass, Defect::FailsReads, Fail),
+        ("old items that get 500", |case| case.pay = DECLARED, Pass, Defect::FailsOldReads, Fail),
         ("early 404", |case| case.is_slow_to_route = true, Pass, Defect::LosesAll, Unsafe),
     ];
     for (name, change, of_correct, defect, of_broken) in kinds {
@@ -276,6 +312,65 @@ fn each_kind_of_flow_has_its_verdict_and_that_of_its_broken_twin() {
         assert_eq!(verdict(&run(&case).0), of_correct, "{name}");
         case.defect = Some(defect);
         assert_eq!(verdict(&run(&case).0), of_broken, "{name} with {defect:?}");
+    }
+}
+
+/// Each pause ages the sessions, and so the read that stays undecided asks for another login.
+#[test]
+fn new_logins_do_not_keep_a_read_back_going_for_ever() {
+    let case = Case {
+        login: Some(Login::Denies),
+        rename: DECLARED,
+        crash: (8, 2),
+        victim: Victim::Dropped,
+        defect: Some(Defect::LosesAll),
+        ..plain()
+    };
+    let (report, _) = run(&case);
+    assert_eq!((verdict(&report), report.gaps.unread), (Exit::Unsafe, 1));
+}
+
+#[test]
+fn a_write_is_not_lost_for_the_values_of_a_step_that_is_always_ignored() {
+    for (defect, exit) in [
+        (None, Exit::Pass),
+        (Some(Defect::IgnoresUpdates), Exit::Inconclusive),
+    ] {
+        let case = Case {
+            price: UNMARKED,
+            checks_price: true,
+            rename: DECLARED,
+            defect,
+            ..plain()
+        };
+        assert_eq!(verdict(&run(&case).0), exit, "{case:?}");
+    }
+}
+
+#[test]
+fn an_item_that_returns_without_its_update_has_lost_that_even_if_no_check_sees_a_delete() {
+    let case = Case::draw(7_107_797);
+    let (report, truth) = run(&case);
+    assert_eq!([verdict(&report), truth.exit], [Exit::Unsafe; 2], "{case:?}");
+}
+
+#[test]
+fn an_undone_change_counts_once_and_as_lost() {
+    let changes: [fn(&mut Case); 4] = [
+        |case| case.rename = DECLARED,
+        |case| case.pay = DECLARED,
+        |case| (case.read, case.checks_total) = (Read::SearchByPost, true),
+        |case| (case.read, case.checks_total, case.has_server_ids) = (Read::SearchByPost, true, true),
+    ];
+    for change in changes {
+        let mut case = Case {
+            crash: (8, 0),
+            defect: Some(Defect::LosesLatest(1)),
+            ..plain()
+        };
+        change(&mut case);
+        let (report, _) = run(&case);
+        assert_eq!([report.lost.count, report.wrong.count], [1, 0], "{case:?}");
     }
 }
 

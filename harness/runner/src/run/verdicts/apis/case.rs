@@ -3,6 +3,9 @@
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
+/// What a rename appends to the name of an item.
+pub(super) const RENAMED: &str = "-renamed";
+
 /// How the check finds an item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Read {
@@ -67,6 +70,10 @@ pub(super) enum Defect {
     IgnoresUpdates,
     IgnoresDeletes,
     StoresNothing,
+    /// After the load, every read gets 500.
+    FailsReads,
+    /// The same for the items from before the crash.
+    FailsOldReads,
 }
 
 /// What becomes of the request that meets the crash.
@@ -98,6 +105,10 @@ pub(super) struct Case {
     pub(super) pay: Option<Step>,
     pub(super) delete: Option<Step>,
     pub(super) is_delete_soft: bool,
+    /// Gives the item another name, by which the check reads it.
+    pub(super) rename: Option<Step>,
+    /// The check of a search begins with its total, which a missing item has too.
+    pub(super) checks_total: bool,
     pub(super) marks: Marks,
     /// A second load searches, and the check does not say that it is about the first.
     pub(super) has_search_load: bool,
@@ -165,7 +176,7 @@ impl Case {
         );
 
         let iterations = random.random_range(10..16);
-        Self {
+        let mut case = Self {
             seed,
             is_rehearsed: true,
             has_server_ids: random.random(),
@@ -191,7 +202,21 @@ impl Case {
             victim: pick(random, &[Victim::Refused, Victim::Dropped, Victim::Applied]),
             defect: random.random_bool(0.6).then_some(defect),
             marks: pick(random, &[Marks::Flags, Marks::SparseFlags, Marks::State]),
+            checks_total: random.random_bool(0.3),
+            rename: None,
+        };
+
+        let has_own_name = !case.has_server_ids && !matches!(read, Read::Listing { .. });
+        if has_steps && has_own_name && delete.is_none() && random.random_bool(0.5) {
+            case.rename = Some(Step {
+                has_effect: true,
+                is_optional: random.random(),
+            });
         }
+        if random.random_bool(0.04) {
+            case.defect = Some(pick(random, &[Defect::FailsReads, Defect::FailsOldReads]));
+        }
+        case
     }
 
     pub(super) fn has_steps(&self) -> bool {
@@ -199,7 +224,7 @@ impl Case {
         is_polled
             || self.searches
             || self.login.is_some()
-            || self.price.or(self.pay).or(self.delete).is_some()
+            || self.price.or(self.pay).or(self.delete).or(self.rename).is_some()
     }
 
     pub(super) fn text(&self) -> String {
@@ -234,11 +259,14 @@ impl Case {
                 "[[load]]\nname = 'search'\nrate = '10/s'\nrequest = 'POST /search/{{{{ id }}}}'\n{capture}"
             );
         }
-        text + &self.check(key)
+        text + &self.check(if self.rename.is_some() { "{{ name }}" } else { key })
     }
 
     fn steps(&self, create: &str, key: &str) -> String {
         let mut text = "set.price = 1\n".to_owned();
+        if self.rename.is_some() {
+            text += "set.name = '{{ id }}'\n";
+        }
         if self.login.is_some() {
             text += "headers.token = '{{ token }}'\n[load.login]\nrequest = 'POST /login'\ncapture.token = \"json('$.token')\"\n";
         }
@@ -258,6 +286,12 @@ impl Case {
         for (name, step, effect, request) in [
             ("price", self.price, "write", price),
             ("pay", self.pay, "write", format!("request = 'POST /pay/{key}'")),
+            (
+                "rename",
+                self.rename,
+                "write",
+                format!("set.name = '{key}{RENAMED}'\nrequest = 'POST /rename/{key}'"),
+            ),
             (
                 "delete",
                 self.delete,
@@ -301,7 +335,17 @@ impl Case {
         let (request, that) = match self.read {
             Read::ById => (format!("GET /item/{key}"), compare("$")),
             Read::StatusOnly => (format!("GET /item/{key}"), "status == 200".to_owned()),
-            Read::SearchByPost => (format!("POST /search/{key}"), compare("$.hits[0]")),
+            Read::SearchByPost => {
+                let total = if self.checks_total {
+                    "json('$.total') == 1 && "
+                } else {
+                    ""
+                };
+                (
+                    format!("POST /search/{key}"),
+                    total.to_owned() + &compare("$.hits[0]"),
+                )
+            }
             Read::Listing { .. } => (
                 "GET /list".to_owned(),
                 "json('$.items[*].name') contains id".to_owned(),

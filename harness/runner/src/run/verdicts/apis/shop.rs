@@ -8,7 +8,7 @@ use tally_clients::{Exchange, Failure, Response, SendError, Sent};
 use tally_load::{Pace, Transport, WriteRequest};
 use tally_trial::TrialError;
 
-use super::case::{Case, Defect, Delay, Login, Marks, Read, Step, Victim};
+use super::case::{Case, Defect, Delay, Login, Marks, RENAMED, Read, Step, Victim};
 
 const MILLISECOND: u64 = 1_000_000;
 const LATENCY: u64 = 20 * MILLISECOND;
@@ -18,6 +18,7 @@ const TOKEN_LIFE: u64 = 2_000 * MILLISECOND;
 pub(super) const DOWNTIME: u64 = 100 * MILLISECOND;
 /// Longer than `within`, and shorter than the deadline for recovery.
 const ROUTING: u64 = 7_000 * MILLISECOND;
+const LONGEST_TRIAL: u64 = 600_000 * MILLISECOND;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Fields {
@@ -26,6 +27,7 @@ struct Fields {
     price: u64,
     is_paid: bool,
     is_deleted: bool,
+    is_renamed: bool,
 }
 
 impl Fields {
@@ -54,11 +56,21 @@ struct Item {
     key: String,
     name: String,
     is_of_load: bool,
-    /// What it should be after the acknowledged requests, and after one whose response was lost.
-    promised: Fields,
+    /// What it should be after each acknowledged request, and after one whose response was lost.
+    promises: Vec<Fields>,
     possible: Option<Fields>,
     /// What it really is: each state with the time from which it can be read.
     stored: Vec<(u64, Fields)>,
+}
+
+impl Item {
+    fn promised(&self) -> Fields {
+        self.promises.last().copied().unwrap_or_default()
+    }
+
+    fn real(&self) -> Fields {
+        self.stored.last().map(|(_, fields)| *fields).unwrap_or_default()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -72,6 +84,8 @@ struct State {
     /// How many requests pass before the crash.
     fuse: Option<u32>,
     crashed: Option<u64>,
+    /// How many items there were at the crash.
+    old_items: usize,
 }
 
 pub(super) struct Shop<'a> {
@@ -105,12 +119,20 @@ impl<'a> Shop<'a> {
         let mut items = state
             .items
             .iter()
-            .filter(|item| item.is_of_load && item.promised.exists);
+            .filter(|item| item.is_of_load && item.promised().exists);
         items.any(|item| {
-            let real = item.stored.last().map(|(_, fields)| *fields).unwrap_or_default();
-            let mut allowed = item.possible.into_iter().chain([item.promised]);
-            allowed.all(|fields| self.differs(fields, real))
+            let mut allowed = item.possible.into_iter().chain([item.promised()]);
+            allowed.all(|fields| self.differs(fields, item.real()))
         })
+    }
+
+    /// How many acknowledged changes of the load came after the state that their item is in.
+    pub(super) fn undone_changes(&self) -> u64 {
+        let state = self.state.borrow();
+        let items = state.items.iter();
+        let items = items.filter(|item| item.is_of_load && item.possible != Some(item.real()));
+        let undone = items.flat_map(|item| item.promises.iter().rev().take_while(|due| **due != item.real()));
+        undone.count() as u64
     }
 
     /// Whether `real` breaks the promise of `due`. A step without an `effect` promises only what the check is seen to detect.
@@ -131,12 +153,12 @@ impl<'a> Shop<'a> {
         }
         // An unpaid item fails the check whatever else it holds, so all that can be asked of it is to exist.
         let is_unpaid = case.reads_fields() && case.pay.is_some() && !due.is_paid;
-        if due.is_deleted {
-            return is_live(real)
-                && !is_unpaid
-                && is_promised(case.delete, shows_deletion, Defect::IgnoresDeletes);
+        // An item whose deletion is no promise may stay, but then as its writes left it.
+        let must_be_gone = is_promised(case.delete, shows_deletion, Defect::IgnoresDeletes);
+        if due.is_deleted && (must_be_gone || !is_live(real)) {
+            return is_live(real) && !is_unpaid;
         }
-        if !is_live(real) || real.is_emptied {
+        if !is_live(real) || real.is_emptied || due.is_renamed != real.is_renamed {
             return true;
         }
 
@@ -150,6 +172,7 @@ impl<'a> Shop<'a> {
 
     fn crash(&self, state: &mut State) {
         (state.fuse, state.crashed) = (None, Some(state.now));
+        state.old_items = state.items.len();
         let undone = match self.case.defect {
             Some(Defect::LosesAll) => state.journal.len(),
             Some(Defect::LosesLatest(count)) => count,
@@ -162,7 +185,9 @@ impl<'a> Shop<'a> {
             let first = item.stored.first().map(|(_, fields)| *fields).unwrap_or_default();
             for (_, fields) in &mut item.stored {
                 match self.case.defect {
-                    Some(Defect::RevertsUpdates) => (fields.price, fields.is_paid) = (first.price, false),
+                    Some(Defect::RevertsUpdates) => {
+                        (fields.price, fields.is_paid, fields.is_renamed) = (first.price, false, false);
+                    }
                     Some(Defect::Resurrects) => fields.is_deleted = false,
                     Some(Defect::ResurrectsAsNew) if fields.is_deleted => *fields = first,
                     Some(Defect::Empties) => fields.is_emptied = true,
@@ -174,6 +199,11 @@ impl<'a> Shop<'a> {
 
     pub(super) fn serve(&self, n: u64, request: &[u8]) -> Exchange {
         let state = &mut *self.state.borrow_mut();
+        assert!(
+            state.now < LONGEST_TRIAL,
+            "the trial does not end: {:?}",
+            self.case
+        );
         let mut sent = Sent::scheduled(n, state.now);
         (sent.sent_ns, sent.attempts) = (Some(state.now), 1);
         state.now += LATENCY;
@@ -237,6 +267,9 @@ impl<'a> Shop<'a> {
             Some(_) if !is_valid => return (401, json!({})),
             _ => false,
         };
+        if is_read && self.fails_read(state, route, key) {
+            return (500, json!({}));
+        }
         if is_read || route == "job" {
             let items: &[Item] = if is_hidden { &[] } else { &state.items[..] };
             return self.read(items, route, key, state.now);
@@ -248,7 +281,7 @@ impl<'a> Shop<'a> {
                 key: if case.has_server_ids { id } else { key.to_owned() },
                 name: key.to_owned(),
                 is_of_load: state.is_under_load,
-                promised: Fields::default(),
+                promises: Vec::new(),
                 possible: None,
                 stored: Vec::new(),
             });
@@ -264,21 +297,34 @@ impl<'a> Shop<'a> {
         (if is_accepted { 202 } else { 200 }, json!({ "id": index + 1 }))
     }
 
+    fn fails_read(&self, state: &State, route: &str, key: &str) -> bool {
+        let mut old_items = state.items[..state.old_items].iter();
+        let is_broken = match self.case.defect {
+            Some(Defect::FailsReads) => true,
+            Some(Defect::FailsOldReads) => {
+                route == "list" || old_items.any(|item| item.key == key.trim_end_matches(RENAMED))
+            }
+            _ => false,
+        };
+        is_broken && state.crashed.is_some() && !state.is_under_load
+    }
+
     fn change(&self, state: &mut State, index: usize, route: &str, price: u64, is_acknowledged: bool) {
         let apply = |mut fields: Fields| {
             match route {
                 "create" => (fields.exists, fields.price) = (true, price),
                 "price" => fields.price = price,
                 "pay" => fields.is_paid = true,
+                "rename" => fields.is_renamed = true,
                 _ => fields.is_deleted = true,
             }
             fields
         };
         let item = &mut state.items[index];
         if is_acknowledged {
-            item.promised = apply(item.promised);
+            item.promises.push(apply(item.promised()));
         } else {
-            item.possible = Some(apply(item.promised));
+            item.possible = Some(apply(item.promised()));
         }
 
         let is_ignored = matches!(
@@ -302,9 +348,12 @@ impl<'a> Shop<'a> {
 
     fn read(&self, items: &[Item], route: &str, key: &str, now: u64) -> (u16, Value) {
         let case = self.case;
+        let wants_renamed = key.ends_with(RENAMED);
+        let key = key.trim_end_matches(RENAMED);
         let shown = |item: &Item, shows_marked: bool| {
             let (_, fields) = item.stored.iter().rfind(|(since, _)| *since <= now)?;
-            if fields.is_deleted && !(case.is_delete_soft && shows_marked) {
+            let is_removed = fields.is_deleted && !(case.is_delete_soft && shows_marked);
+            if is_removed || fields.is_renamed != wants_renamed {
                 return None;
             }
             if route == "list" && !fields.is_emptied {
