@@ -123,7 +123,7 @@ fn a_call_that_outlasts_its_time_ends_without_a_certificate() {
         (&json!("error:deadline"), &json!([]))
     );
     let log = sandbox.tally(&["functions", "--log", "slow"]).expect(0).out;
-    assert!(log.contains("stopped for its CPU time"), "{log}");
+    assert!(log.contains("stopped for its time"), "{log}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Compiles a module, and runs it in a new instance for each call.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::time::{ClockId, clock_gettime};
 use tally_expression::{Call, outcome_of_result};
@@ -16,6 +16,7 @@ use crate::cgi::parse_response;
 use crate::limits::{
     BRIEF_FUEL, BRIEF_TIME, BYTES_COPIED_PER_FUEL, FUEL, FUEL_PER_PAUSE, FUEL_PER_SYSCALL, Limiter,
     MAX_CALL_DEPTH, MAX_MEMORY_BYTES, MAX_STACK_BYTES, MAX_STDERR_BYTES, START_SECTION_FUEL,
+    WALL_TIME_PER_CPU_TIME,
 };
 use crate::memory::Memory;
 use crate::variables::{MODULE_HEADER, mask_values, variables_of};
@@ -69,7 +70,7 @@ enum Excess {
     Output(usize),
     #[error("ran for more than {} million instructions in its `start` section", START_SECTION_FUEL / 1_000_000)]
     StartSection,
-    #[error("was stopped for its CPU time")]
+    #[error("was stopped for its time")]
     Time,
 }
 
@@ -124,7 +125,8 @@ impl Program {
         })
     }
 
-    /// Runs the command to its end, or until it has used `cpu_time`. A failure of the guest is an outcome.
+    /// Runs the command to its end, or until it has used `cpu_time` or lasted four times as long. A failure of the guest
+    /// is an outcome.
     ///
     /// # Errors
     /// If the host failed, so that another replica could come to another result.
@@ -180,6 +182,7 @@ impl Program {
 
     fn start(&self, store: &mut Store<Guest>, cpu_time: Duration) -> Result<(), Error> {
         let deadline = thread_cpu_time().saturating_add(cpu_time);
+        let (started, wall_time) = (Instant::now(), cpu_time.saturating_mul(WALL_TIME_PER_CPU_TIME));
         store.set_fuel(START_SECTION_FUEL)?;
         let instance = match self.linker.instantiate_and_start(&mut *store, &self.module) {
             Err(error) if error.as_trap_code() == Some(TrapCode::OutOfFuel) => {
@@ -198,7 +201,7 @@ impl Program {
                 ResumableCall::OutOfFuel(paused) => paused,
             };
             refuel(store, paused.required_fuel())?;
-            if thread_cpu_time() > deadline {
+            if thread_cpu_time() > deadline || started.elapsed() > wall_time {
                 return Err(Error::host(Excess::Time));
             }
             state = paused.resume(&mut *store, &mut [])?;

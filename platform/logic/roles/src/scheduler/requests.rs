@@ -239,7 +239,7 @@ impl Requests {
         let id = done.job.task.request;
         let name = done.job.function_name().unwrap_or_default();
         let detail = format!(
-            "`{name}` ran for more than {} CPU-seconds",
+            "`{name}` was stopped: it used {} CPU-seconds, or ran for four times as long",
             MAX_CALL_TIME.as_secs()
         );
         if self.end(id, Outcome::Error(Failure::Deadline), &detail)
