@@ -40,22 +40,19 @@ pub(crate) fn is_row_of_units(first: &[String], below: &[&[String]]) -> bool {
         && (0..first.len()).any(|column| !first[column].is_empty() && has_numbers(column))
 }
 
-pub(crate) fn units_error(line: u64) -> TableError {
-    TableError::new(
-        "this row seems to give the units of the columns",
-        "remove it; if it is data, move it further down",
-    )
-    .at(line)
-}
-
-/// Watches whether the rows of a table end with one of totals.
+/// The lines of such rows in one table.
 #[derive(Debug, Default)]
-pub(crate) struct Totals {
-    /// The line of such a row, while only notes have followed it.
-    line: Option<u64>,
+pub(crate) struct Annotations {
+    units: Option<u64>,
+    /// Set while only notes have followed it.
+    totals: Option<u64>,
 }
 
-impl Totals {
+impl Annotations {
+    pub(crate) const fn with_units(units: Option<u64>) -> Self {
+        Self { units, totals: None }
+    }
+
     pub(crate) fn observe(&mut self, line: u64, record: &ByteRecord) {
         let mut filled = record
             .iter()
@@ -72,16 +69,24 @@ impl Totals {
             .any(|known| label.eq_ignore_ascii_case(known.as_bytes()))
             && is_number(second)
             && filled.all(is_number);
-        self.line = is_totals.then_some(line);
+        self.totals = is_totals.then_some(line);
     }
 
-    /// Called after the last row.
-    pub(crate) fn check(&self) -> Result<(), TableError> {
-        let Some(line) = self.line else { return Ok(()) };
-        let error = TableError::new(
-            "the last row seems to give the totals of the columns",
-            "remove it; if it is data, move it further up",
-        );
-        Err(error.at(line))
+    /// The first of them as an error, once. Called after the last row.
+    pub(crate) fn take_error(&mut self) -> Option<TableError> {
+        let Self { units, totals } = std::mem::take(self);
+        let (line, message, help) = match units {
+            Some(line) => (
+                line,
+                "this row seems to give the units of the columns",
+                "remove it; if it is data, move it further down",
+            ),
+            None => (
+                totals?,
+                "the last row seems to give the totals of the columns",
+                "remove it; if it is data, move it further up",
+            ),
+        };
+        Some(TableError::new(message, help).at(line))
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use csv::ByteRecord;
 
-use crate::annotations::{is_row_of_units, units_error};
+use crate::annotations::is_row_of_units;
 use crate::error::TableError;
 use crate::number::{Decimals, reading};
 use crate::records::Records;
@@ -24,6 +24,8 @@ pub(crate) struct Layout {
     pub(crate) decimals: Decimals,
     /// See [`Table::doubtful_title`](crate::Table::doubtful_title).
     pub(crate) doubtful_title: Option<String>,
+    /// The line of a first row that has units instead of values.
+    pub(crate) units_line: Option<u64>,
 }
 
 /// A row of the sample from the start of the file.
@@ -90,6 +92,7 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
             line: fence.map_or_else(|| u64::from(declared_separator(start).is_some()), |row| row.line),
             decimals: Decimals::of(cells, separator),
             doubtful_title: None,
+            units_line: None,
         });
     }
 
@@ -121,6 +124,7 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
             line: header.line,
             decimals: Decimals::of(std::iter::empty(), NONE),
             doubtful_title: None,
+            units_line: None,
         });
     }
 
@@ -133,10 +137,11 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
         .at(header.line));
     }
 
+    let mut units_line = None;
     if let [first, below @ ..] = &rows[at + 1..] {
         let below: Vec<&[String]> = below.iter().map(|row| &row.cells[..]).collect();
         if header.cells.len() > 1 && is_row_of_units(&first.cells, &below) {
-            return Err(units_error(first.line));
+            units_line = Some(first.line);
         }
     }
 
@@ -148,6 +153,7 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
         line: header.line,
         decimals: Decimals::of(cells, separator),
         doubtful_title,
+        units_line,
     })
 }
 

@@ -8,7 +8,7 @@ use std::path::Path;
 use csv::ByteRecord;
 use encoding_rs::Encoding;
 
-use crate::annotations::Totals;
+use crate::annotations::Annotations;
 use crate::decoded::{Source, decoded, unreadable};
 use crate::encoding::narrow;
 use crate::error::{TableError, quoted};
@@ -30,7 +30,8 @@ const MAX_LISTED: usize = 20;
 /// A table: fields separated by `,`, `;`, tab or `|` below a row of names, or JSON Lines.
 ///
 /// It is an iterator of [`Row`]s; use [`Table::advance`] to read numbers, or a few columns of many. After a problem there are no
-/// more rows.
+/// more rows. The iterator ends with an error if a row gave units or totals; a caller of `advance` knows its columns, and can tell
+/// such rows apart by itself.
 pub struct Table {
     file: Option<String>,
     headers: Vec<String>,
@@ -41,7 +42,7 @@ pub struct Table {
     quoted: Vec<usize>,
     types: Vec<JsonType>,
     doubtful_title: Option<String>,
-    totals: Totals,
+    annotations: Annotations,
     ended: bool,
 }
 
@@ -123,7 +124,7 @@ impl Table {
             quoted: Vec::new(),
             types: Vec::new(),
             doubtful_title: None,
-            totals: Totals::default(),
+            annotations: Annotations::default(),
             ended: false,
         };
 
@@ -159,6 +160,7 @@ impl Table {
         let headers = header.iter().map(name).collect::<Result<_, _>>()?;
         Ok(Self {
             doubtful_title: layout.doubtful_title,
+            annotations: Annotations::with_units(layout.units_line),
             ..table(headers, layout.decimals, Rows::Separated(records))
         })
     }
@@ -264,7 +266,7 @@ impl Table {
             }
             Rows::Separated(records) => loop {
                 let Some(line) = records.next(&mut self.record)? else {
-                    return self.totals.check().map(|()| None);
+                    return Ok(None);
                 };
                 let is_empty = |field: &[u8]| field.trim_ascii().is_empty();
                 if !self.record.iter().skip(self.headers.len()).all(is_empty) {
@@ -282,7 +284,7 @@ impl Table {
                 let is_blank =
                     self.record.iter().all(is_empty) && self.quoted.iter().all(|length| *length == 0);
                 if !is_fence && !is_blank {
-                    self.totals.observe(line, &self.record);
+                    self.annotations.observe(line, &self.record);
                     return Ok(Some(line));
                 }
             },
@@ -296,7 +298,8 @@ impl Iterator for Table {
     fn next(&mut self) -> Option<Self::Item> {
         let columns = self.headers.len();
         let record = match self.advance() {
-            Ok(record) => record?,
+            Ok(Some(record)) => record,
+            Ok(None) => return Some(Err(self.annotations.take_error()?.of(self.file.as_deref()))),
             Err(problem) => return Some(Err(problem)),
         };
         let fields = (0..columns).map(|column| record.text(column).map(|text| text.into_owned()));
