@@ -77,19 +77,24 @@ impl Judged<'_> {
         }
 
         // A service has to work for as long as it had failed without a fault, because it may be flapping.
-        let end_of_streak = |from: u64| {
-            (from + course.lasted)
+        let end_of_streak = |from: u64, length: u64| {
+            (from + length)
                 .min(episode.deadline.saturating_add(SETTLING))
                 .max(from + SHORTEST_STREAK)
         };
-        let mut streak_end = end_of_streak(recovered);
-        // Nobody watches the service while the last requests of the load hang, so that pause breaks a streak.
+        let mut streak_end = end_of_streak(recovered, course.lasted);
+        // Nobody watches the service while the last requests of the load hang, so that pause breaks a streak. An outage that had
+        // outlasted its fault may have gone on through all of it.
         let later = load.slots.partition_point(|slot| slot.first_sent < load_end);
         if let Some(resumed) = load.slots.get(later).map(|slot| slot.first_sent)
             && streak_end > load_end
             && resumed - load_end > BURST
         {
-            streak_end = end_of_streak(resumed.max(recovered));
+            let longest = match course.lasted {
+                0 => 0,
+                lasted => lasted.max(resumed.saturating_sub(episode.end)),
+            };
+            streak_end = end_of_streak(resumed.max(recovered), longest);
         }
 
         // A step may be too rare for so many successes of its own.

@@ -578,9 +578,10 @@ fn half_of_a_slow_load_failing_is_proven_if_enough_requests_preceded_the_fault()
 
 #[test]
 fn a_service_that_flaps_while_the_last_requests_hang_does_not_pass() {
-    let seed = 7_202_871_u64;
-    let case = Case::draw(seed).shortened(&mut ChaCha8Rng::seed_from_u64(seed.rotate_left(32)));
-    assert_eq!(case.unwrap().judge().exit(), Exit::Fail);
+    for seed in [7_202_871_u64, 7_300_461, 7_301_444] {
+        let case = Case::draw(seed).shortened(&mut ChaCha8Rng::seed_from_u64(seed.rotate_left(32)));
+        assert_eq!(case.unwrap().judge().exit(), Exit::Fail, "{seed}");
+    }
 }
 
 #[test]
