@@ -78,7 +78,9 @@ impl EvaluationSection {
             &self.numbers[..self.summarized],
             &format!("{}: ", self.title),
         );
-        if let Some(second) = self.second_baseline {
+        if self.summarized > 0
+            && let Some(second) = self.second_baseline
+        {
             rows.extend(self.against_second_baseline().iter().filter_map(|metric| {
                 let mut row = Comparison::difference_row(metric, 1)?;
                 row[0] = format!("{}, against {}: {}", self.title, second.name, metric.name).into();
@@ -290,6 +292,18 @@ impl EvaluationSection {
             if let Some(recovery) = self.recoveries.get(index - OWN) {
                 recovery.write(doc, index == OWN);
             }
+        }
+
+        if self.summarized == 0 && self.second_baseline.is_some() {
+            let metrics = self.against_second_baseline();
+            let rows = metrics
+                .iter()
+                .filter_map(|metric| Comparison::difference_row(metric, 1));
+            doc.table(Comparison::differences_table(
+                &self.arms[SECOND_BASELINE].label,
+                &self.arms[OWN].label,
+                rows,
+            ));
         }
 
         let trials = self.comparison.arms.iter().map(|arm| arm.trials.len()).min();
