@@ -268,6 +268,18 @@ pub(super) fn bind(
     })
 }
 
+/// The variables with which the read-backs of a load ask for an item, and those that they compare with the response.
+fn read_back_variables(load: &str, service: &Service, scope: &Scope) -> (Vec<usize>, Vec<usize>) {
+    let mut key = Vec::new();
+    let mut compared = Vec::new();
+    for check in service.checks_of(load, true) {
+        let templates = check.after.iter().flat_map(|after| after.request.templates());
+        key.extend(indices(templates.flat_map(Template::names), scope));
+        compared.extend(indices(check.that.names().iter(), scope));
+    }
+    (key, compared)
+}
+
 impl BoundScenario {
     fn bind(
         name: &str,
@@ -277,13 +289,7 @@ impl BoundScenario {
         scope: &Scope,
         authority: &str,
     ) -> Result<Self, TrialError> {
-        let mut key = Vec::new();
-        let mut compared = Vec::new();
-        for check in service.checks_of(name, true) {
-            let templates = check.after.iter().flat_map(|after| after.request.templates());
-            key.extend(indices(templates.flat_map(Template::names), scope));
-            compared.extend(indices(check.that.names().iter(), scope));
-        }
+        let (mut key, compared) = read_back_variables(name, service, scope);
 
         let mut steps = Vec::new();
         let urls = origins::urls(service, scope)?;

@@ -23,9 +23,13 @@ fn operation() -> impl Strategy<Value = Operation> {
     prop::sample::select(Operation::ALL.to_vec())
 }
 
+fn layer() -> impl Strategy<Value = Layer> {
+    (0..256_usize).prop_filter_map("not the index of a layer", Layer::from_index)
+}
+
 prop_compose! {
-    fn set_id()(layer in 0..256_usize, number: u32) -> SetId {
-        SetId { layer: Layer::from_index(layer).unwrap(), number }
+    fn set_id()(layer in layer(), number: u32) -> SetId {
+        SetId { layer, number }
     }
 }
 

@@ -195,7 +195,7 @@ impl Machine for Scheduler {
             Event::Port(event) => self.port(now, event, out),
             Event::Packet { from, packet } => match packet {
                 Packet::Done(done) if done.is_out_of_time() => {
-                    self.on_call_out_of_time(now, from, &done, out)
+                    self.on_call_out_of_time(now, from, &done, out);
                 }
                 Packet::Done(done) if self.is_direct() => self.on_vote(now, from, *done, out),
                 Packet::Busy(task) if self.is_direct() => self.on_replica_busy(now, from, task, out),

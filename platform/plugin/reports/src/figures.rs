@@ -136,7 +136,10 @@ fn quiet_p99(run: &ComparedRun, trial: &TrialReport) -> Option<f64> {
     if platform(run)?.functions.is_empty() {
         return None;
     }
-    let readers = RunReader::open(&run.directory, &run.directory.display().to_string()).ok()?.trials().ok()?;
+    let readers = RunReader::open(&run.directory, &run.directory.display().to_string())
+        .ok()?
+        .trials()
+        .ok()?;
     let lines = PlatformHistory::lines(readers.first()?).ok()?.0.into_iter();
     let requests = lines.filter_map(|line| match line {
         HistoryLine::Op(request) => Some(request),

@@ -7,10 +7,7 @@ use super::*;
 const ADD: Layer = Layer::Add;
 
 fn set(number: u32) -> SetId {
-    SetId {
-        layer: ADD,
-        number,
-    }
+    SetId { layer: ADD, number }
 }
 
 fn layer(at: u64, step: Step) -> Observation {
