@@ -1,6 +1,6 @@
 """A shop with eight workers. /checkout asks the stock service through urllib3; /browse needs nothing.
 
-Usage: shop.py PORT STOCK_URL [--budget]
+Usage: storefront.py PORT STOCK_URL [--budget]
 """
 
 import sys
