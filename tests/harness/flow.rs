@@ -458,3 +458,16 @@ fn a_limit_on_an_optional_step_applies_only_if_it_is_reached() {
         );
     }
 }
+
+#[test]
+fn a_limit_on_an_optional_step_does_not_pass_if_failures_kept_users_from_it() {
+    let server = MockServer::on("127.0.0.1:0", |request| match parts(request).1 {
+        "/x/first" => reply(500, "broken"),
+        _ => reply(200, "fine"),
+    });
+    let load = "iterations = 2\nsteps = [{ request = '/x/first' }, { name = 'rare', optional = true, request = '/x/rare' }]\n\
+                [[expect]]\nload = 'shop.rare'\nthat = 'max(latency) < 1m'";
+    let done = run(&Sandbox::new(), &server, load, UNHURRIED);
+    assert_eq!(targets(&server, "/x/").len(), 2);
+    assert!(!done.out.contains("not tested: no user"), "{}", done.out);
+}

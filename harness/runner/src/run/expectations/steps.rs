@@ -1,6 +1,6 @@
 //! Expectations on a step or a group of a scenario.
 
-use tally_config::{Expectation, Experiment, Metric, MetricRef, Plan, Step};
+use tally_config::{Expectation, Experiment, Function, Metric, MetricRef, Plan, Step};
 use tally_history::Selection;
 use tally_reports::{ExpectationLine, Reason};
 
@@ -41,7 +41,11 @@ impl Evaluator<'_> {
                     .offered
                     == 0
         };
-        if line.held.is_none() && line.reason == Reason::NoData && scenario.steps_named(name).all(was_skipped)
+        // If no iteration got through, it may be the service's failures that kept users from the step.
+        if line.held.is_none()
+            && line.reason == Reason::NoData
+            && scenario.steps_named(name).all(was_skipped)
+            && self.has_completed_iteration(load, expectation, plan)
         {
             line.held = Some(true);
             "not tested: no user reached this optional step".clone_into(&mut line.shown);
@@ -54,5 +58,23 @@ impl Evaluator<'_> {
             line.shown += " (of each request; `group_duration` is that of the group)";
         }
         line
+    }
+
+    /// Whether an iteration of `load` began in the time of `expectation`, and ended without a failed step.
+    fn has_completed_iteration(&self, load: &str, expectation: &Expectation, plan: &Plan) -> bool {
+        let selection = Selection {
+            load: Some(load.to_owned()),
+            ..Selection::default()
+        };
+        let window = self.window(&expectation.when, plan);
+        self.analysis
+            .number_of(
+                &selection,
+                Function::Count,
+                Metric::IterationDuration,
+                &window,
+                None,
+            )
+            .is_some_and(|count| count > 0.0)
     }
 }
