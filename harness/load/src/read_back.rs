@@ -415,7 +415,9 @@ impl Reader<'_> {
                 && self.unseen_request(pass.check, which).is_none();
             let malfunctions = progress.malfunctions.get() + if is_malfunction { 1 } else { -1 };
             progress.malfunctions.set(malfunctions);
-            pending.is_unreadable = is_malfunction && malfunctions >= MALFUNCTIONS && sent >= limit;
+            // An early pass has no timeout, so it cannot show that the errors last.
+            pending.is_unreadable =
+                !pass.early && is_malfunction && malfunctions >= MALFUNCTIONS && sent >= limit;
 
             let found = scenario::masked(loads, which, || self.record(pass, pending, exchange));
             if found != Found::Unknown {
