@@ -1,5 +1,5 @@
 # Stops a runaway autoscaler. 160 pods are 8 sets for each of 4 operations, with a worker and 4 replicas per set; the rest is
-# headroom for replacements, and for up to 40 pods that run functions with 1Gi each.
+# headroom for replacements, and for pods that run functions with 1Gi each: 40 beside all the others, or 62 alone.
 apiVersion: v1
 kind: ResourceQuota
 metadata:
@@ -7,7 +7,7 @@ metadata:
   namespace: tally-workers
   labels: {app.kubernetes.io/part-of: tally, app.kubernetes.io/component: config}
 spec:
-  hard: {pods: "200", services: "64", requests.cpu: "8", requests.memory: 4Gi, limits.memory: 51Gi, persistentvolumeclaims: "0", count/secrets: "8"}
+  hard: {pods: "200", services: "64", requests.cpu: "8", requests.memory: 4Gi, limits.memory: 62Gi, persistentvolumeclaims: "0", count/secrets: "8"}
 ---
 apiVersion: v1
 kind: ResourceQuota

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tally_config::Experiment;
-use tally_model::{Limits, PlatformConfig, Scaling};
+use tally_model::{Limits, PlatformConfig, Scaler, Scaling};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_config::{CLUSTER_ONLY, LOCAL_ONLY, MemberSelector, calls_modules};
 
@@ -114,11 +114,15 @@ pub(crate) fn settings(experiment: &Experiment, target: Location) -> Vec<Refusal
 /// Layers of single functions whose first pods would exceed the quota, and so never start.
 fn function_pods(platform: &PlatformConfig) -> Option<Refusal> {
     let functions = platform.function_layers.len();
-    let pods = functions * (platform.bounds.min * platform.members_per_set()) as usize;
+    let sets = match platform.scaler {
+        Scaler::Fixed(sets) => sets,
+        _ => platform.bounds.min,
+    };
+    let pods = functions * (sets * platform.members_per_set()) as usize;
     (pods > MAX_FUNCTION_PODS).then(|| {
         (
             format!("{functions} functions would start with {pods} pods, and kind has room for {MAX_FUNCTION_PODS}"),
-            "run it with --set platform.min=0, with fewer replicas, or with --target sim".to_owned(),
+            "start with fewer sets (`min`, `fixed-N`) or replicas, or run it with --target sim".to_owned(),
         )
     })
 }
@@ -264,12 +268,18 @@ mod tests {
                 );
             }
         }
-        for (functions, is_refused) in [(12, false), (13, true)] {
+        let quotas = include_str!("../../../../deploy/base/quotas.yaml");
+        assert!(quotas.contains(&format!("limits.memory: {MAX_FUNCTION_PODS}Gi")));
+        for (functions, scaler, is_refused) in [
+            (12, "threshold", false),
+            (13, "threshold", true),
+            (7, "fixed-2", true),
+        ] {
             let declared: Vec<String> = (0..functions)
                 .map(|n| format!("functions.f{n}.mean = '1s'"))
                 .collect();
             let experiment = experiment_with(&format!(
-                "[platform]\npools = 'per-function'\n{}",
+                "[platform]\npools = 'per-function'\nscaler = '{scaler}'\n{}",
                 declared.join("\n")
             ));
             assert_eq!(!settings(&experiment, Location::Kind).is_empty(), is_refused);
