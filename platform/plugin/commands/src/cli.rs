@@ -35,7 +35,7 @@ enum Command {
     ///
     /// Requests that were accepted before keep their version. If the gateway has a token, set TALLY_DEPLOY_TOKEN.
     Deploy(Deploy),
-    /// List the deployed functions; show the log of one, roll it back or remove it.
+    /// List deployed functions; show a log, roll back or remove one.
     Functions(Functions),
     /// Check an answer's certificates against the platform's public keys.
     ///
