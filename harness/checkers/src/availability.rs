@@ -11,6 +11,7 @@ use tally_history::{
 
 use crate::checker::{Checker, Trial, step};
 use crate::finding::{Example, Finding};
+use crate::intermittent_reads::IntermittentReads;
 use crate::report::{Anomaly, CheckReport, Safety};
 
 /// The name of this checker in results and claims.
@@ -25,6 +26,7 @@ const STATE_BUDGET: &str = "check the causes of the errors; more requests before
 const CHECK_REFUSALS: &str =
     "a status that a check allows is no acknowledgement: find out why the service refuses every write";
 const LOG_IN: &str = "the service denies access, so the credentials may have died with the fault: use ones that outlast it, or get them in a `login`";
+const ADD_READS: &str = "add a load or a step that reads, to see whether reads recover by the deadline";
 const CHECK_PATH: &str = "check whether the service is down, or Tally's way to it: a driver has to reconnect";
 
 pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
@@ -47,6 +49,8 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
         (contract.has_coverage || promises.is_some()) && faults.len() >= contract.planned_faults;
     let has_promises = promises.is_some();
     let promises = promises.unwrap_or(Promises::UNSTATED);
+    let stated_budgets = promises.loads.iter().filter_map(|load| load.error_budget);
+    let error_budget = stated_budgets.fold(0.0, f64::max);
     Ok(Box::new(Availability {
         applies: is_asked && is_recorded,
         has_promises,
@@ -56,6 +60,8 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
         last: Last::default(),
         has_late_error: false,
         unreadable: None,
+        intermittent_reads: IntermittentReads::default(),
+        error_budget,
     }))
 }
 
@@ -71,6 +77,9 @@ struct Availability {
     has_late_error: bool,
     /// The first read-back that was given up for server errors, beyond the deadline.
     unreadable: Option<ReadBack>,
+    intermittent_reads: IntermittentReads,
+    /// The largest share of any load's requests that may fail.
+    error_budget: f64,
 }
 
 /// The latest times at which things happened, in nanoseconds.
@@ -191,6 +200,24 @@ impl Availability {
         })
     }
 
+    /// The outage if every write could be read in the end, but only among server errors that were not seen to end.
+    fn partly_failing_reads(&self) -> Option<Found> {
+        let (errors, reads) = self.intermittent_reads.unrecovered(self.error_budget)?;
+        let effective = self.faults.iter().filter(|fault| fault.effective.is_some());
+        let fault = effective.max_by_key(|fault| fault.end())?;
+        Some(Found {
+            lapse: Lapse::Suspected,
+            text: format!(
+                "{errors} of {reads} read-backs after `{}` got server errors, which were not seen to end",
+                fault.name
+            ),
+            remedy: ADD_READS,
+            has_ended: false,
+            lasted: self.last.served?.saturating_sub(fault.end()?),
+            request: None,
+        })
+    }
+
     /// `has_overtime` says that Tally went on sending while an outage was open.
     fn unrecovered(&self, has_overtime: bool) -> Option<Found> {
         let Unrecovered {
@@ -285,6 +312,7 @@ impl Checker for Availability {
             Line::ReadBack(read) => {
                 let sent = read.sent.unwrap_or(read.at);
                 self.last.note(read.outage, sent, read.at);
+                self.intermittent_reads.add(read);
                 if read.unreadable && !self.is_excused(sent) {
                     self.has_late_error = true;
                     if self.unreadable.as_ref().is_none_or(|first| read.at < first.at) {
@@ -314,10 +342,12 @@ impl Checker for Availability {
         }
         for (load, budget) in self.timeline.measured_budgets(&self.faults) {
             report.error_budgets.insert(load, (budget * 1e6) as u32);
+            self.error_budget = self.error_budget.max(budget);
         }
 
         // Of equal lapses the last one is reported.
         let outages = [
+            self.partly_failing_reads(),
             self.failing_reads(),
             self.silence(),
             self.unrecovered(!trial.contract.loads.is_empty()),

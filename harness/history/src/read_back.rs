@@ -58,6 +58,9 @@ pub struct ReadBack {
     /// Tally gave up on this read: it had worked for such an item, and has since got server errors for the length of a deadline.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub unreadable: bool,
+    /// How many server errors the read-back got between its previous conclusive response and this one.
+    #[serde(default, skip_serializing_if = "crate::is_default")]
+    pub server_errors: u32,
     /// The read was sent right after a fault, while the load went on.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub early: bool,

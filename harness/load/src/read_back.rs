@@ -96,6 +96,8 @@ struct Progress {
     conclusive: Cell<u64>,
     /// The server errors since then, less the other responses.
     malfunctions: Cell<i64>,
+    /// All server errors since then.
+    server_errors: Cell<u32>,
     /// Whether new logins have restarted that time. They do so once, because each pause may ask for more of them.
     is_extended: Cell<bool>,
     kept: RefCell<Writes>,
@@ -118,6 +120,8 @@ struct Pending {
     has_unknown: bool,
     /// See [`ReadBack::unreadable`].
     is_unreadable: bool,
+    /// See [`ReadBack::server_errors`].
+    server_errors: u32,
     /// How many reads of a renamed item have missed it; see [`Pending::with_values`].
     names_tried: u8,
     was_read: bool,
@@ -418,11 +422,14 @@ impl Reader<'_> {
             // An early pass has no timeout, so it cannot show that the errors last.
             pending.is_unreadable =
                 !pass.early && is_malfunction && malfunctions >= MALFUNCTIONS && sent >= limit;
+            pending.server_errors = progress.server_errors.get() + u32::from(is_malfunction);
+            progress.server_errors.set(pending.server_errors);
 
             let found = scenario::masked(loads, which, || self.record(pass, pending, exchange));
             if found != Found::Unknown {
                 progress.conclusive.set(at);
                 progress.malfunctions.set(0);
+                progress.server_errors.set(0);
                 progress.is_extended.set(false);
             }
             is_silent.set(!pass.early && found == Found::Unknown && sent >= limit);
@@ -613,6 +620,11 @@ impl Reader<'_> {
                 .flatten(),
             provisional,
             unreadable: pending.is_unreadable && found == Found::Unknown,
+            server_errors: if found == Found::Unknown {
+                0
+            } else {
+                pending.server_errors
+            },
             early: pass.early,
             overwritten,
             ..ReadBack::default()

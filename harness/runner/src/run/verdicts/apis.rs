@@ -121,7 +121,7 @@ fn run(case: &Case) -> (CheckReport, Truth) {
     let report = Registry::default().check(&TrialReader::at(directory.path()), &OPTIONS);
     let exit = match case.defect {
         _ if shop.is_harmed() => Exit::Unsafe,
-        Some(Defect::FailsReads | Defect::FailsOldReads) => Exit::Fail,
+        Some(Defect::FailsReads | Defect::FailsOldReads | Defect::FailsSomeReads) => Exit::Fail,
         _ => Exit::Pass,
     };
     let undone_changes = shop.undone_changes();
@@ -134,9 +134,13 @@ fn verdict(report: &CheckReport) -> Exit {
         .checkers
         .iter()
         .find(|result| result.checker == "durability");
+    let doubts_reads = report
+        .doubts()
+        .any(|doubt| doubt.cause.contains("read-backs after `crash` got server errors"));
     match durability.unwrap().validity {
         _ if report.safety == Safety::Unsafe => Exit::Unsafe,
         _ if report.anomalies.iter().any(|anomaly| anomaly.name == "outage") => Exit::Fail,
+        Validity::Valid if doubts_reads => Exit::Inconclusive,
         Validity::Valid => Exit::Pass,
         Validity::Violated => Exit::Fail,
         Validity::CannotTell => Exit::Inconclusive,
@@ -290,7 +294,7 @@ fn each_kind_of_flow_has_its_verdict_and_that_of_its_broken_twin() {
     }
 
     #[rustfmt::skip]
-    let kinds: [(&str, fn(&mut Case), Exit, Defect, Exit); 14] = [
+    let kinds: [(&str, fn(&mut Case), Exit, Defect, Exit); 15] = [
         ("interrupted iteration", |case| case.pay = DECLARED, Pass, Defect::LosesLatest(1), Unsafe),
         ("unmarked delete", |case| case.delete = UNMARKED, Pass, Defect::Resurrects, Unsafe),
         ("search by POST", |case| case.has_search_load = true, Inconclusive, Defect::LosesAll, Inconclusive),
@@ -304,6 +308,7 @@ fn each_kind_of_flow_has_its_verdict_and_that_of_its_broken_twin() {
         ("interrupted rename", |case| (case.rename, case.victim) = (DECLARED, Victim::Applied), Pass, Defect::RevertsUpdates, Unsafe),
         ("reads that all get 500", |_| {}, Pass, Defect::FailsReads, Fail),
         ("old items that get 500", |case| case.pay = DECLARED, Pass, Defect::FailsOldReads, Fail),
+        ("half of the reads get 500", |_| {}, Pass, Defect::FailsSomeReads, Inconclusive),
         ("early 404", |case| case.is_slow_to_route = true, Pass, Defect::LosesAll, Unsafe),
     ];
     for (name, change, of_correct, defect, of_broken) in kinds {

@@ -74,6 +74,8 @@ pub(super) enum Defect {
     FailsReads,
     /// The same for the items from before the crash.
     FailsOldReads,
+    /// The same for every other request, so that each write is found in the end.
+    FailsSomeReads,
 }
 
 /// What becomes of the request that meets the crash.
@@ -215,6 +217,8 @@ impl Case {
         }
         if random.random_bool(0.04) {
             case.defect = Some(pick(random, &[Defect::FailsReads, Defect::FailsOldReads]));
+        } else if random.random_bool(0.02) {
+            case.defect = Some(Defect::FailsSomeReads);
         }
         case
     }
@@ -377,6 +381,8 @@ impl Case {
             Some(Defect::IgnoresDeletes) => self.delete.is_some(),
             _ => false,
         };
-        sees_updates && is_whole && !never_works && !self.has_search_load
+        // The read-back is over before the deadline, so it cannot show that errors outlast that.
+        let is_intermittent = self.defect == Some(Defect::FailsSomeReads);
+        sees_updates && is_whole && !never_works && !is_intermittent && !self.has_search_load
     }
 }

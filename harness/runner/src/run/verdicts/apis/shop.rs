@@ -301,6 +301,7 @@ impl<'a> Shop<'a> {
         let mut old_items = state.items[..state.old_items].iter();
         let is_broken = match self.case.defect {
             Some(Defect::FailsReads) => true,
+            Some(Defect::FailsSomeReads) => state.requests.is_multiple_of(2),
             Some(Defect::FailsOldReads) => {
                 route == "list" || old_items.any(|item| item.key == key.trim_end_matches(RENAMED))
             }
