@@ -37,10 +37,10 @@ impl IntermittentReads {
         self.streak += 1;
     }
 
-    /// How many of how many reads got a server error, if that went on to the end, at over twice the share of `error_budget`.
+    /// How many of how many reads got a server error, if that went on to the end, at a share beyond `error_budget`.
     pub(crate) fn unrecovered(&self, error_budget: f64) -> Option<(u64, u64)> {
         let reads = self.errors + self.conclusive;
-        let is_frequent = self.errors as f64 > reads as f64 * MIN_ERROR_SHARE.max(2.0 * error_budget);
+        let is_frequent = self.errors as f64 > reads as f64 * MIN_ERROR_SHARE.max(error_budget);
         if is_frequent && self.relapses >= MIN_RELAPSES && self.streak < RECOVERED_READS {
             Some((self.errors, reads))
         } else {
@@ -71,7 +71,7 @@ mod tests {
         assert_eq!(unrecovered(&[&[1; 10]], 0.0), Some((10, 20)));
         assert_eq!(unrecovered(&[&[1; 10], &[0; 18]], 0.0), Some((10, 38)));
         assert_eq!(unrecovered(&[&[1; 10], &[0; 19]], 0.0), None);
-        assert_eq!(unrecovered(&[&[1; 10]], 0.3), None);
+        assert_eq!(unrecovered(&[&[1; 10]], 0.5), None);
         assert_eq!(unrecovered(&[&[0; 40], &[1; 5]], 0.0), None);
         assert_eq!(unrecovered(&[&[50, 0, 30, 0]], 0.0), None);
     }

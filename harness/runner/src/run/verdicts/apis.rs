@@ -418,3 +418,11 @@ fn a_delay_behind_denied_reads_does_not_hide_an_unmarked_delete() {
     };
     assert_eq!(verdict(&run(&case).0), Exit::Pass);
 }
+
+/// A few early 429s give this load a large error budget, which half of the reads still exceed.
+#[test]
+fn routine_rejections_do_not_hide_reads_that_fail_every_other_time() {
+    let case = Case::draw(7_502_405);
+    assert_eq!(case.defect, Some(Defect::FailsSomeReads));
+    assert_eq!(verdict(&run(&case).0), Exit::Inconclusive);
+}
