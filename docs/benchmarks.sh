@@ -34,6 +34,7 @@ topics=(
   'checkers 1 tests/zoo/checkers.py "$TALLY"'
   'disk 1 tests/service/crash-states --cost "$TALLY"'
   'read-back 3 tests/zoo/read_back.py "$TALLY"'
+  'rehearsal 1 tests/benchmarks/rehearsal.py "$TALLY" 3'
   'functions 3 tests/functions/build target/functions && tests/benchmarks/functions.py "$TALLY" target/functions'
   'idle 1 tests/benchmarks/idle.py "$TALLY"'
   'reaction 2 cargo bench reaction'

@@ -64,12 +64,13 @@ def main() -> None:
     tally = Path(shutil.which(sys.argv[1]) or sys.argv[1]).resolve()
     rounds = int(sys.argv[2]) if len(sys.argv) > 2 else 3
 
+    print("| load | longer by |\n|---|--:|")
     medians = []
     for name, load in LOADS.items():
         unchecked = EXPERIMENT + load.replace('effect = "write", ', "").replace('effect = "delete", ', "")
         extra = [seconds(tally, EXPERIMENT + load + READ_BACK) - seconds(tally, unchecked) for _ in range(rounds)]
         medians.append(statistics.median(extra))
-        print(f"{name}: {medians[-1]:.2f} s longer ({min(extra):.2f} to {max(extra):.2f})")
+        print(f"| {name} | {medians[-1]:.2f} s ({min(extra):.2f} to {max(extra):.2f}) |")
     sys.exit(max(medians) > LIMIT_SECONDS)
 
 
