@@ -1,5 +1,7 @@
 //! Deploying, listing, removing and calling users' functions, and reading their logs.
 
+use std::time::Duration;
+
 use axum::Json;
 use axum::body::Body;
 use axum::extract::rejection::PathRejection;
@@ -15,7 +17,7 @@ use tally_roles::gateway::Response;
 
 use crate::handle::App;
 use crate::problem::ApiError;
-use crate::registry::Deployment;
+use crate::registry::{Deployment, Registry};
 use crate::submit::Resolved;
 use crate::{access, input, read, submit};
 
@@ -52,9 +54,7 @@ pub(crate) async fn deploy(
             _ => return Err(read::unknown(&parameter, "`http=true` and `http=false`")),
         };
     }
-    let registry = app.handle.registry()?;
-    access::authorize(&headers, app.handle.deploy_token(), app.is_loopback)?;
-    let name = valid(name)?;
+    let (registry, name) = authorized(&app, &headers, name)?;
     let variables = variables(&headers)?;
 
     let _upload = app.handle.inner.uploads.acquire().await;
@@ -87,10 +87,7 @@ pub(crate) async fn roll_back(
     name: Name,
     headers: HeaderMap,
 ) -> Result<Json<Function>, ApiError> {
-    let registry = app.handle.registry()?;
-    access::authorize(&headers, app.handle.deploy_token(), app.is_loopback)?;
-    let name = valid(name)?;
-
+    let (registry, name) = authorized(&app, &headers, name)?;
     let function = registry.roll_back(&name).await?;
     function.map(Json).ok_or_else(|| not_found(&name))
 }
@@ -101,10 +98,7 @@ pub(crate) async fn log(
     name: Name,
     headers: HeaderMap,
 ) -> Result<Json<Vec<LogEntry>>, ApiError> {
-    let registry = app.handle.registry()?;
-    access::authorize(&headers, app.handle.deploy_token(), app.is_loopback)?;
-    let name = valid(name)?;
-
+    let (registry, name) = authorized(&app, &headers, name)?;
     registry.get(&name).await?.ok_or_else(|| not_found(&name))?;
     Ok(Json(app.handle.inner.function_logs.entries(&name)))
 }
@@ -115,10 +109,7 @@ pub(crate) async fn remove(
     name: Name,
     headers: HeaderMap,
 ) -> Result<Json<Function>, ApiError> {
-    let registry = app.handle.registry()?;
-    access::authorize(&headers, app.handle.deploy_token(), app.is_loopback)?;
-    let name = valid(name)?;
-
+    let (registry, name) = authorized(&app, &headers, name)?;
     let function = registry.remove(&name).await?.ok_or_else(|| not_found(&name))?;
     app.handle.inner.function_logs.remove(&name);
     app.handle.inner.function_metrics.remove(&name);
@@ -152,8 +143,7 @@ pub(crate) async fn call(
         other => return read::render(other, false),
     };
 
-    let until = (handle.inner.now)() + handle.inner.limits.wait;
-    if let Ok(Response::Answered { answer }) = handle.wait(id, until).await {
+    if let Ok(Response::Answered { answer }) = handle.wait(id, Duration::MAX).await {
         return Ok(result(&answer));
     }
     let message = format!("no result yet; the call stays accepted as {id}");
@@ -186,6 +176,18 @@ fn located(id: RequestId, response: impl IntoResponse) -> HttpResponse {
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff".to_owned()),
     ];
     (headers, response).into_response()
+}
+
+/// The registry and the function's name, for a client that may change functions and read their logs.
+fn authorized<'a>(
+    app: &'a App,
+    headers: &HeaderMap,
+    name: Name,
+) -> Result<(&'a dyn Registry, String), ApiError> {
+    // The registry comes first: until it is open, the token is not known.
+    let registry = app.handle.registry()?;
+    access::authorize(headers, app.handle.deploy_token(), app.is_loopback)?;
+    Ok((registry, valid(name)?))
 }
 
 fn valid(name: Name) -> Result<String, ApiError> {

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::time::Duration;
 
 use tally_listen::Connections;
 use tally_model::function::Versions;
@@ -230,8 +231,13 @@ impl GatewayHandle {
         self.send_call(|call| GatewayEvent::Lookup { call, id }).await
     }
 
-    /// The answer to a request, if it comes before `until`.
-    pub(crate) async fn wait(&self, id: RequestId, until: Instant) -> Result<Response, GatewayUnavailable> {
+    /// The answer to a request, if it comes within `timeout` and within the platform's `wait`.
+    pub(crate) async fn wait(
+        &self,
+        id: RequestId,
+        timeout: Duration,
+    ) -> Result<Response, GatewayUnavailable> {
+        let until = (self.inner.now)() + timeout.min(self.inner.limits.wait);
         self.send_call(|call| GatewayEvent::Wait { call, id, until })
             .await
     }

@@ -1,6 +1,7 @@
 //! `/fn/{name}/...`: passes any request to a function that is deployed for HTTP, and its certified response back.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody as _};
 use axum::extract::{Request, State};
@@ -38,8 +39,7 @@ pub(crate) async fn serve(State(app): State<App>, request: Request) -> Result<Ht
         other => return read::render(other, false),
     };
 
-    let until = (handle.inner.now)() + handle.inner.limits.wait;
-    if let Ok(Response::Answered { answer }) = handle.wait(id, until).await {
+    if let Ok(Response::Answered { answer }) = handle.wait(id, Duration::MAX).await {
         return Ok(respond(handle, &answer));
     }
     let message =

@@ -41,10 +41,7 @@ pub(crate) async fn read(
 
     let response = match wait {
         None => app.handle.lookup(id).await,
-        Some(wait) => {
-            let until = (app.handle.inner.now)() + wait.min(app.handle.inner.limits.wait);
-            app.handle.wait(id, until).await
-        }
+        Some(wait) => app.handle.wait(id, wait).await,
     };
     let response = response.map_err(|_| gateway_unavailable(&app.handle))?;
     if certificate && let Response::Answered { answer } = &response {

@@ -66,10 +66,9 @@ async fn done_event(app: App, id: RequestId, mut response: Response) -> Option<E
             _ => return None,
         }
 
-        let until = (app.handle.inner.now)() + app.handle.inner.limits.wait;
         response = tokio::select! {
             () = app.stop.cancelled() => return None,
-            response = app.handle.wait(id, until) => response.ok()?,
+            response = app.handle.wait(id, Duration::MAX) => response.ok()?,
         };
     }
 }
