@@ -1,29 +1,33 @@
 #!/usr/bin/env python3
-"""Measures users' functions beside their peers:  tests/benchmarks/functions.py TALLY MODULES
+"""Measures users' functions beside their peers:  tests/benchmarks/functions.py TALLY MODULES [--http] [--older TALLY]
 
 MODULES is the folder of tests/functions/build. Needs wasmtime and functions-framework from PyPI, and workerd from npm
 on the PATH. Every response is checked.
 """
 
+import argparse
 import contextlib
 import http.client
 import importlib
 import os
+import re
+import selectors
 import socket
 import statistics
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from pathlib import Path
+from typing import NamedTuple
 
 CLIENTS = 32
-CALLS = 150
 REPEATS = 7
-LOAD_ROUNDS = 3
+LOAD_ROUNDS = 6
+LOAD_SECONDS = 2
+PLAIN_PATH = "/v1/functions/score"
 IDLE_SECONDS = 10
 LIMIT = "5000000"
 PRIMES = b"348513"
@@ -55,18 +59,25 @@ PEERS = {
 }
 
 
-def send(port: int, method: str, name: str, body: bytes, expected: bytes | None = None, times: int = 1) -> None:
+class Load(NamedTuple):
+    """Calls per second and per CPU-second of the server, and its processes afterwards."""
+
+    per_second: float
+    per_cpu_second: float
+    processes: int
+
+
+def send(port: int, method: str, name: str, body: bytes, expected: bytes | None = None) -> None:
     with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
-        for _ in range(times):
-            connection.request(method, name if name.startswith("/") else f"/v1/functions/{name}", body)
-            response = connection.getresponse()
-            result = response.read()
-            if response.status != 200 or expected not in (None, result):
-                sys.exit(f"{method} {name}: {response.status} {result!r}")
+        connection.request(method, f"/v1/functions/{name}", body)
+        response = connection.getresponse()
+        result = response.read()
+        if response.status != 200 or expected not in (None, result):
+            sys.exit(f"{method} {name}: {response.status} {result!r}")
 
 
-def score(port: int, times: int = 1) -> None:
-    send(port, "POST", "score", b"quiz", b"22", times)
+def score(port: int) -> None:
+    send(port, "POST", "score", b"quiz", b"22")
 
 
 def version(module: bytes, number: int) -> bytes:
@@ -89,7 +100,7 @@ def processes(folder: str) -> Iterator[tuple[bytes, list[str]]]:
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             if os.readlink(process / "cwd") == folder:
-                yield (process / "cmdline").read_bytes(), (process / "stat").read_text().rsplit(")", 1)[1].split()
+                yield ((process / "cmdline").read_bytes(), (process / "stat").read_text().rsplit(")", 1)[1].split())
 
 
 def cpu_seconds(folder: str) -> float:
@@ -97,13 +108,53 @@ def cpu_seconds(folder: str) -> float:
     return sum(sum(map(int, stat[11:15])) for _, stat in processes(folder)) / os.sysconf("SC_CLK_TCK")
 
 
-def warm(port: int, folder: str) -> str:
-    latency = median_millis(partial(score, port))
+def is_complete_score(received: bytearray) -> bool:
+    """Ends the benchmark at any other response."""
+    head, separator, body = received.partition(b"\r\n\r\n")
+    length = re.search(rb"content-length: (\d+)", head.lower())
+    if not separator or (length and len(body) < int(length[1])):
+        return False
+    if not head.startswith(b"HTTP/1.1 200") or body != b"22":
+        sys.exit(f"wrong response: {bytes(received)!r}")
+    return True
 
-    before = cpu_seconds(folder)
-    with ThreadPoolExecutor(CLIENTS) as pool:
-        list(pool.map(score, [port] * CLIENTS, [CALLS] * CLIENTS))
-    return f"{latency:.1f} | {CLIENTS * CALLS / (cpu_seconds(folder) - before):.0f}"
+
+def count_scores(port: int, path: str) -> int:
+    """Uses bare sockets: `http.client` would take so much of the CPUs that all servers seem more alike than they are."""
+    request = f"POST {path} HTTP/1.1\r\nHost: 127.0.0.1:{port}\r\nAccept: */*\r\nContent-Length: 4\r\n\r\nquiz".encode()
+    calls, end = 0, time.perf_counter() + LOAD_SECONDS
+    with selectors.DefaultSelector() as selector:
+        for _ in range(CLIENTS):
+            connection = socket.create_connection(("127.0.0.1", port))
+            selector.register(connection, selectors.EVENT_READ, (connection, bytearray()))
+            connection.sendall(request)
+
+        while selector.get_map():
+            for key, _ in selector.select(60) or sys.exit(f"{path}: no response"):
+                connection, received = key.data
+                received += connection.recv(4096) or sys.exit(f"{path}: the connection was closed")
+                if not is_complete_score(received):
+                    continue
+
+                calls += 1
+                received.clear()
+                if time.perf_counter() < end:
+                    connection.sendall(request)
+                else:
+                    selector.unregister(connection)
+                    connection.close()
+    return calls
+
+
+def under_load(port: int, folder: str, path: str = PLAIN_PATH) -> Load:
+    before, started = cpu_seconds(folder), time.perf_counter()
+    calls = count_scores(port, path)
+    seconds = time.perf_counter() - started
+    return Load(calls / seconds, calls / (cpu_seconds(folder) - before), len(list(processes(folder))))
+
+
+def warm(port: int, folder: str) -> str:
+    return f"{median_millis(partial(score, port)):.1f} | {under_load(port, folder).per_cpu_second:.0f}"
 
 
 @contextlib.contextmanager
@@ -161,36 +212,59 @@ def measure_peer(command: str) -> str:
         return f"{millis(partial(first_response, server, port)):.0f} | | {warm(port, folder)} |"
 
 
-def under_load(port: int, folder: str, path: str) -> tuple[float, float]:
-    """Calls per second, and per CPU-second of the server."""
-    before, started = cpu_seconds(folder), time.perf_counter()
-    with ThreadPoolExecutor(CLIENTS) as pool:
-        list(pool.map(lambda _: send(port, "POST", path, b"quiz", b"22", CALLS), range(CLIENTS)))
-    return CLIENTS * CALLS / (time.perf_counter() - started), CLIENTS * CALLS / (cpu_seconds(folder) - before)
+def in_turns(servers: dict[str, Callable[[], Load]]) -> dict[str, list[Load]]:
+    """Each round begins with another server. The first round lets pools scale, and does not count."""
+    loads: dict[str, list[Load]] = {name: [] for name in servers}
+    order = list(servers)
+    for _ in range(1 + LOAD_ROUNDS):
+        for name in order:
+            loads[name].append(servers[name]())
+        order.append(order.pop(0))
+    return {name: rounds[1:] for name, rounds in loads.items()}
 
 
-def median_loads(port: int, folder: str, *paths: str) -> list[list[float]]:
-    """The paths take turns, so that all meet the same pool. The first round lets it scale, and does not count."""
-    rounds = [[under_load(port, folder, path) for path in paths] for _ in range(1 + LOAD_ROUNDS)][1:]
-    return [[statistics.median(rates) for rates in zip(*loads, strict=True)] for loads in zip(*rounds, strict=True)]
+def median_and_range(values: Iterable[float], digits: int = 0) -> str:
+    ordered = sorted(values)
+    return f"{statistics.median(ordered):.{digits}f} ({ordered[0]:.{digits}f} to {ordered[-1]:.{digits}f})"
 
 
-def measure_http(tally: Path, plain: bytes, cgi: bytes) -> None:
-    print("\n| free to scale | HTTP calls/s | per CPU-second | plain calls/s | per CPU-second | HTTP / plain, calls/s |")
-    print("|---|--:|--:|--:|--:|--:|")
+def print_loads(name: str, loads: list[Load], ratio: str = "") -> None:
+    columns = " | ".join(map(median_and_range, zip(*loads, strict=True)))
+    print(f"| {name} | {columns} | {ratio} |", flush=True)
+
+
+def compare_calls(tally: Path, older: Path | None, modules: Path, protocol: str) -> None:
+    """Each kind of call has its own platform, so that none meets the store or the pool that another has left."""
+    kinds = [
+        ("HTTP", tally, "score?http=true", "score-cgi.wasm", "/fn/score"),
+        ("plain", tally, "score", "score.wasm", PLAIN_PATH),
+    ]
+    if older:
+        kinds.append(("plain, older binary", older, "score", "score.wasm", PLAIN_PATH))
+
+    with contextlib.ExitStack() as running:
+        servers: dict[str, Callable[[], Load]] = {}
+        for kind, binary, deployment, module, path in kinds:
+            port, folder = running.enter_context(platform(binary, protocol, may_scale=True))
+            send(port, "PUT", deployment, (modules / module).read_bytes())
+            servers[kind] = partial(under_load, port, folder, path)
+        loads = in_turns(servers)
+
+    for kind, rounds in loads.items():
+        ratios = (web.per_second / own.per_second for web, own in zip(loads["HTTP"], rounds, strict=True))
+        print_loads(f"`{protocol}`, {kind}", rounds, "" if kind == "HTTP" else median_and_range(ratios, 2))
+
+
+def measure_http(tally: Path, older: Path | None, modules: Path) -> None:
+    print("\n| free to scale | calls/s | calls per CPU-second | processes | HTTP's calls/s over these |")
+    print("|---|--:|--:|--:|--:|")
     for protocol in ("none", "direct", "pbft"):
-        with platform(tally, protocol, may_scale=True) as (port, folder):
-            send(port, "PUT", "score", plain)
-            send(port, "PUT", "score-cgi?http=true", cgi)
-            web, call = median_loads(port, folder, "/fn/score-cgi", "score")
-        rates = " | ".join(f"{rate:.0f}" for rate in (*web, *call))
-        print(f"| `{protocol}` | {rates} | {web[0] / call[0]:.2f} |", flush=True)
+        compare_calls(tally, older, modules, protocol)
 
     for name, command in PEERS.items():
         with peer(command) as (server, port, folder):
             first_response(server, port)
-            [(per_second, per_cpu_second)] = median_loads(port, folder, "score")
-        print(f"| {name} | {per_second:.0f} | {per_cpu_second:.0f} | | | |", flush=True)
+            print_loads(name, in_turns({name: partial(under_load, port, folder)})[name])
 
 
 def measure_wasmtime(primes: bytes) -> str:
@@ -232,7 +306,7 @@ def measure_many(tally: Path, module: bytes) -> None:
             print(f"| {number} | {100 * share:.1f} % | {pages * os.sysconf('SC_PAGE_SIZE') >> 20} MiB |", flush=True)
 
 
-def main(tally: Path, modules: Path) -> None:
+def measure_plain(tally: Path, modules: Path) -> None:
     module, primes = ((modules / f"{name}.wasm").read_bytes() for name in ("score", "primes"))
 
     print("| | from zero, ms | new module, ms | warm, ms | calls per CPU-second | sieve, ms |")
@@ -242,12 +316,25 @@ def main(tally: Path, modules: Path) -> None:
     for name, command in PEERS.items():
         print(f"| {name} | {measure_peer(command)} |", flush=True)
     print(f"| wasmtime, in process | {measure_wasmtime(primes)} |")
-
-    measure_http(tally, module, (modules / "score-cgi.wasm").read_bytes())
     measure_many(tally, module)
 
 
+def absolute(path: str) -> Path:
+    return Path(path).resolve()
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("tally", type=absolute)
+    parser.add_argument("modules", type=absolute)
+    parser.add_argument("--http", action="store_true", help="only compare HTTP functions with plain calls and peers")
+    parser.add_argument("--older", type=absolute, help="also compare them with the plain calls of this binary")
+    arguments = parser.parse_args()
+
+    if not arguments.http:
+        measure_plain(arguments.tally, arguments.modules)
+    measure_http(arguments.tally, arguments.older, arguments.modules)
+
+
 if __name__ == "__main__":
-    if len(sys.argv) != 3:
-        sys.exit(__doc__)
-    main(*(Path(argument).resolve() for argument in sys.argv[1:]))
+    main()
