@@ -1,28 +1,37 @@
-//! A JSON API with two routes, as a CGI program. It uses the crate `cgi`, whose licence is AGPL-3.0.
+//! A JSON API with two routes, as a CGI program. It uses the crate `dumb_cgi`.
 
 use std::collections::hash_map::RandomState;
 use std::hash::{BuildHasher, Hasher};
 use std::time::UNIX_EPOCH;
 
+use dumb_cgi::{Body, EmptyResponse, FullResponse, Request};
+
 const POINTS: [u32; 26] = [
     1, 3, 3, 2, 1, 4, 2, 4, 1, 8, 5, 1, 3, 1, 1, 3, 10, 1, 1, 1, 1, 4, 4, 8, 4, 10,
 ];
 
-fn main() {
-    cgi::handle(|request| {
-        let path = std::env::var("PATH_INFO").unwrap_or_default();
-        eprintln!("{} {path}", request.method());
+fn main() -> std::io::Result<()> {
+    match Request::new() {
+        Ok(request) => route(&request).respond(),
+        Err(error) => error.to_response().respond(),
+    }
+}
 
-        match (request.method().as_str(), path.as_str()) {
-            ("POST", "/scores") => score(request.body()),
-            ("GET", "/tile") => draw_tile(),
-            _ => json(404, r#"{"error":"no such route"}"#.to_owned()),
-        }
-    });
+fn route(request: &Request) -> FullResponse {
+    let method = request.var("REQUEST_METHOD").unwrap_or_default();
+    let path = request.var("PATH_INFO").unwrap_or_default();
+    eprintln!("{method} {path}");
+
+    match (method, path, request.body()) {
+        ("POST", "/scores", Body::Some(word)) => score(word),
+        ("POST", "/scores", _) => json(400, r#"{"error":"send a word as the body"}"#.to_owned()),
+        ("GET", "/tile", _) => draw_tile(),
+        _ => json(404, r#"{"error":"no such route"}"#.to_owned()),
+    }
 }
 
 /// The Scrabble score of a word.
-fn score(word: &[u8]) -> cgi::Response {
+fn score(word: &[u8]) -> FullResponse {
     let letters = word
         .iter()
         .map(|letter| letter.to_ascii_lowercase().wrapping_sub(b'a'));
@@ -36,7 +45,7 @@ fn score(word: &[u8]) -> cgi::Response {
 }
 
 /// A random letter, and when it was drawn.
-fn draw_tile() -> cgi::Response {
+fn draw_tile() -> FullResponse {
     let random = RandomState::new().build_hasher().finish();
     let letter = char::from(b'a' + (random % 26) as u8);
     let drawn = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
@@ -46,6 +55,8 @@ fn draw_tile() -> cgi::Response {
     )
 }
 
-fn json(status: u16, body: String) -> cgi::Response {
-    cgi::binary_response(status, "application/json", body.into_bytes())
+fn json(status: u16, body: String) -> FullResponse {
+    EmptyResponse::new(status)
+        .with_content_type("application/json")
+        .with_body(body)
 }

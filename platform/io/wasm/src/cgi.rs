@@ -31,7 +31,10 @@ pub(crate) fn meta_variables(function: &str, request: &HttpRequest) -> BTreeMap<
         variables.insert("CONTENT_TYPE".to_owned(), content_type);
     }
     if !request.body.is_empty() {
-        variables.insert("CONTENT_LENGTH".to_owned(), request.body.len().to_string());
+        // Section 4.1.18 lets a server leave out the second, but some libraries read no body without it.
+        for name in ["CONTENT_LENGTH", "HTTP_CONTENT_LENGTH"] {
+            variables.insert(name.to_owned(), request.body.len().to_string());
+        }
     }
 
     let script = format!("{PATH_PREFIX}{function}");
