@@ -230,7 +230,7 @@ fn read_output(call: &Call, stdout: &[u8]) -> Result<(Outcome, Option<HttpRespon
     if let Some(request) = &call.request {
         let response = parse_response(stdout, &request.method)
             .map_err(|problem| format!("wrote no valid CGI response: {problem}"))?;
-        return Ok((response.outcome(), Some(response)));
+        return Ok((response.outcome(&request.seed), Some(response)));
     }
     match str::from_utf8(stdout) {
         Ok(text) if !text.contains(FORBIDDEN_CHARACTERS) => {

@@ -186,14 +186,22 @@ fn serve(data: &str, body: &str, seed: &str) -> Completion {
 fn a_cgi_program_sees_its_request_and_its_variables() {
     let completion = serve(r"Status: 200\n\n", CGI_ENVIRONMENT, "");
     let response = completion.response.unwrap();
-    assert_eq!(completion.outcome, response.outcome());
+    assert_eq!(completion.outcome, response.outcome(""));
     assert_eq!(
         String::from_utf8(response.body).unwrap().replace('\0', "|"),
-        "CONTENT_LENGTH=3|GATEWAY_INTERFACE=CGI/1.1|HTTP_COOKIE=a=1; b=2|HTTP_HOST=[::1]:81|HTTP_TIMEOUT=ours=secret|\
+        "CONTENT_LENGTH=3|GATEWAY_INTERFACE=CGI/1.1|HTTP_CONTENT_LENGTH=3|HTTP_COOKIE=a=1; b=2|\
+         HTTP_HOST=[::1]:81|HTTP_TIMEOUT=ours=secret|\
          PATH_INFO=/a b\u{fffd}|QUERY_STRING=c=%20|REMOTE_ADDR=::1|REQUEST_METHOD=PUT|REQUEST_URI=/fn/f/a%20b%00?c=%20|\
          SCRIPT_NAME=/fn/f|SERVER_NAME=[::1]|SERVER_PORT=81|SERVER_PROTOCOL=HTTP/1.1|SERVER_SOFTWARE=tally|"
     );
     assert!(completion.log.contains("HTTP_TIMEOUT=***"), "{}", completion.log);
+}
+
+#[test]
+fn equal_responses_to_two_requests_have_different_digests() {
+    let [first, second] = ["a", "b"].map(|seed| serve(r"Status: 200\n\n", CGI_ENVIRONMENT, seed));
+    assert_eq!(first.response.unwrap(), second.response.unwrap());
+    assert_ne!(first.outcome, second.outcome);
 }
 
 #[test]

@@ -46,7 +46,7 @@ pub struct HttpRequest {
     pub client: String,
     /// Where the function's clocks start.
     pub time: Instant,
-    /// Decides the function's random numbers.
+    /// Decides the function's random numbers, and salts the digest of its response.
     pub seed: String,
     /// Base64 in JSON.
     #[serde(with = "base64_text")]
@@ -99,12 +99,17 @@ pub struct HttpResponse {
 
 impl HttpResponse {
     /// What replicas certify for it: `http`, the status, and the BLAKE3 digest of the number of headers, their names and
-    /// values, and the body. Numbers have eight bytes, big-endian, and each text follows its length.
-    pub fn outcome(&self) -> Outcome {
+    /// values, the body, and the request's seed. Numbers have eight bytes, big-endian, and each text follows its length.
+    ///
+    /// Reading an outcome takes no credentials. Without the seed, its reader could test guesses of the response.
+    pub fn outcome(&self, seed: &str) -> Outcome {
         let mut hasher = blake3::Hasher::new();
         hasher.update(&(self.headers.len() as u64).to_be_bytes());
         let headers = self.headers.iter().flat_map(|(name, value)| [name, value]);
-        for part in headers.map(String::as_bytes).chain([self.body.as_slice()]) {
+        for part in headers
+            .map(String::as_bytes)
+            .chain([self.body.as_slice(), seed.as_bytes()])
+        {
             hasher.update(&(part.len() as u64).to_be_bytes());
             hasher.update(part);
         }

@@ -60,11 +60,20 @@ impl TaskDone {
 
     /// Whether its outcome is the digest of an HTTP response, and that response is missing or another one.
     pub fn lacks_its_response(&self) -> bool {
+        /// Leaves out the rest of the request, so that its body is not decoded.
+        #[derive(serde::Deserialize)]
+        struct Request<'a> {
+            seed: &'a str,
+        }
+
         if !self.job.is_http() || !matches!(self.outcome, Outcome::Text(_)) {
             return false;
         }
         let response = self.output.as_ref().and_then(|output| output.response.as_ref());
-        response.is_none_or(|response| response.outcome() != self.outcome)
+        let request = serde_json::from_str::<Request<'_>>(&self.job.right).ok();
+        response
+            .zip(request)
+            .is_none_or(|(response, request)| response.outcome(request.seed) != self.outcome)
     }
 
     /// About the bytes of its operand and its output.

@@ -39,6 +39,7 @@ use std::time::Duration;
 
 use tally_expression::{MAX_NODES, MAX_TEXT_BYTES};
 use tally_model::function::CALLS_PER_MODULE;
+use tally_model::http::{MAX_BODY_BYTES, MAX_HEAD_BYTES};
 use tally_model::{
     ByLayer, Deadline, Depth, Dispatch, Instant, Layer, Machine, Observation, PlatformConfig, Precondition,
     QueueName, SetId, Step,
@@ -67,8 +68,16 @@ const TASKS_PER_REQUEST_MAX: usize = MAX_NODES / 2;
 /// The most bytes of the pending requests, results included. Requests that are being computed may grow beyond it; no new
 /// ones are received then.
 const BYTES_MAX: usize = 128 << 20;
+/// What a byte of an HTTP request counts for: it grows by a third as JSON, and is copied when it is sent.
+const HTTP_BYTE_WEIGHT: usize = 3;
+/// The most bytes that one request counts for when it is received.
+const BYTES_PER_REQUEST_MAX: usize = MAX_TEXT_BYTES + HTTP_BYTE_WEIGHT * (MAX_HEAD_BYTES + MAX_BODY_BYTES);
+/// No function is called while answers of so many bytes wait for the outbound queue. A small request can have a large
+/// response, so [`BYTES_MAX`] does not bound them.
+const UNSENT_BYTES_MAX: usize = 16 << 20;
 // An idle scheduler has room for a full batch of the largest requests.
-const _: () = assert!(TASKS_MAX >= BATCH * TASKS_PER_REQUEST_MAX && BYTES_MAX >= BATCH * MAX_TEXT_BYTES);
+const _: () =
+    assert!(TASKS_MAX >= BATCH * TASKS_PER_REQUEST_MAX && BYTES_MAX >= BATCH * BYTES_PER_REQUEST_MAX);
 /// Pause after a port failed.
 const RETRY: Duration = Duration::from_millis(200);
 

@@ -10,6 +10,7 @@ use tally_model::{
 };
 
 use super::flight::Placement;
+use super::room::Cost;
 use super::{Command, Scheduler, hex};
 use crate::packet::{Packet, TaskDone};
 use crate::port::PortCommand;
@@ -63,6 +64,9 @@ impl Scheduler {
     fn next_placement(&self, now: Instant, layer: Layer) -> Option<(TaskId, Placement)> {
         self.tasks.next_in_turn(layer).find_map(|(lane, task)| {
             let cost = self.call_durations.cost(&self.config, lane);
+            if matches!(cost, Cost::Call(_)) && !self.requests.has_room_for_responses() {
+                return None;
+            }
             let set = self.sets.least_loaded(now, layer, &self.tasks, lane, cost)?;
             Some((task, Placement { set, cost }))
         })

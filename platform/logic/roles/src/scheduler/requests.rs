@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use tally_expression::{Frontier, MAX_TEXT_BYTES};
+use tally_expression::Frontier;
 use tally_model::function::{MAX_CALL_LOG_BYTES, MAX_CALL_TIME, Version};
 use tally_model::{
     AnswerMessage, AnswerOutput, CallLog, CertifiedTask, Dispatch, Failure, Instant, Job, Outcome, Receipt,
@@ -11,7 +11,10 @@ use tally_model::{
 };
 
 use super::receipts::Receipts;
-use super::{BYTES_MAX, REQUESTS_MAX, TASKS_MAX, TASKS_PER_REQUEST_MAX};
+use super::{
+    BYTES_MAX, BYTES_PER_REQUEST_MAX, HTTP_BYTE_WEIGHT, REQUESTS_MAX, TASKS_MAX, TASKS_PER_REQUEST_MAX,
+    UNSENT_BYTES_MAX,
+};
 use crate::packet::{CallOutput, TaskDone};
 
 /// Finished requests remembered, so that a late second delivery is not computed again.
@@ -76,6 +79,8 @@ pub(super) struct Requests {
     tasks: usize,
     /// Total size of all requests.
     bytes: usize,
+    /// Total size of those that are answered.
+    unsent_bytes: usize,
     /// Finished requests with their time of acceptance, because a key that is reused after its retention gives the same id to
     /// another request.
     finished: BTreeMap<RequestId, Instant>,
@@ -89,6 +94,7 @@ impl Requests {
             table: BTreeMap::new(),
             tasks: 0,
             bytes: 0,
+            unsent_bytes: 0,
             finished: BTreeMap::new(),
             finished_order: VecDeque::new(),
         }
@@ -101,10 +107,15 @@ impl Requests {
     /// How many more requests there is room for, whatever their size.
     pub(super) fn room(&self) -> usize {
         let tasks = TASKS_MAX.saturating_sub(self.tasks) / TASKS_PER_REQUEST_MAX;
-        let texts = BYTES_MAX.saturating_sub(self.bytes) / MAX_TEXT_BYTES;
+        let bytes = BYTES_MAX.saturating_sub(self.bytes) / BYTES_PER_REQUEST_MAX;
         tasks
-            .min(texts)
+            .min(bytes)
             .min(REQUESTS_MAX.saturating_sub(self.table.len()))
+    }
+
+    /// See [`UNSENT_BYTES_MAX`].
+    pub(super) const fn has_room_for_responses(&self) -> bool {
+        self.unsent_bytes < UNSENT_BYTES_MAX
     }
 
     pub(super) fn ids(&self) -> Vec<RequestId> {
@@ -160,6 +171,7 @@ impl Requests {
         }
         if let Some((outcome, detail)) = request.outcome() {
             request.answered = true;
+            self.unsent_bytes += request.bytes;
             return Progress::Answered(request.answer(now, outcome, detail));
         }
 
@@ -198,7 +210,11 @@ impl Requests {
     }
 
     pub(super) fn fold(&mut self, task: TaskId, certified: CertifiedTask, output: Option<Arc<CallOutput>>) {
-        let Some(request) = self.table.get_mut(&task.request) else {
+        let Some(request) = self
+            .table
+            .get_mut(&task.request)
+            .filter(|request| !request.answered)
+        else {
             return;
         };
         request.open.remove(&task.index);
@@ -257,6 +273,9 @@ impl Requests {
         let request = self.table.remove(&id)?;
         self.tasks -= request.tasks();
         self.bytes -= request.bytes;
+        if request.answered {
+            self.unsent_bytes -= request.bytes;
+        }
         if self.finished.insert(id, request.message.accepted).is_none() {
             self.finished_order.push_back(id);
         }
@@ -290,8 +309,11 @@ fn bytes_of(task: &CertifiedTask) -> usize {
 impl Request {
     fn new(message: RequestMessage, held: Held, dispatch: Dispatch) -> Self {
         let mut request = Self {
-            // An HTTP request grows by a third as JSON, and is copied when it is sent.
-            bytes: message.expression.len() + message.http.as_ref().map_or(0, |http| 3 * http.bytes()),
+            bytes: message.expression.len()
+                + message
+                    .http
+                    .as_ref()
+                    .map_or(0, |http| HTTP_BYTE_WEIGHT * http.bytes()),
             message,
             held,
             frontier: None,

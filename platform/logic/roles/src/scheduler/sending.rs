@@ -62,7 +62,11 @@ impl Scheduler {
 
         match sending {
             PendingSend::Answer(id, _) => {
+                let were_calls_held = !self.requests.has_room_for_responses();
                 self.delete_messages(id, out);
+                if were_calls_held {
+                    self.dispatch_all(now, out);
+                }
                 self.begin_next_test(out);
                 self.receive_inbound(out);
             }

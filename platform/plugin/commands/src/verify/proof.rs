@@ -84,8 +84,12 @@ fn check_response(answer: &Answer) -> Result<(), Flaw> {
             answer.outcome
         )));
     }
+    let seed = answer
+        .http_request()
+        .map(|request| request.seed)
+        .unwrap_or_default();
     match &answer.response {
-        Some(response) if response.outcome() == certified => Ok(()),
+        Some(response) if response.outcome(&seed) == certified => Ok(()),
         Some(_) => Err(Flaw::Invalid("`response` is not the certified one".into())),
         None if certified.value().is_err() => Ok(()),
         None => Err(Flaw::Invalid("`response` is missing".into())),

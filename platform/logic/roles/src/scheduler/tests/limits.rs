@@ -8,7 +8,7 @@ use super::*;
 const OUTBOUND: QueueName = QueueName::Outbound;
 
 /// The limit of the new receive from `inbound`, if there is one. The receive is left for the caller to answer.
-fn inbound_limit(bench: &mut Bench) -> Option<usize> {
+pub(super) fn inbound_limit(bench: &mut Bench) -> Option<usize> {
     let commands = bench.take();
     let mut limits = commands.iter().filter_map(|command| match command {
         Command::Port(PortCommand::Receive { queue, limit, .. }) if *queue == QueueName::Inbound => {
