@@ -4,18 +4,21 @@
 //! escaping off, except for what would break the request line or start another header.
 
 mod binary;
+mod bound;
 mod filter;
+mod slot;
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cell::{Cell, CellType};
 use crate::error::ParseError;
 use crate::generated::Generator;
-use crate::location::{encode_illegal, encode_value};
-use crate::scope::{Bound, Name, Scope, Values, candidates, unknown};
-use filter::{BoundFilter, Filter, Operation};
+use crate::location::encode_value;
+use crate::scope::{Name, candidates, unknown};
+pub use bound::BoundTemplate;
+use filter::{Filter, Operation};
+use slot::breaks_header;
 
 /// More than fit into an experiment file; only a `body_file` can have them.
 const MAX_PLACEHOLDERS: usize = 250_000;
@@ -299,82 +302,6 @@ impl Template {
         let has = |part: &Part| matches!(part, Part::Literal(text) if text.contains(breaks_header));
         self.parts.iter().any(has)
     }
-
-    /// Resolves the names that are the same for all requests.
-    ///
-    /// # Errors
-    /// If it contains an unknown name.
-    pub fn bind(&self, scope: &Scope, within: Within) -> Result<BoundTemplate, ParseError> {
-        let mut bound = BoundTemplate::of(Vec::new());
-        let mut context = Context::default();
-        let is_one_value = self.is_one_value();
-
-        for (index, part) in self.parts.iter().enumerate() {
-            let (name, filters, start, end) = match part {
-                Part::Value {
-                    name,
-                    filters,
-                    start,
-                    end,
-                } => (name, filters, *start, *end),
-                Part::Literal(text) if within == Within::Url => {
-                    let before_fragment = text.split('#').next().unwrap_or_default();
-                    bound.push_literal(Arc::new(encode_illegal(before_fragment).into_owned()));
-                    if text.contains('#') {
-                        break;
-                    }
-                    continue;
-                }
-                Part::Literal(text) => {
-                    context.advance(text, within);
-                    bound.push_literal(Arc::clone(text));
-                    continue;
-                }
-            };
-
-            // Such a value is not escaped like one within a path, so it stays a piece of its own.
-            let is_whole_url = within == Within::Url && index == 0 && self.starts_with_url();
-            let is_unset = matches!(name, Name::Environment(name) if !scope.environment.contains_key(name));
-            let value = if is_unset && has_default(filters) && !scope.any_environment {
-                Bound::Text(String::new())
-            } else if is_unset && is_whole_url && scope.any_environment {
-                Bound::Text("/".to_owned())
-            } else {
-                name.bind(scope, start, end)?
-            };
-            let slot = Slot {
-                value,
-                filters: filters
-                    .iter()
-                    .map(|filter| filter.bind(scope))
-                    .collect::<Result<_, _>>()?,
-                within,
-                quoted: context.quoted,
-                is_whole: is_one_value,
-            };
-            if is_whole_url || !slot.is_fixed() {
-                bound.pieces.push(Piece::Slot(slot));
-                continue;
-            }
-
-            if !is_unset && slot.fails_to_decode() {
-                return Err(ParseError::new(
-                    start,
-                    end,
-                    format!("`{}` cannot be decoded", &self.text[start..end]),
-                    "give it a value in the encoding that the filter names, without a prefix such as `whsec_`",
-                ));
-            }
-            let kind = slot.cell(&Values::NONE).kind();
-            if self.parts.len() == 1 && matches!(kind, CellType::Bytes | CellType::String) {
-                bound.fixed_type = kind;
-            }
-            let mut text = String::new();
-            slot.write(&Values::NONE, &mut text);
-            bound.push_literal(Arc::new(text));
-        }
-        Ok(bound)
-    }
 }
 
 impl TryFrom<String> for Template {
@@ -399,33 +326,6 @@ fn has_default(filters: &[Filter]) -> bool {
     filters
         .iter()
         .any(|filter| filter.operation == Operation::Default)
-}
-
-/// Tracks whether the next value is inside a JSON string or a CDATA section.
-#[derive(Default)]
-struct Context {
-    quoted: bool,
-    escaped: bool,
-}
-
-impl Context {
-    fn advance(&mut self, text: &str, within: Within) {
-        if within == Within::Xml {
-            match (text.rfind("<![CDATA["), text.rfind("]]>")) {
-                (None, None) => {}
-                (open, close) => self.quoted = open > close,
-            }
-            return;
-        }
-        for byte in text.bytes() {
-            match byte {
-                _ if self.escaped => self.escaped = false,
-                b'\\' if self.quoted => self.escaped = true,
-                b'"' => self.quoted = !self.quoted,
-                _ => {}
-            }
-        }
-    }
 }
 
 /// The text between the quotes of `"{{"`, which is the syntax for literal braces, or of `'{"a": 1}'`.
@@ -508,217 +408,6 @@ fn value(inner: &str, start: usize) -> Result<Part, ParseError> {
         start: place,
         end: place + word.len(),
     })
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Piece {
-    Literal(Arc<String>),
-    Slot(Slot),
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Slot {
-    value: Bound,
-    filters: Vec<BoundFilter>,
-    within: Within,
-    /// Inside a JSON string or a CDATA section.
-    quoted: bool,
-    /// Its template has nothing else.
-    is_whole: bool,
-}
-
-/// A template with everything resolved except the per-request values.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BoundTemplate {
-    pieces: Vec<Piece>,
-    /// The type of its value, unless that is a slot's.
-    fixed_type: CellType,
-}
-
-impl BoundTemplate {
-    const fn of(pieces: Vec<Piece>) -> Self {
-        Self {
-            pieces,
-            fixed_type: CellType::Untyped,
-        }
-    }
-
-    fn push_literal(&mut self, text: Arc<String>) {
-        match self.pieces.last_mut() {
-            Some(Piece::Literal(before)) => Arc::make_mut(before).push_str(&text),
-            _ => self.pieces.push(Piece::Literal(text)),
-        }
-    }
-
-    /// Appends the text for a request.
-    pub fn write(&self, values: &Values<'_>, out: &mut String) {
-        for piece in &self.pieces {
-            match piece {
-                Piece::Literal(text) => out.push_str(text),
-                Piece::Slot(slot) => slot.write(values, out),
-            }
-        }
-    }
-
-    /// The text as the value of a variable. A lone placeholder keeps its type.
-    pub fn cell(&self, values: &Values<'_>) -> Cell {
-        if let [Piece::Slot(slot)] = &self.pieces[..] {
-            return slot.cell(values);
-        }
-        let mut text = String::new();
-        self.write(values, &mut text);
-        Cell::new(text, self.fixed_type)
-    }
-
-    /// If a URL template begins with a value that is a path or a URL itself, that and the rest. A slash before a captured value is
-    /// ignored if the value is known to be a URL.
-    pub(crate) fn after_captured(&self, is_url: bool) -> Option<(Self, Self)> {
-        let (slot, rest) = match &self.pieces[..] {
-            [Piece::Slot(slot), rest @ ..] => (slot, rest),
-            [Piece::Literal(slash), Piece::Slot(slot), rest @ ..]
-                if **slash == "/" && is_url && slot.value == Bound::Captured =>
-            {
-                (slot, rest)
-            }
-            _ => return None,
-        };
-        let is_plain = slot.filters.iter().all(|filter| {
-            !matches!(
-                filter.operation,
-                Operation::Encode(_) | Operation::Url | Operation::Json
-            )
-        });
-        let value = Slot {
-            within: Within::Text,
-            ..slot.clone()
-        };
-        (is_plain && !matches!(slot.value, Bound::Row(_)))
-            .then(|| (Self::of(vec![Piece::Slot(value)]), Self::of(rest.to_vec())))
-    }
-
-    /// Whether it begins with a value that the user gave, and that no response can change.
-    pub(crate) fn starts_with_given_value(&self) -> bool {
-        matches!(
-            self.pieces.first(),
-            Some(Piece::Slot(Slot {
-                value: Bound::Column(_) | Bound::Text(_) | Bound::Generated(..),
-                ..
-            }))
-        )
-    }
-
-    /// Whether a URL template percent-encodes `{{ captured }}` into a segment of its path.
-    pub(crate) fn has_captured_segment(&self) -> bool {
-        let is_path = |piece: &&Piece| !matches!(piece, Piece::Literal(text) if text.contains('?'));
-        let mut path = self.pieces.iter().take_while(is_path);
-        path.any(|piece| matches!(piece, Piece::Slot(slot) if slot.value == Bound::Captured && slot.filters.is_empty()))
-    }
-
-    /// The text for a request as one argument of a command; none if it is a null cell.
-    pub fn argument<'a>(&'a self, values: &Values<'_>, buffer: &'a mut String) -> Option<&'a str> {
-        match &self.pieces[..] {
-            [Piece::Literal(text)] => Some(text.as_str()),
-            [Piece::Slot(slot)] if slot.value.kind(values) == CellType::Null => None,
-            _ => {
-                buffer.clear();
-                self.write(values, buffer);
-                Some(buffer)
-            }
-        }
-    }
-
-    /// The text, if it is the same for all requests.
-    pub fn fixed(&self) -> Option<&str> {
-        match &self.pieces[..] {
-            [] => Some(""),
-            [Piece::Literal(text)] => Some(text.as_str()),
-            _ => None,
-        }
-    }
-}
-
-impl Slot {
-    /// Whether it has the same value for all requests.
-    fn is_fixed(&self) -> bool {
-        matches!(self.value, Bound::Text(_)) && self.filters.iter().all(BoundFilter::is_fixed)
-    }
-
-    /// Whether a filter of a fixed slot gets a text that it cannot decode.
-    fn fails_to_decode(&self) -> bool {
-        let mut value = self.value.cell(&Values::NONE);
-        self.filters.iter().any(|filter| {
-            value = filter.apply(&value, &Values::NONE);
-            matches!(filter.operation, Operation::Decode(_)) && value.kind() == CellType::Null
-        })
-    }
-
-    /// Its value after the filters, without escaping.
-    fn cell(&self, values: &Values<'_>) -> Cell {
-        self.filters
-            .iter()
-            .fold(self.value.cell(values), |value, filter| {
-                filter.apply(&value, values)
-            })
-    }
-
-    fn write(&self, values: &Values<'_>, out: &mut String) {
-        let plain = matches!(self.value, Bound::Id | Bound::Number) && self.filters.is_empty();
-        // Ids and numbers need no escaping, except that an id needs quotes in JSON outside a string.
-        if plain && (self.within != Within::Json || self.quoted || self.value == Bound::Number) {
-            return self.value.write(values, out);
-        }
-        let owned;
-        let cell = match self.value {
-            Bound::Variable(index) if self.filters.is_empty() && index < values.variables.len() => {
-                &values.variables[index]
-            }
-            Bound::Column(index) if self.filters.is_empty() && index < values.row.len() => &values.row[index],
-            _ => {
-                owned = self.cell(values);
-                &owned
-            }
-        };
-        let text = cell.text();
-        let mut after_hash = self.filters.iter().rev().take_while(|filter| !filter.is_hash());
-        let done = after_hash.any(BoundFilter::escapes);
-        match self.within {
-            Within::Header => out.extend(text.chars().map(|c| if breaks_header(c) { ' ' } else { c })),
-            Within::Url if done => out.push_str(&encode_illegal(text)),
-            _ if done => out.push_str(text),
-            Within::Text => out.push_str(text),
-            Within::Url | Within::Form => out.push_str(&encode_value(text)),
-            Within::Xml if self.quoted => out.push_str(&text.replace("]]>", "]]]]><![CDATA[>")),
-            Within::Xml => escape_xml(text, out),
-            Within::Json if self.quoted => out.push_str(&escaped(text)),
-            // The value is the body itself, and not a string in it.
-            Within::Json if self.is_whole && text.trim_start().starts_with(['{', '[']) => out.push_str(text),
-            Within::Json => out.push_str(&cell.to_json()),
-        }
-    }
-}
-
-/// RFC 9110, section 5.5.
-fn breaks_header(c: char) -> bool {
-    c.is_ascii_control() && c != '\t'
-}
-
-/// Escapes text for content and attributes alike. Parsers normalize literal tabs and line breaks, so these become references too.
-fn escape_xml(text: &str, out: &mut String) {
-    for c in text.chars() {
-        match c {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '"' | '\'' | '\t' | '\n' | '\r' => out.push_str(&format!("&#{};", u32::from(c))),
-            _ => out.push(c),
-        }
-    }
-}
-
-/// The inside of a JSON string.
-fn escaped(text: &str) -> String {
-    let quoted = serde_json::Value::from(text).to_string();
-    quoted[1..quoted.len() - 1].to_owned()
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use super::multipart::Multipart;
 use super::row_files::BoundRowFiles;
-use super::{Binary, Method, has_value};
+use super::{Binary, Method};
 use crate::check::BoundCheck;
 use crate::error::ParseError;
 use crate::location::{encode_illegal, foreign_origin, resolve};
@@ -336,4 +336,11 @@ impl BoundRequest {
             (_, None) => {}
         }
     }
+}
+
+/// Whether one of `headers` has this name, and is not empty.
+fn has_value(headers: &[(String, Template)], name: &str) -> bool {
+    headers
+        .iter()
+        .any(|(own, value)| own.eq_ignore_ascii_case(name) && !value.text().is_empty())
 }

@@ -230,7 +230,7 @@ impl BoundFilter {
             Operation::Encode(encoding) => Some(encoding.encode(value)),
             Operation::Decode(encoding) => encoding.decode(text),
             Operation::Url => plain(encode_value(text).into_owned()),
-            Operation::Json => plain(super::escaped(text)),
+            Operation::Json => plain(super::slot::escaped(text)),
             Operation::Raw => plain(text.to_owned()),
             Operation::UrlDecode => plain(url_decode(text)),
             Operation::HtmlDecode => plain(html_decode(text)),

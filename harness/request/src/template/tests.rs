@@ -1,7 +1,7 @@
 //! Values in texts, and mistakes with their place.
 
 use super::*;
-use crate::Cell;
+use crate::{Cell, CellType, Scope, Values};
 
 fn scope() -> Scope {
     Scope {

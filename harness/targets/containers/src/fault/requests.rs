@@ -37,12 +37,10 @@ impl Interceptors {
     pub(crate) fn new(fleet: Arc<Fleet>, service: &Service, plan: &Plan) -> Self {
         let mut links = Vec::new();
         for fault in &plan.faults {
-            let Some(Primitive::Network(network)) = fault.kind.primitive() else {
-                continue;
+            let network = match fault.kind.primitive() {
+                Some(Primitive::Network(network)) if network.is_http() => network,
+                _ => continue,
             };
-            if !network.is_http() {
-                continue;
-            }
 
             for to in service.nodes() {
                 let is_declared = |name: &&String| to.ports.iter().any(|port| port.name == **name);

@@ -129,6 +129,10 @@ impl<'a> RequestFault<'a> {
         self.hit.iter().map(|index| &self.proxied.links()[*index])
     }
 
+    fn victim_names(&self) -> String {
+        self.victims.join(", ")
+    }
+
     /// The counts of all links together.
     fn total(&self) -> Result<HttpCounts, FaultError> {
         let mut total = HttpCounts::default();
@@ -166,12 +170,12 @@ impl<'a> RequestFault<'a> {
         };
         Err(FaultError(format!(
             "it needs plain HTTP/1.1, and connections to {} use {protocol}; choose another port with `ports`, or use `slow` or `reset`",
-            self.victims.join(", ")
+            self.victim_names()
         )))
     }
 
     fn explain_no_effect(&self, counts: &HttpCounts) -> FaultError {
-        let victims = self.victims.join(", ");
+        let victims = self.victim_names();
         FaultError(if counts.requests == 0 {
             format!("no request to {victims} passed through Tally while it lasted; check `from` and `ports`")
         } else if counts.matched == 0 {
@@ -192,10 +196,10 @@ impl Fault for RequestFault<'_> {
         if self.hit.is_empty() {
             return Err(FaultError(format!(
                 "no connection to {} passes through Tally",
-                self.victims.join(", ")
+                self.victim_names()
             )));
         }
-        Ok(self.victims.join(", "))
+        Ok(self.victim_names())
     }
 
     fn scope(&self) -> FaultScope {

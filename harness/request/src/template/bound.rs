@@ -1,0 +1,232 @@
+//! Resolves what is the same in a template for all requests, and writes it for each.
+
+use std::sync::Arc;
+
+use super::filter::Operation;
+use super::slot::Slot;
+use super::{Part, Template, Within, has_default};
+use crate::cell::{Cell, CellType};
+use crate::error::ParseError;
+use crate::location::encode_illegal;
+use crate::scope::{Bound, Name, Scope, Values};
+
+impl Template {
+    /// Resolves the names that are the same for all requests.
+    ///
+    /// # Errors
+    /// If it contains an unknown name.
+    pub fn bind(&self, scope: &Scope, within: Within) -> Result<BoundTemplate, ParseError> {
+        let mut bound = BoundTemplate::of(Vec::new());
+        let mut context = Context::default();
+        let is_one_value = self.is_one_value();
+
+        for (index, part) in self.parts.iter().enumerate() {
+            let (name, filters, start, end) = match part {
+                Part::Value {
+                    name,
+                    filters,
+                    start,
+                    end,
+                } => (name, filters, *start, *end),
+                Part::Literal(text) if within == Within::Url => {
+                    let before_fragment = text.split('#').next().unwrap_or_default();
+                    bound.push_literal(Arc::new(encode_illegal(before_fragment).into_owned()));
+                    if text.contains('#') {
+                        break;
+                    }
+                    continue;
+                }
+                Part::Literal(text) => {
+                    context.advance(text, within);
+                    bound.push_literal(Arc::clone(text));
+                    continue;
+                }
+            };
+
+            // Such a value is not escaped like one within a path, so it stays a piece of its own.
+            let is_whole_url = within == Within::Url && index == 0 && self.starts_with_url();
+            let is_unset = matches!(name, Name::Environment(name) if !scope.environment.contains_key(name));
+            let value = if is_unset && has_default(filters) && !scope.any_environment {
+                Bound::Text(String::new())
+            } else if is_unset && is_whole_url && scope.any_environment {
+                Bound::Text("/".to_owned())
+            } else {
+                name.bind(scope, start, end)?
+            };
+            let slot = Slot {
+                value,
+                filters: filters
+                    .iter()
+                    .map(|filter| filter.bind(scope))
+                    .collect::<Result<_, _>>()?,
+                within,
+                quoted: context.quoted,
+                is_whole: is_one_value,
+            };
+            if is_whole_url || !slot.is_fixed() {
+                bound.pieces.push(Piece::Slot(slot));
+                continue;
+            }
+
+            if !is_unset && slot.fails_to_decode() {
+                return Err(ParseError::new(
+                    start,
+                    end,
+                    format!("`{}` cannot be decoded", &self.text[start..end]),
+                    "give it a value in the encoding that the filter names, without a prefix such as `whsec_`",
+                ));
+            }
+            let kind = slot.cell(&Values::NONE).kind();
+            if self.parts.len() == 1 && matches!(kind, CellType::Bytes | CellType::String) {
+                bound.fixed_type = kind;
+            }
+            let mut text = String::new();
+            slot.write(&Values::NONE, &mut text);
+            bound.push_literal(Arc::new(text));
+        }
+        Ok(bound)
+    }
+}
+
+/// Tracks whether the next value is inside a JSON string or a CDATA section.
+#[derive(Default)]
+struct Context {
+    quoted: bool,
+    escaped: bool,
+}
+
+impl Context {
+    fn advance(&mut self, text: &str, within: Within) {
+        if within == Within::Xml {
+            match (text.rfind("<![CDATA["), text.rfind("]]>")) {
+                (None, None) => {}
+                (open, close) => self.quoted = open > close,
+            }
+            return;
+        }
+        for byte in text.bytes() {
+            match byte {
+                _ if self.escaped => self.escaped = false,
+                b'\\' if self.quoted => self.escaped = true,
+                b'"' => self.quoted = !self.quoted,
+                _ => {}
+            }
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Piece {
+    Literal(Arc<String>),
+    Slot(Slot),
+}
+
+/// A template with everything resolved except the per-request values.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct BoundTemplate {
+    pieces: Vec<Piece>,
+    /// The type of its value, unless that is a slot's.
+    fixed_type: CellType,
+}
+
+impl BoundTemplate {
+    const fn of(pieces: Vec<Piece>) -> Self {
+        Self {
+            pieces,
+            fixed_type: CellType::Untyped,
+        }
+    }
+
+    fn push_literal(&mut self, text: Arc<String>) {
+        match self.pieces.last_mut() {
+            Some(Piece::Literal(before)) => Arc::make_mut(before).push_str(&text),
+            _ => self.pieces.push(Piece::Literal(text)),
+        }
+    }
+
+    /// Appends the text for a request.
+    pub fn write(&self, values: &Values<'_>, out: &mut String) {
+        for piece in &self.pieces {
+            match piece {
+                Piece::Literal(text) => out.push_str(text),
+                Piece::Slot(slot) => slot.write(values, out),
+            }
+        }
+    }
+
+    /// The text as the value of a variable. A lone placeholder keeps its type.
+    pub fn cell(&self, values: &Values<'_>) -> Cell {
+        if let [Piece::Slot(slot)] = &self.pieces[..] {
+            return slot.cell(values);
+        }
+        let mut text = String::new();
+        self.write(values, &mut text);
+        Cell::new(text, self.fixed_type)
+    }
+
+    /// If a URL template begins with a value that is a path or a URL itself, that and the rest. A slash before a captured value is
+    /// ignored if the value is known to be a URL.
+    pub(crate) fn after_captured(&self, is_url: bool) -> Option<(Self, Self)> {
+        let (slot, rest) = match &self.pieces[..] {
+            [Piece::Slot(slot), rest @ ..] => (slot, rest),
+            [Piece::Literal(slash), Piece::Slot(slot), rest @ ..]
+                if **slash == "/" && is_url && slot.value == Bound::Captured =>
+            {
+                (slot, rest)
+            }
+            _ => return None,
+        };
+        let is_plain = slot.filters.iter().all(|filter| {
+            !matches!(
+                filter.operation,
+                Operation::Encode(_) | Operation::Url | Operation::Json
+            )
+        });
+        let value = Slot {
+            within: Within::Text,
+            ..slot.clone()
+        };
+        (is_plain && !matches!(slot.value, Bound::Row(_)))
+            .then(|| (Self::of(vec![Piece::Slot(value)]), Self::of(rest.to_vec())))
+    }
+
+    /// Whether it begins with a value that the user gave, and that no response can change.
+    pub(crate) fn starts_with_given_value(&self) -> bool {
+        matches!(
+            self.pieces.first(),
+            Some(Piece::Slot(Slot {
+                value: Bound::Column(_) | Bound::Text(_) | Bound::Generated(..),
+                ..
+            }))
+        )
+    }
+
+    /// Whether a URL template percent-encodes `{{ captured }}` into a segment of its path.
+    pub(crate) fn has_captured_segment(&self) -> bool {
+        let is_path = |piece: &&Piece| !matches!(piece, Piece::Literal(text) if text.contains('?'));
+        let mut path = self.pieces.iter().take_while(is_path);
+        path.any(|piece| matches!(piece, Piece::Slot(slot) if slot.value == Bound::Captured && slot.filters.is_empty()))
+    }
+
+    /// The text for a request as one argument of a command; none if it is a null cell.
+    pub fn argument<'a>(&'a self, values: &Values<'_>, buffer: &'a mut String) -> Option<&'a str> {
+        match &self.pieces[..] {
+            [Piece::Literal(text)] => Some(text.as_str()),
+            [Piece::Slot(slot)] if slot.value.kind(values) == CellType::Null => None,
+            _ => {
+                buffer.clear();
+                self.write(values, buffer);
+                Some(buffer)
+            }
+        }
+    }
+
+    /// The text, if it is the same for all requests.
+    pub fn fixed(&self) -> Option<&str> {
+        match &self.pieces[..] {
+            [] => Some(""),
+            [Piece::Literal(text)] => Some(text.as_str()),
+            _ => None,
+        }
+    }
+}

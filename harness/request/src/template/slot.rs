@@ -1,0 +1,102 @@
+//! One value of a bound template: its filters, and its escaping.
+
+use super::Within;
+use super::filter::{BoundFilter, Operation};
+use crate::cell::{Cell, CellType};
+use crate::location::{encode_illegal, encode_value};
+use crate::scope::{Bound, Values};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Slot {
+    pub(super) value: Bound,
+    pub(super) filters: Vec<BoundFilter>,
+    pub(super) within: Within,
+    /// Inside a JSON string or a CDATA section.
+    pub(super) quoted: bool,
+    /// Its template has nothing else.
+    pub(super) is_whole: bool,
+}
+
+impl Slot {
+    /// Whether it has the same value for all requests.
+    pub(super) fn is_fixed(&self) -> bool {
+        matches!(self.value, Bound::Text(_)) && self.filters.iter().all(BoundFilter::is_fixed)
+    }
+
+    /// Whether a filter of a fixed slot gets a text that it cannot decode.
+    pub(super) fn fails_to_decode(&self) -> bool {
+        let mut value = self.value.cell(&Values::NONE);
+        self.filters.iter().any(|filter| {
+            value = filter.apply(&value, &Values::NONE);
+            matches!(filter.operation, Operation::Decode(_)) && value.kind() == CellType::Null
+        })
+    }
+
+    /// Its value after the filters, without escaping.
+    pub(super) fn cell(&self, values: &Values<'_>) -> Cell {
+        self.filters
+            .iter()
+            .fold(self.value.cell(values), |value, filter| {
+                filter.apply(&value, values)
+            })
+    }
+
+    pub(super) fn write(&self, values: &Values<'_>, out: &mut String) {
+        let plain = matches!(self.value, Bound::Id | Bound::Number) && self.filters.is_empty();
+        // Ids and numbers need no escaping, except that an id needs quotes in JSON outside a string.
+        if plain && (self.within != Within::Json || self.quoted || self.value == Bound::Number) {
+            return self.value.write(values, out);
+        }
+        let owned;
+        let cell = match self.value {
+            Bound::Variable(index) if self.filters.is_empty() && index < values.variables.len() => {
+                &values.variables[index]
+            }
+            Bound::Column(index) if self.filters.is_empty() && index < values.row.len() => &values.row[index],
+            _ => {
+                owned = self.cell(values);
+                &owned
+            }
+        };
+        let text = cell.text();
+        let mut after_hash = self.filters.iter().rev().take_while(|filter| !filter.is_hash());
+        let done = after_hash.any(BoundFilter::escapes);
+        match self.within {
+            Within::Header => out.extend(text.chars().map(|c| if breaks_header(c) { ' ' } else { c })),
+            Within::Url if done => out.push_str(&encode_illegal(text)),
+            _ if done => out.push_str(text),
+            Within::Text => out.push_str(text),
+            Within::Url | Within::Form => out.push_str(&encode_value(text)),
+            Within::Xml if self.quoted => out.push_str(&text.replace("]]>", "]]]]><![CDATA[>")),
+            Within::Xml => escape_xml(text, out),
+            Within::Json if self.quoted => out.push_str(&escaped(text)),
+            // The value is the body itself, and not a string in it.
+            Within::Json if self.is_whole && text.trim_start().starts_with(['{', '[']) => out.push_str(text),
+            Within::Json => out.push_str(&cell.to_json()),
+        }
+    }
+}
+
+/// RFC 9110, section 5.5.
+pub(super) fn breaks_header(c: char) -> bool {
+    c.is_ascii_control() && c != '\t'
+}
+
+/// Escapes text for content and attributes alike. Parsers normalize literal tabs and line breaks, so these become references too.
+fn escape_xml(text: &str, out: &mut String) {
+    for c in text.chars() {
+        match c {
+            '&' => out.push_str("&amp;"),
+            '<' => out.push_str("&lt;"),
+            '>' => out.push_str("&gt;"),
+            '"' | '\'' | '\t' | '\n' | '\r' => out.push_str(&format!("&#{};", u32::from(c))),
+            _ => out.push(c),
+        }
+    }
+}
+
+/// The inside of a JSON string.
+pub(super) fn escaped(text: &str) -> String {
+    let quoted = serde_json::Value::from(text).to_string();
+    quoted[1..quoted.len() - 1].to_owned()
+}
