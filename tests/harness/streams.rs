@@ -93,6 +93,11 @@ fn json_lines_are_a_stream_of_their_documents_also_if_compressed() {
         match parts(request).1 {
             "/one" => response("200 OK", kind, last.as_bytes()),
             "/cut" => response("200 OK", kind, first.as_bytes()),
+            "/zstd" => response(
+                "200 OK",
+                &format!("{kind}Content-Encoding: zstd\r\n"),
+                &zstd::encode_all([first, last].concat().as_bytes(), 1).unwrap(),
+            ),
             "/gzip" => {
                 let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
                 std::io::Write::write_all(&mut encoder, [first, last].concat().as_bytes()).unwrap();
@@ -108,6 +113,7 @@ fn json_lines_are_a_stream_of_their_documents_also_if_compressed() {
     let end = "stream.last = '\"done\":true'";
     for (path, end, code, expected) in [
         ("/two", end, 0, "2 streams with 4 events"),
+        ("/zstd", end, 0, "2 streams with 4 events"),
         ("/gzip", end, 0, "2 streams with 4 events"),
         ("/one", end, 0, "2 streams with 2 events"),
         ("/cut", end, 1, "ended after 1 event(s)"),

@@ -41,7 +41,7 @@ pub(crate) fn doubt(
                     .is_some_and(|kind| kind.to_ascii_lowercase().starts_with("text/event-stream"));
             Some(match response.header("content-encoding") {
                 Some(coding) if is_stream => format!(
-                    "events that are encoded as `{}` cannot be timed; name only gzip, deflate or br in `accept-encoding`",
+                    "events that are encoded as `{}` cannot be timed; name one of gzip, deflate, br and zstd in `accept-encoding`",
                     crate::transcript::excerpt(coding)
                 ),
                 _ => "`stream` needs a response of the type `text/event-stream` or `application/x-ndjson`"

@@ -5,11 +5,14 @@ use std::io::{self, Write};
 
 use brotli_decompressor::DecompressorWriter;
 use flate2::write::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
+use zstd::stream::write::Decoder as ZstdDecoder;
 
 use super::DecodeError;
 
 /// The most output for one piece of input. A few bytes can expand to any size.
 const MAX_OUTPUT: usize = 64 << 20;
+/// A zstd window has at most 8 MiB in HTTP (RFC 9659).
+const MAX_ZSTD_WINDOW_BITS: u32 = 23;
 
 /// The content coding of a response.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -19,7 +22,8 @@ pub(crate) enum Coding {
     Gzip,
     Deflate,
     Brotli,
-    /// An unknown one, several, or zstd, whose decoder holds a window of output back until its frame ends.
+    Zstd,
+    /// An unknown one, or several.
     Other,
 }
 
@@ -31,6 +35,7 @@ impl Coding {
             (Self::Identity, b"gzip" | b"x-gzip") => Self::Gzip,
             (Self::Identity, b"deflate") => Self::Deflate,
             (Self::Identity, b"br") => Self::Brotli,
+            (Self::Identity, b"zstd") => Self::Zstd,
             _ => Self::Other,
         }
     }
@@ -58,6 +63,8 @@ pub(super) enum Decompressor {
     Zlib(ZlibDecoder<Output>),
     RawDeflate(DeflateDecoder<Output>),
     Brotli(Box<DecompressorWriter<Output>>),
+    /// Not by `ruzstd`, which holds a window of output back until its frame ends.
+    Zstd(ZstdDecoder<'static, Output>),
 }
 
 impl fmt::Debug for Decompressor {
@@ -77,6 +84,11 @@ impl Decompressor {
             Coding::Deflate if first_byte & 0x0f == 8 => Self::Zlib(ZlibDecoder::new(output)),
             Coding::Deflate => Self::RawDeflate(DeflateDecoder::new(output)),
             Coding::Brotli => Self::Brotli(Box::new(DecompressorWriter::new(output, 4_096))),
+            Coding::Zstd => {
+                let mut decoder = ZstdDecoder::new(output).ok()?;
+                decoder.window_log_max(MAX_ZSTD_WINDOW_BITS).ok()?;
+                Self::Zstd(decoder)
+            }
         })
     }
 
@@ -88,6 +100,7 @@ impl Decompressor {
             Self::Zlib(decoder) => (feed(decoder), decoder.get_mut()),
             Self::RawDeflate(decoder) => (feed(decoder), decoder.get_mut()),
             Self::Brotli(decoder) => (feed(&mut **decoder), decoder.get_mut()),
+            Self::Zstd(decoder) => (feed(decoder), decoder.get_mut()),
         };
 
         match fed {
@@ -112,18 +125,24 @@ mod tests {
         let mut gzip = GzEncoder::new(Vec::new(), Compression::fast());
         let mut zlib = ZlibEncoder::new(Vec::new(), Compression::fast());
         let mut raw = DeflateEncoder::new(Vec::new(), Compression::fast());
-        for encoder in [&mut gzip as &mut dyn Write, &mut zlib, &mut raw] {
+        let mut zstd = zstd::Encoder::new(Vec::new(), 1).unwrap();
+        for encoder in [&mut gzip as &mut dyn Write, &mut zlib, &mut raw, &mut zstd] {
             encoder.write_all(EVENT).unwrap();
             encoder.flush().unwrap();
         }
         // One uncompressed meta-block that is not the last (RFC 7932, section 9.2).
         let brotli = [&[0x80, 0, 0x10], EVENT].concat();
+        let frames = [&EVENT[..4], &EVENT[4..]]
+            .map(|part| zstd::encode_all(part, 1).unwrap())
+            .concat();
 
         for (coding, bytes) in [
             (Coding::Gzip, gzip.get_ref()),
             (Coding::Deflate, zlib.get_ref()),
             (Coding::Deflate, raw.get_ref()),
             (Coding::Brotli, &brotli),
+            (Coding::Zstd, zstd.get_ref()),
+            (Coding::Zstd, &frames),
         ] {
             for size in 1..=bytes.len() {
                 let mut decompressor = Decompressor::new(coding, bytes[0]).unwrap();
@@ -133,6 +152,17 @@ mod tests {
                 assert_eq!(output.collect::<Vec<u8>>(), EVENT, "{coding:?} {size}");
             }
         }
+    }
+
+    #[test]
+    fn a_zstd_block_that_is_larger_than_the_buffer_comes_out_whole() {
+        let events = EVENT.repeat(30_000);
+        let mut encoder = zstd::Encoder::new(Vec::new(), 1).unwrap();
+        encoder.write_all(&events).unwrap();
+        encoder.flush().unwrap();
+
+        let mut decompressor = Decompressor::new(Coding::Zstd, 0).unwrap();
+        assert_eq!(decompressor.push(encoder.get_ref()).unwrap().len(), events.len());
     }
 
     #[test]
