@@ -40,20 +40,57 @@ pub(crate) fn is_row_of_units(first: &[String], below: &[&[String]]) -> bool {
         && (0..first.len()).any(|column| !first[column].is_empty() && has_numbers(column))
 }
 
+/// A number that means the same in every locale, which `1.234` does not.
+fn plain_number(field: &[u8]) -> Option<f64> {
+    match field.trim_ascii() {
+        [.., b'.', _, _, _] => None,
+        digits => str::from_utf8(digits).ok()?.parse().ok(),
+    }
+}
+
 /// The lines of such rows in one table.
 #[derive(Debug, Default)]
 pub(crate) struct Annotations {
     units: Option<u64>,
     /// Set while only notes have followed it.
     totals: Option<u64>,
+    /// By column: the sum so far, while all its cells are plain numbers.
+    sums: Vec<Option<f64>>,
 }
 
 impl Annotations {
     pub(crate) const fn with_units(units: Option<u64>) -> Self {
-        Self { units, totals: None }
+        Self {
+            units,
+            totals: None,
+            sums: Vec::new(),
+        }
     }
 
     pub(crate) fn observe(&mut self, line: u64, record: &ByteRecord) {
+        self.sums.resize(self.sums.len().max(record.len()), Some(0.0));
+        self.look_for_totals(line, record);
+        for (sum, field) in self.sums.iter_mut().zip(record) {
+            if !field.is_empty() {
+                *sum = sum.and_then(|sum| Some(sum + plain_number(field)?));
+            }
+        }
+    }
+
+    /// Whether a number of `record` may be the sum of its column. The cells above it may have been rounded.
+    fn may_have_sum(&self, record: &ByteRecord) -> bool {
+        let filled = self
+            .sums
+            .iter()
+            .zip(record)
+            .filter(|(_, field)| !field.trim_ascii().is_empty());
+        filled.skip(1).any(|(sum, field)| {
+            sum.zip(plain_number(field))
+                .is_none_or(|(sum, number)| (sum - number).abs() <= sum.abs() / 100.0)
+        })
+    }
+
+    fn look_for_totals(&mut self, line: u64, record: &ByteRecord) {
         let mut filled = record
             .iter()
             .map(<[u8]>::trim_ascii)
@@ -68,13 +105,14 @@ impl Annotations {
             .iter()
             .any(|known| label.eq_ignore_ascii_case(known.as_bytes()))
             && is_number(second)
-            && filled.all(is_number);
+            && filled.all(is_number)
+            && self.may_have_sum(record);
         self.totals = is_totals.then_some(line);
     }
 
     /// The first of them as an error, once. Called after the last row.
     pub(crate) fn take_error(&mut self) -> Option<TableError> {
-        let Self { units, totals } = std::mem::take(self);
+        let Self { units, totals, .. } = std::mem::take(self);
         let (line, message, help) = match units {
             Some(line) => (
                 line,

@@ -366,6 +366,7 @@ fn a_row_of_units_or_of_totals_is_not_read_as_data() {
         format!("{header}salt,kg,-\n{rows}"),
         format!("{header}total,1,1\n{rows}"),
         format!("{header}{rows}total,none,1\n"),
+        "operation,a,b\nproduct,2,3\npower,2,8\nsum,1,2\n".to_owned(),
         "size,shape\ns,-\nm,round\nl,flat\n".to_owned(),
         "word\nsum\nkg\ntotal\n".to_owned(),
     ] {
