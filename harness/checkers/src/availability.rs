@@ -25,7 +25,7 @@ const DELAY_RESTART: &str =
 const STATE_BUDGET: &str = "check the causes of the errors; more requests before the fault can prove that they are not routine. If they are acceptable, expect a `success_rate` or a longer `time_to_recover`";
 const CHECK_REFUSALS: &str =
     "a status that a check allows is no acknowledgement: find out why the service refuses every write";
-const LOG_IN: &str = "the service denies access, so the credentials may have died with the fault: use ones that outlast it, or get them in a `login`";
+const LOG_IN: &str = "find out why the service denies access after the fault; if the load sends credentials, they have to outlast it or come from a `login`";
 const ADD_READS: &str = "add a load or a step that reads, to see whether reads recover by the deadline";
 const CHECK_PATH: &str = "check whether the service is down, or Tally's way to it: a driver has to reconnect";
 

@@ -428,6 +428,36 @@ fn a_busy_machine_explains_only_timeouts_for_which_it_was_busy_long_enough() {
     }
 }
 
+#[test]
+fn a_miss_during_faults_fails_if_they_had_an_effect_and_is_otherwise_inconclusive() {
+    for seed in seeds().step_by(4) {
+        let random = &mut ChaCha8Rng::seed_from_u64(seed);
+        let mut case = Case {
+            expects: Expects::During,
+            rate: 60,
+            routine_errors: 0.0,
+            ..Case::draw(seed)
+        };
+        let Some(healed) = case.healed() else { continue };
+        case.end = healed + 5_000;
+        let symptom = pick(
+            random,
+            &[Symptom::Status(503), Symptom::Status(403), Symptom::Reset],
+        );
+        let errors = case
+            .faults
+            .iter()
+            .map(|fault| Trouble::total(fault.clone(), symptom));
+        case.troubles = errors.collect();
+        assert_eq!(case.judge().exit(), Exit::Fail, "{case:?}");
+
+        case.have_faults_struck = false;
+        assert_eq!(case.judge().exit(), Exit::Inconclusive, "{case:?}");
+        case.troubles.clear();
+        assert_eq!(case.judge().exit(), Exit::Inconclusive, "{case:?}");
+    }
+}
+
 /// The verdict of `tally check`.
 fn checked_again(judged: Judgement) -> Exit {
     let mut check = judged.check.clone();
@@ -454,11 +484,14 @@ fn a_stored_run_gets_no_doubt_that_it_had_no_chance_to_settle() {
 }
 
 #[test]
-fn denied_requests_are_blamed_on_the_credentials() {
+fn denied_requests_get_advice_that_presumes_no_credentials() {
     let refusals = Trouble::total(7_000..FOREVER, Symptom::Status(401));
     let judged = plain(Expects::Nothing, Arrivals::Constant, vec![refusals]).judge();
     let claim = worst(&judged.claims).unwrap();
-    assert!(claim.remedy.contains("credentials"), "{claim:?}");
+    assert!(
+        claim.remedy.contains("if the load sends credentials"),
+        "{claim:?}"
+    );
 }
 
 #[test]

@@ -71,6 +71,8 @@ pub(super) enum Expects {
     Recovery,
     /// `p90(latency) < 500ms && success_rate >= 95%`, outside the faults.
     Latency,
+    /// `success_rate >= 99%`, during the faults.
+    During,
     /// Each response has `status == 200`.
     Check,
     /// Nothing about availability, as in a file that only checks data.
@@ -88,6 +90,8 @@ pub(super) struct Case {
     pub(super) faults: Vec<Range<u64>>,
     /// Whether the last fault is a restart. The others are pauses.
     pub(super) ends_with_restart: bool,
+    /// Whether the faults were seen to have an effect.
+    pub(super) have_faults_struck: bool,
     /// The first that applies to a request decides.
     pub(super) troubles: Vec<Trouble>,
     /// The share of requests that fail at any time.
@@ -129,6 +133,7 @@ impl Case {
             end: 0,
             faults: Vec::new(),
             ends_with_restart: false,
+            have_faults_struck: true,
             troubles: Vec::new(),
             routine_errors: 0.0,
             has_healthy_load: false,

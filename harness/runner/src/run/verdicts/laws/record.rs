@@ -36,6 +36,7 @@ impl Case {
             Expects::Latency => {
                 "[[expect]]\nthat = 'p90(latency) < 500ms && success_rate >= 95%'\nwhen = 'steady'\nload = 'work'\n"
             }
+            Expects::During => "[[expect]]\nthat = 'success_rate >= 99%'\nwhen = 'during'\n",
             Expects::Check => "check = 'status == 200'\n[[expect]]\nthat = 'offered > 0'\n",
             Expects::Nothing => "[[expect]]\nthat = 'offered > 0'\n",
         };
@@ -149,8 +150,9 @@ impl Case {
             let kind = if is_restart { "kill" } else { "pause" };
             FaultRecord {
                 requested: Some(start),
-                effective: seen(start),
-                healed: seen(end),
+                effective: seen(start).filter(|_| self.have_faults_struck),
+                healed: seen(end).filter(|_| self.have_faults_struck),
+                problem: (!self.have_faults_struck).then(|| "no request met it".to_owned()),
                 ..FaultRecord::planned(&format!("f{number}"), kind, "shop", start, end - start)
             }
         });
