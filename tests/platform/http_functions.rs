@@ -74,6 +74,7 @@ fn every_protocol_certifies_the_largest_request_and_response() {
             ("/response/headers", json!([["location", "/"]])),
             ("/response", json!(null)),
             ("/tasks/0/job/right", json!(other_request)),
+            ("/tasks", json!([])),
             ("/id", json!("0".repeat(32))),
         ] {
             sandbox.write("answer.json", &altered(&answer, &[change]));
@@ -131,6 +132,13 @@ fn what_cannot_be_served_gets_a_status_and_its_cause() {
             502,
             "line 2",
         ),
+        (
+            "/fn/raw",
+            "",
+            "Status: 200\nContent-Length: 3\n\nhi",
+            502,
+            "shorter than",
+        ),
         ("/fn/raw", "", too_long.as_str(), 413, "262144 bytes"),
         ("/fn/raw", "Service-Worker: script\r\n", "", 403, "below /fn/raw/"),
         ("/fn/plain/", "", "", 404, "--http"),
@@ -161,11 +169,15 @@ fn what_cannot_be_served_gets_a_status_and_its_cause() {
     let framing = ["content-length", "transfer-encoding", "upgrade"].map(|name| reply.header(name));
     assert_eq!(framing, [Some("15"), None, None]);
 
+    let empty = send(&sandbox, "POST", "/fn/raw", "", "Status: 204\n\nhi");
+    assert_eq!((empty.status, empty.header("content-length")), (204, None));
+    assert_eq!(certificate(&sandbox, &empty, "").json()["response"]["body"], "");
+
     let metrics = send(&sandbox, "GET", "/metrics", "", "").text();
     for line in [
-        "tally_function_calls_total{function=\"raw\"} 4\n",
-        "tally_function_errors_total{function=\"raw\"} 3\n",
-        "tally_function_duration_seconds_count{function=\"raw\"} 4\n",
+        "tally_function_calls_total{function=\"raw\"} 6\n",
+        "tally_function_errors_total{function=\"raw\"} 4\n",
+        "tally_function_duration_seconds_count{function=\"raw\"} 6\n",
     ] {
         assert!(metrics.contains(line), "{line}{metrics}");
     }
@@ -189,7 +201,8 @@ fn variables_reach_their_function_and_nobody_else() {
     ])
     .expect(0);
 
-    let headers = "Authorization: Bearer open-sesame\r\nProxy: x\r\nX_User: x\r\nCookie: user=ann\r\n";
+    let headers = "Authorization: Bearer open-sesame\r\nProxy: x\r\nX_User: x\r\n\
+        Connection: X-Hop\r\nX-Hop: 1\r\nCookie: user=ann\r\n";
     let response = send(&sandbox, "GET", "/fn/f", headers, "");
     let seen = response.text();
     assert!(
@@ -197,15 +210,16 @@ fn variables_reach_their_function_and_nobody_else() {
         "{seen}"
     );
     assert!(
-        !["open-sesame", "PROXY", "X_USER"]
+        !["open-sesame", "PROXY", "X_USER", "X_HOP"]
             .iter()
             .any(|withheld| seen.contains(withheld)),
         "{seen}"
     );
-    assert_eq!(
-        certificate(&sandbox, &response, "Cookie: user=bob\r\n").status,
-        403
-    );
+    let forbidden = certificate(&sandbox, &response, "Cookie: user=bob\r\n");
+    assert_eq!(forbidden.status, 403);
+    sandbox.write("answer.json", &forbidden.text());
+    let problem = sandbox.tally(&["verify", "answer.json"]).expect(2).err;
+    assert!(problem.contains("refusal by the gateway"), "{problem}");
     let answer = certificate(&sandbox, &response, "Cookie: user=ann\r\n").json();
 
     sandbox.tally(&["functions", "--log", "f"]).expect(2);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::body::{Body, Bytes, HttpBody as _};
+use axum::body::{Body, Bytes};
 use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
@@ -50,12 +50,11 @@ pub(crate) async fn serve(State(app): State<App>, request: Request) -> Result<Ht
 
 /// Reads the request, fixes its time and its seed, and submits it.
 async fn submit_request(handle: &GatewayHandle, request: Request) -> Result<Response, ApiError> {
-    let (head, body) = request.into_parts();
+    let (head, mut body) = request.into_parts();
     let name = function_name(&head)?;
     let key = input::token(&head.headers, &submit::KEY, submit::MAX_KEY_LEN)?;
 
-    let length = body.size_hint().upper().or_else(|| content_length(&head));
-    let is_small = length.is_some_and(|bytes| bytes <= SMALL_BODY_BYTES as u64);
+    let is_small = input::is_within(&handle.inner.limits, SMALL_BODY_BYTES, &head.headers, &mut body).await?;
     let _permit = if is_small {
         None
     } else {
@@ -107,15 +106,6 @@ async fn submit_request(handle: &GatewayHandle, request: Request) -> Result<Resp
     }
 }
 
-fn content_length(head: &Parts) -> Option<u64> {
-    head.headers
-        .get(header::CONTENT_LENGTH)?
-        .to_str()
-        .ok()?
-        .parse()
-        .ok()
-}
-
 fn function_name(head: &Parts) -> Result<&str, ApiError> {
     let below_prefix = head.uri.path().strip_prefix(PATH_PREFIX).unwrap_or_default();
     let name = below_prefix.split('/').next().unwrap_or_default();
@@ -133,6 +123,11 @@ fn function_name(head: &Parts) -> Result<&str, ApiError> {
 
 /// The headers that a function gets.
 fn forwarded_headers(head: &Parts, deploy_token: Option<&str>) -> Headers {
+    let connection = head.headers.get_all(header::CONNECTION).iter();
+    let options: Vec<&str> = connection
+        .flat_map(|value| value.to_str().unwrap_or_default().split(','))
+        .map(str::trim)
+        .collect();
     let forwarded = head.headers.iter().filter(|(name, value)| {
         let name = name.as_str();
         // As a variable, `X_User` could pass for `X-User`, and `Proxy` for the setting `HTTP_PROXY`.
@@ -140,7 +135,9 @@ fn forwarded_headers(head: &Parts, deploy_token: Option<&str>) -> Headers {
             || !name
                 .bytes()
                 .all(|byte| byte.is_ascii_alphanumeric() || byte == b'-');
-        let is_framing = HOP_BY_HOP_HEADERS.contains(&name) || matches!(name, "content-length" | "expect");
+        let is_framing = HOP_BY_HOP_HEADERS.contains(&name)
+            || options.iter().any(|option| option.eq_ignore_ascii_case(name))
+            || matches!(name, "content-length" | "expect");
         let has_token =
             name == "authorization" && deploy_token.is_some_and(|token| access::bears_token(value, token));
         !(is_ambiguous || is_framing || has_token)

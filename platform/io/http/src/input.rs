@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes};
 use axum::http::{HeaderMap, HeaderName, StatusCode, header};
+use futures::{StreamExt, stream};
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use serde::Deserialize;
 use tally_expression::parse_report_form;
@@ -49,28 +50,66 @@ pub(crate) async fn bytes(
     headers: &HeaderMap,
     body: Body,
 ) -> Result<Bytes, ApiError> {
-    if let Some(length) = headers.get(header::CONTENT_LENGTH) {
-        let length = length.to_str().ok().and_then(|text| text.parse::<usize>().ok());
-        if length.is_none_or(|length| length > limit) {
-            return Err(too_large(limit));
-        }
+    if content_length(headers).is_some_and(|length| length > limit) {
+        return Err(too_large(limit));
     }
 
     let bytes = tokio::time::timeout(limits.body_timeout, Limited::new(body, limit).collect())
         .await
-        .map_err(|_| {
-            let message = "the body did not arrive in time";
-            ApiError::new(StatusCode::REQUEST_TIMEOUT, "timeout", message)
-        })?
+        .map_err(|_| timed_out())?
         .map_err(|error| {
             if error.is::<LengthLimitError>() {
                 too_large(limit)
             } else {
-                ApiError::bad_request("the body ended early or its framing is broken")
+                broken_body()
             }
         })?
         .to_bytes();
     Ok(bytes)
+}
+
+/// Whether a body has at most `limit` bytes. Of one without a stated length, it reads about so many and puts them back.
+pub(crate) async fn is_within(
+    limits: &Limits,
+    limit: usize,
+    headers: &HeaderMap,
+    body: &mut Body,
+) -> Result<bool, ApiError> {
+    if let Some(length) = content_length(headers) {
+        return Ok(length <= limit);
+    }
+
+    let mut rest = StreamExt::fuse(std::mem::take(body).into_data_stream());
+    let mut start = Vec::new();
+    let deadline = tokio::time::Instant::now() + limits.body_timeout;
+    while start.len() <= limit
+        && let Some(chunk) = tokio::time::timeout_at(deadline, rest.next())
+            .await
+            .map_err(|_| timed_out())?
+    {
+        start.extend_from_slice(&chunk.map_err(|_| broken_body())?);
+    }
+    let is_within = start.len() <= limit;
+    *body = Body::from_stream(stream::iter([Ok(Bytes::from(start))]).chain(rest));
+    Ok(is_within)
+}
+
+/// A length that cannot be read exceeds every limit.
+fn content_length(headers: &HeaderMap) -> Option<usize> {
+    let text = headers.get(header::CONTENT_LENGTH)?.to_str().unwrap_or_default();
+    Some(text.parse().unwrap_or(usize::MAX))
+}
+
+fn timed_out() -> ApiError {
+    ApiError::new(
+        StatusCode::REQUEST_TIMEOUT,
+        "timeout",
+        "the body did not arrive in time",
+    )
+}
+
+fn broken_body() -> ApiError {
+    ApiError::bad_request("the body ended early or its framing is broken")
 }
 
 enum Form {
@@ -201,6 +240,23 @@ pub(crate) fn duration(text: &str) -> Result<Duration, ApiError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn a_body_without_a_length_is_measured_and_stays_whole() {
+        let (limits, headers) = (Limits::default(), HeaderMap::new());
+        for chunks in 0..6 {
+            let parts = (0..chunks).map(|byte: u8| Ok::<_, std::io::Error>(vec![byte]));
+            let mut body = Body::from_stream(stream::iter(parts));
+            assert_eq!(
+                is_within(&limits, 2, &headers, &mut body).await.unwrap(),
+                chunks <= 2
+            );
+            assert_eq!(
+                bytes(&limits, 9, &headers, body).await.unwrap(),
+                (0..chunks).collect::<Vec<_>>()
+            );
+        }
+    }
 
     /// Durations need a unit; nothing else is guessed at.
     #[test]

@@ -83,6 +83,14 @@ pub(crate) fn parse_response(output: &[u8], method: &str) -> Result<HttpResponse
         _ => return Err("it has two `Status` headers".to_owned()),
     };
 
+    // These have no content (RFC 9110, 15), and what is not sent must not be certified.
+    let has_content = !matches!(status, 204 | 205 | 304);
+    let body = if has_content { body } else { &[] };
+    let is_longer = |length: &&str| length.parse::<usize>().is_ok_and(|length| length > body.len());
+    if has_content && method != "HEAD" && values_of(&headers, "content-length").iter().any(is_longer) {
+        return Err("its body is shorter than its `Content-Length`".to_owned());
+    }
+
     // The gateway frames the body. Only a response to HEAD can state a length that it does not have.
     let states_length = method == "HEAD"
         && body.is_empty()
@@ -123,16 +131,17 @@ fn split_head(output: &[u8]) -> Result<(Headers, &[u8]), String> {
             ));
         }
         let number = headers.len() + 1;
+        let line = str::from_utf8(line).map_err(|_| format!("line {number} of its headers is not UTF-8"))?;
         let header = parse_header(line);
         headers.push(header.ok_or_else(|| format!("line {number} is no header of the form `Name: value`"))?);
     }
     Err("it lacks the empty line that ends the headers".to_owned())
 }
 
-fn parse_header(line: &[u8]) -> Option<(String, String)> {
-    let line = line.strip_suffix(b"\n").unwrap_or(line);
-    let line = line.strip_suffix(b"\r").unwrap_or(line);
-    let (name, value) = str::from_utf8(line).ok()?.split_once(':')?;
+fn parse_header(line: &str) -> Option<(String, String)> {
+    let line = line.strip_suffix('\n').unwrap_or(line);
+    let line = line.strip_suffix('\r').unwrap_or(line);
+    let (name, value) = line.split_once(':')?;
 
     // RFC 9110, 5.6.2 and 5.5.
     let is_token = |byte: u8| byte.is_ascii_alphanumeric() || b"!#$%&'*+-.^_`|~".contains(&byte);
@@ -174,6 +183,7 @@ mod tests {
                 "Status: 404 Not Found\r\nA: 1\r\nA: 2\r\n\r\n",
                 r#"404 [("a", "1"), ("a", "2")] "#,
             ),
+            ("Status: 304\nContent-Length: 9\n\nhi", "304 [] "),
             ("Location: /x\n\n", r#"302 [("location", "/x")] "#),
             (
                 "Status: 200\nConnection: close, X-Hop\nX-Hop: 1\nTransfer-Encoding: chunked\nUpgrade: h2c\n\
@@ -210,5 +220,10 @@ mod tests {
             let problem = parse(output).unwrap_err();
             assert!(problem.contains(expected), "{output:.50}: {problem}");
         }
+        assert!(
+            parse_response(b"A: \xe9\n\n", "GET")
+                .unwrap_err()
+                .contains("not UTF-8")
+        );
     }
 }

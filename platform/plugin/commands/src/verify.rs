@@ -5,7 +5,7 @@ mod proof;
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
-use serde_json::json;
+use serde_json::{Value, json};
 use tally_model::PublicKeys;
 use tally_model::http::HttpRequest;
 use tally_output::{Exit, Output};
@@ -43,6 +43,8 @@ fn verify(args: &Verify, output: &Output) -> Result<Exit, Exit> {
             // The platform gave up on it, whatever it asked.
             (None, String::new())
         }
+        // An HTTP answer without its request, which the check refuses.
+        (None, None) if answer.response.is_some() => (None, String::new()),
         (None, None) => {
             output.error(
                 "the file does not say which expression it answers",
@@ -96,9 +98,23 @@ fn keys(args: &Verify, output: &Output) -> Result<PublicKeys, Exit> {
 
 fn read<T: DeserializeOwned>(path: &Path, help: &str, output: &Output) -> Result<T, Exit> {
     let parsed = std::fs::read_to_string(path)
-        .and_then(|text| Ok(serde_json::from_str(text.trim_start_matches('\u{feff}'))?));
+        .map_err(|error| error.to_string())
+        .and_then(|text| parse(text.trim_start_matches('\u{feff}')));
     parsed.map_err(|error| {
         output.error(&format!("{}: {error}", path.display()), Some(help));
         Exit::BadInput
+    })
+}
+
+/// `curl -o` also saves a refusal, whose message says more than the parser's.
+fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
+    serde_json::from_str(text).map_err(|error| {
+        let saved: Value = serde_json::from_str(text).unwrap_or_default();
+        match saved["error"]["message"].as_str() {
+            Some(message) if saved.get("id").is_none() => {
+                format!("this is a refusal by the gateway: {message}")
+            }
+            Some(_) | None => error.to_string(),
+        }
     })
 }

@@ -84,10 +84,9 @@ fn check_response(answer: &Answer) -> Result<(), Flaw> {
             answer.outcome
         )));
     }
-    let seed = answer
-        .http_request()
-        .map(|request| request.seed)
-        .unwrap_or_default();
+    let Some(HttpRequest { seed, .. }) = answer.http_request() else {
+        return Err(Flaw::Invalid("its task is no HTTP request".into()));
+    };
     match &answer.response {
         Some(response) if response.outcome(&seed) == certified => Ok(()),
         Some(_) => Err(Flaw::Invalid("`response` is not the certified one".into())),
