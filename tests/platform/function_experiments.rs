@@ -80,3 +80,25 @@ fn mistakes_about_functions_are_refused_before_the_load() {
         .expect(2);
     with_file(FILE).tally(&["sim", "own/calls.toml"]).expect(2);
 }
+
+#[test]
+fn a_fault_without_an_operation_hits_the_sets_under_load() {
+    for (expression, layer) in [("['f(1)']", "call"), ("{ kind = 'flat', ops = ['*'] }", "mul")] {
+        let sandbox = with_file(&format!(
+            "version = 1
+            name = 'calls'
+            phases = {{ warmup = '5s', measure = '5s', drain = '60s' }}
+            platform = {{ protocol = 'none', functions = {{ f = {{ mean = '1ms' }} }} }}
+            load = [{{ name = 'calls', rate = '20/s', expr = {expression} }}]
+            fault = [{{ name = 'kill', kind = 'kill', role = 'worker', at = '1s', for = '1s' }}]"
+        ));
+        for seed in ["1", "2", "3"] {
+            sandbox
+                .tally(&["sim", "own/calls.toml", "--seed", seed])
+                .expect(0);
+            let faults =
+                std::fs::read_to_string(sandbox.path("runs/calls/latest/trials/0001/faults.jsonl")).unwrap();
+            assert!(faults.contains(&format!("\"target\":\"{layer}-")), "{faults}");
+        }
+    }
+}

@@ -176,6 +176,7 @@ fn measure(
                 experiment: experiment.name.clone(),
                 plan: Arc::new(Plan::expand(experiment, tally_platform_config::format())),
                 platform: experiment.platform().clone(),
+                loaded_layers: tally_platform_config::layers_in_use(experiment),
                 latency,
             });
         }

@@ -163,6 +163,7 @@ fn rerun(
         plan: &plan,
         promises: experiment.promises(&plan),
         platform: experiment.platform(),
+        loaded_layers: tally_platform_config::layers_in_use(experiment),
         shadows: &[],
         tag: tag_of(&run.id()),
         interrupted: &|| false,

@@ -39,11 +39,22 @@ pub fn calls_modules(experiment: &Experiment) -> bool {
 
 /// The layers that have no sets at the start, and to which the loads may send tasks.
 pub fn on_demand_layers_in_use(experiment: &Experiment) -> Vec<Layer> {
+    let used = layers_in_use(experiment);
+    let on_demand = experiment.platform().on_demand_layers().iter().copied();
+    on_demand.filter(|layer| used.contains(layer)).collect()
+}
+
+/// The layers to which the loads may send tasks.
+pub fn layers_in_use(experiment: &Experiment) -> BTreeSet<Layer> {
     let platform = experiment.platform();
     let mut used = BTreeSet::new();
     for load in &experiment.loads {
-        let Shape::Fixed { list } = shape_of(&load.extension) else {
-            used.extend(Operation::ALL.map(|operator| platform.layer_of(operator)));
+        let shape = shape_of(&load.extension);
+        let Shape::Fixed { list } = &shape else {
+            let operators = Operation::ALL
+                .into_iter()
+                .filter(|operator| shape.may_have(*operator));
+            used.extend(operators.map(|operator| platform.layer_of(operator)));
             continue;
         };
         for expression in list
@@ -60,9 +71,7 @@ pub fn on_demand_layers_in_use(experiment: &Experiment) -> Vec<Layer> {
             used.extend(operators.map(|operator| platform.layer_of(operator)));
         }
     }
-
-    let on_demand = platform.on_demand_layers().iter().copied();
-    on_demand.filter(|layer| used.contains(layer)).collect()
+    used
 }
 
 fn is_declared(experiment: &Experiment, name: &str) -> bool {

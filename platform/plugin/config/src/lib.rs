@@ -13,6 +13,8 @@ mod settings;
 
 pub use experiment::PlatformExperiment;
 pub use fault::{CLUSTER_ONLY, Clock, Corrupt, LOCAL_ONLY, Lie, MemberSelector};
-pub use functions::{CallingExpression, ECHO, calling_expressions, calls_modules, on_demand_layers_in_use};
+pub use functions::{
+    CallingExpression, ECHO, calling_expressions, calls_modules, layers_in_use, on_demand_layers_in_use,
+};
 pub use plan::{MAX_CLOSED, PlatformPlan, user_requests};
 pub use plugin::{Platform, format, parse_live};

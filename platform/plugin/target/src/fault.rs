@@ -15,10 +15,13 @@ use std::any::Any;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use tally_core::{Built, Capabilities, DiskFault, Injection, Injector, NetworkFault, PodFault, ProcessFault};
+use tally_config::Experiment;
+use tally_core::{
+    Built, Capabilities, DiskFault, FaultError, Injection, Injector, NetworkFault, PodFault, ProcessFault,
+};
 use tally_local::DiskOrClockFault;
-use tally_model::{Observation, PlatformConfig};
-use tally_platform_config::{Clock, Corrupt, MemberSelector};
+use tally_model::Observation;
+use tally_platform_config::{Clock, Corrupt, MemberSelector, PlatformExperiment as _, layers_in_use};
 
 pub use action::{Action, MessageFault, Signal};
 use cluster::{ClusterFault, ClusterMembers, PodAction};
@@ -40,7 +43,7 @@ pub(crate) enum Site {
 pub(crate) struct PlatformFaults<'a> {
     pub(crate) site: Site,
     pub(crate) gateway: SocketAddr,
-    pub(crate) config: &'a PlatformConfig,
+    pub(crate) experiment: &'a Experiment,
     /// The platform's observations so far, with wall-clock times.
     pub(crate) observations: Box<dyn Fn() -> Vec<Observation> + Send + Sync + 'a>,
 }
@@ -61,9 +64,17 @@ impl<'w> PlatformFaults<'w> {
         }
     }
 
+    fn victims(&self, injection: &Injection<'_>) -> Result<Selection, FaultError> {
+        Selection::of(
+            self.experiment.platform(),
+            &layers_in_use(self.experiment),
+            injection,
+        )
+    }
+
     fn members<'a>(&'a self, action: Option<Action>, injection: Injection<'a>) -> Built<'a> {
         let action = action.ok_or_else(|| injection.unsupported())?;
-        let victims = Selection::of(self.config, &injection)?;
+        let victims = self.victims(&injection)?;
         let observations = &*self.observations;
         match (action, &self.site) {
             (Action::Signal(signal), Site::Local(supervisor)) => {
@@ -100,7 +111,7 @@ impl<'w> PlatformFaults<'w> {
         let Site::Cluster(operator) = &self.site else {
             return Err(injection.unsupported());
         };
-        let victims = Selection::of(self.config, &injection)?;
+        let victims = self.victims(&injection)?;
         Ok(Box::new(ClusterFault::new(
             operator,
             self.gateway,
@@ -163,7 +174,7 @@ impl Injector<dyn Any> for PlatformFaults<'_> {
         if let Some(Clock { ahead }) = fault.downcast_ref() {
             return self.control_plane(DiskOrClockFault::Clock(*ahead), injection);
         }
-        let role = Selection::of(self.config, &injection)?.members.role;
+        let role = self.victims(&injection)?.members.role;
         let action = fault
             .downcast_ref()
             .map(|Corrupt { how }| Action::corrupt(*how, role));

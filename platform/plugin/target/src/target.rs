@@ -132,7 +132,7 @@ impl Deployment for RunningPlatform<'_> {
     }
 
     fn capabilities(&self) -> Capabilities<'_> {
-        self.world.capabilities(self.trial.experiment.platform())
+        self.world.capabilities(self.trial.experiment)
     }
 
     fn sample(&self, sample: Sample, peaks: &mut Memory) -> Option<Sample> {

@@ -8,9 +8,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use tally_agents::AgentHosts;
+use tally_config::Experiment;
 use tally_core::Capabilities;
 use tally_model::function::TOKEN_VARIABLE;
-use tally_model::{Layer, Observation, PlatformConfig};
+use tally_model::{Layer, Observation};
 use tally_platform_history::HpaLine;
 
 pub(crate) use cluster::Cluster;
@@ -67,7 +68,7 @@ pub trait World: Sync {
         Err("the platform runs on this host: leave out --in-cluster".to_owned())
     }
     /// The faults that it supports.
-    fn capabilities<'a>(&'a self, config: &'a PlatformConfig) -> Capabilities<'a>;
+    fn capabilities<'a>(&'a self, experiment: &'a Experiment) -> Capabilities<'a>;
 }
 
 /// A platform that was started for a trial and is stopped after it.

@@ -1,10 +1,11 @@
 //! Injects the faults of a plan in the simulation, and records when each was injected, took effect and ended.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tally_core::{FaultError, FaultSpec, Silent};
 use tally_history::{Effect, FaultRecord};
-use tally_model::{NodeId, PlatformConfig, SetState};
+use tally_model::{Layer, NodeId, PlatformConfig, SetState};
 use tally_platform_config::MemberSelector;
 use tally_platform_target::{Action, MessageFault, Selection, Signal, Victim};
 use tally_simulated::World;
@@ -39,10 +40,10 @@ pub(super) struct Fault {
 }
 
 impl Fault {
-    pub(super) fn new(spec: FaultSpec, platform: &PlatformConfig) -> Self {
+    pub(super) fn new(spec: FaultSpec, platform: &PlatformConfig, loaded: &BTreeSet<Layer>) -> Self {
         let cx = Silent(|| 0, || false);
         let injection = spec.injection(&cx);
-        let resolved = Selection::of(platform, &injection).and_then(|selection| {
+        let resolved = Selection::of(platform, loaded, &injection).and_then(|selection| {
             let unsupported = || format!("`{}` cannot be done in virtual time", spec.kind.name());
             let action = Action::of(&spec.kind, selection.members.role).ok_or_else(unsupported)?;
             Ok((selection, action))

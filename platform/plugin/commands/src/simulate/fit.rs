@@ -1,12 +1,13 @@
 //! Fits the simulation's costs to the latencies of local runs.
 
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tally_config::Plan;
 use tally_history::{Quantiles, histogram_of};
-use tally_model::{PlatformConfig, Suite};
+use tally_model::{Layer, PlatformConfig, Suite};
 use tally_platform_reports::Prediction;
 use tally_simulated::{Costs, World};
 
@@ -33,6 +34,7 @@ pub(crate) struct Measured {
     pub experiment: String,
     pub plan: Arc<Plan>,
     pub platform: PlatformConfig,
+    pub loaded_layers: BTreeSet<Layer>,
     pub latency: Quantiles,
 }
 
@@ -53,7 +55,7 @@ impl Measured {
         let mut faults: Vec<Fault> = plan
             .faults
             .iter()
-            .map(|spec| Fault::new(spec.clone(), &platform))
+            .map(|spec| Fault::new(spec.clone(), &platform, &self.loaded_layers))
             .collect();
         while start.at(world.now()) < plan.end() && (world.has_more_requests() || world.open_requests() > 0) {
             Fault::advance_all(&mut faults, &mut world, start);
@@ -175,6 +177,7 @@ mod tests {
                 experiment: experiment.name.clone(),
                 plan: Arc::new(Plan::expand(&experiment, format())),
                 platform: experiment.platform().clone(),
+                loaded_layers: BTreeSet::new(),
                 latency: Quantiles::default(),
             };
             trial.latency = trial.simulate(machine.apply(Costs::default())).unwrap();

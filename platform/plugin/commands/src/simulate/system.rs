@@ -49,6 +49,7 @@ impl Simulated<'_> {
             plan: trial.plan,
             promises: trial.experiment.promises(trial.plan),
             platform,
+            loaded_layers: tally_platform_config::layers_in_use(trial.experiment),
             shadows: &[],
             tag: trial.tag(),
             interrupted: &|| self.interrupt.is_set(),

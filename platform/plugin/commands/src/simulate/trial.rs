@@ -8,7 +8,7 @@ use rustix::time::{ClockId, clock_gettime};
 use tally_config::Plan;
 use tally_consensus::hexadecimal;
 use tally_history::{SCHEMA_VERSION, TrialWriter};
-use tally_model::{Observation, PlatformConfig, Scaler};
+use tally_model::{Layer, Observation, PlatformConfig, Scaler};
 use tally_platform_history::LayerSample;
 use tally_platform_history::PlatformWriter as _;
 use tally_platform_history::{Operation, TrialKeys};
@@ -48,6 +48,8 @@ pub(crate) struct Setup<'a> {
     pub promises: tally_history::Promises,
     /// The platform under test.
     pub platform: &'a PlatformConfig,
+    /// The layers to which the loads may send tasks.
+    pub loaded_layers: BTreeSet<Layer>,
     /// Policies whose decisions are recorded but not carried out.
     pub shadows: &'a [Scaler],
     /// Names the run on the platform.
@@ -93,7 +95,9 @@ pub(crate) fn execute(
     let tag = format!("{}-{}", setup.tag, setup.number);
     world.submit_timeline(timeline(setup.plan, &tag));
     let faults = setup.plan.faults.iter().cloned();
-    let faults = faults.map(|spec| Fault::new(spec, setup.platform)).collect();
+    let faults = faults
+        .map(|spec| Fault::new(spec, setup.platform, &setup.loaded_layers))
+        .collect();
     let mut runner = SimulatedRunner {
         setup: &setup,
         world,

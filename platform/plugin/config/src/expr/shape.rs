@@ -100,6 +100,23 @@ pub(crate) enum Shape {
 }
 
 impl Shape {
+    /// Whether an expression of this shape may have this operator; true for a list.
+    pub(crate) fn may_have(&self, operator: Operation) -> bool {
+        match self {
+            // A division by a parenthesis that is 0 becomes a sum.
+            Self::Tree { terms, .. }
+                if operator == Operation::Add && terms.operations.of(Operation::Div) > 0 =>
+            {
+                true
+            }
+            Self::Flat { terms } | Self::Tree { terms, .. } | Self::Chained { terms, .. } => {
+                terms.operations.of(operator) > 0
+            }
+            Self::Mixed { parts } => parts.iter().any(|part| part.shape.may_have(operator)),
+            Self::Fixed { .. } => true,
+        }
+    }
+
     /// The most operands one expression of this shape can have; 0 for a list.
     pub(crate) fn max_operands(&self) -> u64 {
         match self {

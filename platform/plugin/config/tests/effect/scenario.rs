@@ -28,6 +28,7 @@ const STEP: &[(&str, &str, &str)] = &[
     ("stream.events", "stream.events = 1", "stream.events = 2"),
     ("stream.last", "stream.last = '1'", "stream.last = '2'"),
     ("stream.for", "stream.for = '1s'", "stream.for = '2s'"),
+    ("redirects", "redirects = 0", "redirects = 1"),
     ("repeat", "repeat = 2", "repeat = '2s'"),
     ("each", "each.a = '1..2'", "each.a = [1]"),
     ("if", "if = 'vu == 1'", "if = 'vu == 2'"),

@@ -1,6 +1,6 @@
 //! Chooses victims among the platform's members, and finds their replacements.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -57,17 +57,24 @@ pub(super) fn await_replacement(gateway: SocketAddr, victim: &Victim) -> Result<
 pub struct Selection {
     /// The candidates.
     pub members: MemberSelector,
+    /// The layers of which it must hit one to test anything. Empty if any will do.
+    loaded: BTreeSet<Layer>,
     /// The maximum number of victims.
     count: usize,
     seed: u64,
 }
 
 impl Selection {
-    /// The victims of an injection: no more than the platform must tolerate, unless the file asks for more.
+    /// The victims of an injection: no more than the platform must tolerate, unless the file asks for more. Where the
+    /// file leaves a choice, they are in the layers that are `loaded`.
     ///
     /// # Errors
     /// If its selector is not one of the platform's.
-    pub fn of(platform: &PlatformConfig, injection: &Injection<'_>) -> Result<Self, FaultError> {
+    pub fn of(
+        platform: &PlatformConfig,
+        loaded: &BTreeSet<Layer>,
+        injection: &Injection<'_>,
+    ) -> Result<Self, FaultError> {
         let sets = platform.bounds.max as usize * platform.layers().len();
         let count = match injection.selector.pick {
             Pick::One => 1,
@@ -75,10 +82,18 @@ impl Selection {
             Pick::Majority => Pick::Majority.of(platform.replicas.into()),
             Pick::All => sets * usize::from(platform.replicas).max(1),
         };
+        let members = MemberSelector::of(injection.selector).ok_or_else(|| injection.unsupported())?;
+        let has_choice =
+            members.member.is_none() && members.operation.is_none() && injection.selector.pick != Pick::All;
         Ok(Self {
+            members,
+            loaded: if has_choice {
+                loaded.clone()
+            } else {
+                BTreeSet::new()
+            },
             count,
             seed: injection.seed,
-            members: MemberSelector::of(injection.selector).ok_or_else(|| injection.unsupported())?,
         })
     }
 
@@ -92,6 +107,7 @@ impl Selection {
                 member: None,
                 part: None,
             },
+            loaded: BTreeSet::new(),
             count,
             seed: 3,
         }
@@ -127,6 +143,12 @@ impl Selection {
             .collect();
         ready.sort_by_key(|set| set.id);
         ready.shuffle(&mut rng);
+
+        let is_idle = |set: &&SetRecord| !self.loaded.is_empty() && !self.loaded.contains(&set.id.layer);
+        ready.sort_by_key(is_idle);
+        if ready.first().is_some_and(is_idle) {
+            return Err(FaultError("no set that the loads use is ready".into()));
+        }
 
         let mut victims = Vec::new();
         for set in ready {
@@ -248,6 +270,23 @@ mod tests {
                 followers.choose(&sets).unwrap()[0].node,
                 NodeId::Replica(sets[0].id, 1)
             );
+        }
+    }
+
+    #[test]
+    fn an_idle_set_is_not_hit_in_place_of_a_loaded_one() {
+        let mut sets = [0, 1, 2].map(|number| set(number, SetState::Ready));
+        sets[2].id.layer = Layer::Call;
+        let worker = NodeId::Worker(sets[2].id);
+        sets[2].worker.as_mut().unwrap().node = worker;
+        for seed in 0..50 {
+            let selection = Selection {
+                seed,
+                loaded: [Layer::Call].into(),
+                ..Selection::with_role(FaultType::Worker, 1)
+            };
+            assert_eq!(selection.choose(&sets).unwrap()[0].node, worker);
+            assert!(selection.choose(&sets[..2]).is_err());
         }
     }
 

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tally_agents::{AgentHosts, attach, wall};
+use tally_config::Experiment;
 use tally_core::Capabilities;
-use tally_model::{Layer, Observation, PlatformConfig, Step};
+use tally_model::{Layer, Observation, Step};
 use tally_platform_cluster::{Agents, LOAD, LiveFact, Platform, SYSTEM};
 use tally_platform_history::HpaLine;
 
@@ -83,11 +84,11 @@ impl World for Cluster {
         })
     }
 
-    fn capabilities<'a>(&'a self, config: &'a PlatformConfig) -> Capabilities<'a> {
+    fn capabilities<'a>(&'a self, experiment: &'a Experiment) -> Capabilities<'a> {
         let faults = PlatformFaults {
             site: Site::Cluster(Arc::clone(self.0.operator())),
             gateway: self.0.http(),
-            config,
+            experiment,
             observations: Box::new(|| self.observations()),
         };
         faults.capabilities()

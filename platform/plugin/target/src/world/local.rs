@@ -3,9 +3,10 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use tally_config::Experiment;
 use tally_core::Capabilities;
 use tally_local::{Operator, Platform, State};
-use tally_model::{Observation, PlatformConfig, PodPhase};
+use tally_model::{Observation, PodPhase};
 use tally_supervisor::Process;
 
 use super::{MemoryUsage, StartedPlatform, World};
@@ -53,11 +54,11 @@ impl World for Local {
         Box::new(move || operator.as_mut().and_then(memory_usage))
     }
 
-    fn capabilities<'a>(&'a self, config: &'a PlatformConfig) -> Capabilities<'a> {
+    fn capabilities<'a>(&'a self, experiment: &'a Experiment) -> Capabilities<'a> {
         let faults = PlatformFaults {
             site: Site::Local(self.0.supervisor),
             gateway: self.0.http,
-            config,
+            experiment,
             observations: Box::new(|| self.observations()),
         };
         faults.capabilities()
