@@ -25,8 +25,8 @@ from typing import NamedTuple
 
 CLIENTS = 32
 REPEATS = 7
-LOAD_ROUNDS = 6
-LOAD_SECONDS = 2
+LOAD_ROUNDS = 15
+LOAD_SECONDS = 1
 PLAIN_PATH = "/v1/functions/score"
 IDLE_SECONDS = 10
 LIMIT = "5000000"
