@@ -72,7 +72,8 @@ pub(crate) const FENCES: &[(&str, &[&str])] = &[
         "httparse",
         &["tally-clients", "tally-platform-target", "tally-proxy"],
     ),
-    ("zstd", &["tally-history"]),
+    // The clients need it for streams, whose events `ruzstd` would hold back.
+    ("zstd", &["tally-clients", "tally-history"]),
     ("ruzstd", &["tally-clients"]),
     ("flate2", &["tally-clients"]),
     ("rustls", &["tally-clients"]),
