@@ -9,8 +9,9 @@ use crate::json::Json;
 use crate::location::encode_value;
 use crate::scope::{Bound, Name, Scope, Values};
 
-/// `append` keeps this many elements, the newest, so that a user's memory does not grow with the length of the run.
-const MAX_APPENDED: usize = 100;
+/// By default `append` keeps this many elements, the newest, so that a user's memory does not grow with the length of the run.
+const DEFAULT_APPENDED: usize = 100;
+const MAX_APPENDED: usize = 10_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Operation {
@@ -28,7 +29,8 @@ pub(super) enum Operation {
     Plus,
     Times,
     Mod,
-    Append,
+    /// With the number of elements that it keeps.
+    Append(usize),
     Without,
     /// From one character up to another; a negative position counts from the end.
     Slice(i64, i64),
@@ -64,7 +66,7 @@ const NAMES: [(&str, Operation); 26] = [
     ("plus", Operation::Plus),
     ("times", Operation::Times),
     ("mod", Operation::Mod),
-    ("append", Operation::Append),
+    ("append", Operation::Append(DEFAULT_APPENDED)),
     ("without", Operation::Without),
 ];
 
@@ -116,6 +118,17 @@ impl Filter {
         };
 
         let mut argument = inside.trim();
+        if let Append(kept) = &mut operation
+            && let Some((item, count)) = argument.rsplit_once(',')
+            && let Ok(count) = count.trim().parse()
+        {
+            if !(1..=MAX_APPENDED).contains(&count) {
+                let limit = format!("must keep 1 to {MAX_APPENDED} elements");
+                return Err(invalid(&limit, "put a longer list into `data`".into()));
+            }
+            (argument, *kept) = (item.trim_end(), count);
+        }
+
         let mut name = None;
         match operation {
             Operation::Slice(..) => {
@@ -138,7 +151,7 @@ impl Filter {
                     invalid("needs a format of strftime", "write `date('%Y-%m-%d')`".into())
                 })?;
             }
-            Plus | Times | Div | Mod | Append | Without if argument.parse::<i64>().is_ok() => {}
+            Plus | Times | Div | Mod | Append(_) | Without if argument.parse::<i64>().is_ok() => {}
             // The message does not quote the filter, which may have the key in it.
             Hmac(_) if !argument.starts_with(char::is_alphabetic) => {
                 return Err(ParseError::new(
@@ -150,7 +163,7 @@ impl Filter {
                     ),
                 ));
             }
-            Plus | Times | Div | Mod | Append | Without | Hmac(_) => {
+            Plus | Times | Div | Mod | Append(_) | Without | Hmac(_) => {
                 if !argument.starts_with(char::is_alphabetic) {
                     return Err(invalid(
                         "needs an integer or a variable",
@@ -230,7 +243,7 @@ impl BoundFilter {
             Operation::Encode(encoding) => Some(encoding.encode(value)),
             Operation::Decode(encoding) => encoding.decode(text),
             Operation::Url => plain(encode_value(text).into_owned()),
-            Operation::Json => plain(super::slot::escaped(text)),
+            Operation::Json => plain(escaped(text)),
             Operation::Raw => plain(text.to_owned()),
             Operation::UrlDecode => plain(url_decode(text)),
             Operation::HtmlDecode => plain(html_decode(text)),
@@ -244,9 +257,9 @@ impl BoundFilter {
             Operation::Field => Json::parse(text).map(|json| Cell::of_json(json.field(argument.text()))),
             Operation::Pick => Json::parse(text)
                 .map(|json| Cell::of_json(Random::new(self.seed, values.draw).pick(json.elements()))),
-            Operation::Append => value.elements().map(|mut items| {
+            Operation::Append(kept) => value.elements().map(|mut items| {
                 items.push(argument);
-                list(&items[items.len().saturating_sub(MAX_APPENDED)..])
+                list(&items[items.len().saturating_sub(kept)..])
             }),
             Operation::Without => value.elements().map(|mut items| {
                 items.retain(|item| item.text() != argument.text());
@@ -282,4 +295,10 @@ fn date(time: &str, format: &str) -> Option<String> {
         Err(_) => time.parse(),
     };
     jiff::fmt::strtime::format(format, time.ok()?).ok()
+}
+
+/// The inside of a JSON string.
+pub(super) fn escaped(text: &str) -> String {
+    let quoted = serde_json::Value::from(text).to_string();
+    quoted[1..quoted.len() - 1].to_owned()
 }

@@ -1,7 +1,7 @@
 //! One value of a bound template: its filters, and its escaping.
 
 use super::Within;
-use super::filter::{BoundFilter, Operation};
+use super::filter::{BoundFilter, Operation, escaped};
 use crate::cell::{Cell, CellType};
 use crate::location::{encode_illegal, encode_value};
 use crate::scope::{Bound, Values};
@@ -41,6 +41,18 @@ impl Slot {
             })
     }
 
+    /// Whether `text` is the body itself, and not a value in it.
+    fn is_document(&self, text: &str) -> bool {
+        self.is_whole
+            && match self.within {
+                Within::Json => text.trim_start().starts_with(['{', '[']),
+                Within::Xml => text.trim_start().starts_with('<') && text.trim_end().ends_with('>'),
+                // A value of the environment may be a part of a database's URL.
+                Within::Form => text.contains('=') && !matches!(self.value, Bound::Text(_)),
+                Within::Url | Within::Header | Within::Text => false,
+            }
+    }
+
     pub(super) fn write(&self, values: &Values<'_>, out: &mut String) {
         let plain = matches!(self.value, Bound::Id | Bound::Number) && self.filters.is_empty();
         // Ids and numbers need no escaping, except that an id needs quotes in JSON outside a string.
@@ -64,14 +76,12 @@ impl Slot {
         match self.within {
             Within::Header => out.extend(text.chars().map(|c| if breaks_header(c) { ' ' } else { c })),
             Within::Url if done => out.push_str(&encode_illegal(text)),
-            _ if done => out.push_str(text),
+            _ if done || self.is_document(text) => out.push_str(text),
             Within::Text => out.push_str(text),
             Within::Url | Within::Form => out.push_str(&encode_value(text)),
             Within::Xml if self.quoted => out.push_str(&text.replace("]]>", "]]]]><![CDATA[>")),
             Within::Xml => escape_xml(text, out),
             Within::Json if self.quoted => out.push_str(&escaped(text)),
-            // The value is the body itself, and not a string in it.
-            Within::Json if self.is_whole && text.trim_start().starts_with(['{', '[']) => out.push_str(text),
             Within::Json => out.push_str(&cell.to_json()),
         }
     }
@@ -93,10 +103,4 @@ fn escape_xml(text: &str, out: &mut String) {
             _ => out.push(c),
         }
     }
-}
-
-/// The inside of a JSON string.
-pub(super) fn escaped(text: &str) -> String {
-    let quoted = serde_json::Value::from(text).to_string();
-    quoted[1..quoted.len() - 1].to_owned()
 }

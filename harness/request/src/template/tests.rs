@@ -214,3 +214,25 @@ proptest::proptest! {
         }
     }
 }
+
+#[test]
+fn a_value_that_is_a_whole_document_is_not_escaped() {
+    for (within, document) in [(Within::Form, "a=1&b=%20"), (Within::Xml, "<a>1</a>")] {
+        assert_eq!(write("{{ row.user }}", within, &[document]), document);
+        assert!(!write("c={{ row.user }}", within, &[document]).contains(document));
+    }
+}
+
+#[test]
+fn append_keeps_as_many_elements_as_it_is_told() {
+    let list = format!("{:?}", [0; 200]);
+    for (arguments, length) in [("row.age", 100), ("row.age, 1000", 201), ("7, 2", 2)] {
+        let text = write(
+            &format!("{{{{ row.user | append({arguments}) }}}}"),
+            Within::Text,
+            &[&list, "7"],
+        );
+        assert_eq!((text.split(',').count(), text.ends_with("7]")), (length, true));
+    }
+    assert!(Template::parse("{{ row.user | append(7, 10001) }}").is_err());
+}
