@@ -1,5 +1,7 @@
 //! A login that expires is renewed, in whichever way the service shows it, and the sign-in page is never a success.
 
+mod laws;
+
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
@@ -81,7 +83,7 @@ fn an_expired_login_is_renewed_and_its_step_repeated() {
         says(&done.expect_of_run(0), "without 2 expired sessions");
         let counts = ["/enter", "/account"]
             .map(|path| targets(&server, "/").iter().filter(|own| *own == path).count());
-        assert_eq!(counts, [3, 11], "{denial:?} {steps}");
+        assert_eq!(counts, [3, 13], "{denial:?} {steps}");
     });
 }
 
@@ -124,14 +126,15 @@ fn a_step_that_is_always_forbidden_costs_one_login() {
     run(&Sandbox::new(), &server, &load, UNHURRIED).expect_of_run(1);
     assert_eq!(
         ["/enter", "/admin"].map(|path| targets(&server, path).len()),
-        [2, 6]
+        [2, 7]
     );
 }
 
 #[test]
 fn a_step_may_be_meant_to_end_at_the_sign_in_page() {
     let cases = [
-        "request = '/account'\ncheck = \"body contains 'sign in'\"",
+        "steps = [{ request = 'POST /logout' }, { request = '/account', check = \"body contains 'sign in'\" }]",
+        "steps = [{ request = 'POST /join', redirects = 0, check = \"status == 302 && header('location') contains 'login'\" }]",
         "request = '/account'\ncheck = \"response.url contains 'login'\"",
         "steps = [{ request = '/account', capture.word = \"regex('please')\" }]",
         "steps = [{ request = '/account' }, { request = 'POST /accounts/login/?next=/' }]",
@@ -141,4 +144,39 @@ fn a_step_may_be_meant_to_end_at_the_sign_in_page() {
         let load = format!("iterations = 2\n{keys}");
         run(&Sandbox::new(), &shop(DENIALS[2], 0), &load, UNHURRIED).expect_of_run(0);
     });
+}
+
+#[test]
+fn no_check_that_another_page_could_pass_makes_the_sign_in_page_a_success() {
+    let steps = [
+        "request = '/account', check = \"body contains 'Shop'\"",
+        "request = '/account', check = \"header('content-length')\"",
+        "request = 'POST /account', redirects = 0, check = 'status == 302'",
+    ];
+    let cases = steps
+        .into_iter()
+        .flat_map(|step| [(step, "", 3), (step, LOGIN, 1)]);
+    in_turns(cases, |(step, login, exit)| {
+        let load = format!("iterations = 4\n{login}\nsteps = [{{ {step} }}]");
+        let done = run(&Sandbox::new(), &shop(DENIALS[2], 0), &load, UNHURRIED).expect_of_run(exit);
+        says(&done, "`response.url`");
+    });
+}
+
+#[test]
+fn a_step_follows_as_many_redirects_as_it_says() {
+    for (of_target, of_step) in [(0, 1), (1, 0)] {
+        let server = shop(("303 See", "Location: /next?\r\n"), 0);
+        let step = format!("{{ request = '/account', redirects = {of_step} }}");
+        let load = format!("iterations = 1\nsetup = {step}\nsteps = [{step}, {{ request = '/account' }}]");
+        let redirects = format!("target.redirects={of_target}");
+        run(
+            &Sandbox::new(),
+            &server,
+            &load,
+            &[UNHURRIED, &["--set", &redirects]].concat(),
+        )
+        .expect_of_run(0);
+        assert_eq!(targets(&server, "/next").len(), 2 * of_step + of_target);
+    }
 }

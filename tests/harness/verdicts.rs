@@ -198,8 +198,13 @@ fn an_error_response_fails_a_check_about_the_status_and_no_other() {
 #[test]
 fn a_401_that_leads_to_a_new_login_fails_no_check() {
     let count = AtomicU32::new(0);
+    let logins = AtomicU32::new(0);
     let expiring = server(move |_, target, _| {
-        let has_expired = target == "/orders" && count.fetch_add(1, Ordering::Relaxed) == 3;
+        // The first login lasts for three requests, and the second for ever.
+        logins.fetch_add((target == "/login").into(), Ordering::Relaxed);
+        let has_expired = target == "/orders"
+            && count.fetch_add(1, Ordering::Relaxed) >= 3
+            && logins.load(Ordering::Relaxed) == 1;
         status(if has_expired { 401 } else { 200 })
     });
     let keys = "login = [{ request = 'POST /login' }]\nsteps = [{ request = 'GET /orders', check = 'status == 200' }]";

@@ -53,6 +53,11 @@ pub trait Script: Send {
         None
     }
 
+    /// How many redirects the current request of `user` follows, if not as many as the options say.
+    fn max_redirects(&self, _user: u32) -> Option<u8> {
+        None
+    }
+
     /// An attempt of `user` has failed after this much of its response.
     fn on_partial(&mut self, _user: u32, _response: Response) {}
 

@@ -280,8 +280,13 @@ impl Service {
     /// Whether a response can decide where a request goes: by a redirect that is followed, or as a URL that a step captures.
     pub fn follows_urls(&self) -> bool {
         let scenarios = self.loads.iter().filter(|spec| spec.scenario.is_some());
-        let mut steps = scenarios.flat_map(|spec| &spec.requests);
-        self.connection.redirects > 0 || steps.any(|request| request.path.starts_with_captured())
+        let mut requests = scenarios.clone().flat_map(|spec| &spec.requests);
+        let mut steps = scenarios
+            .flat_map(|spec| &spec.scenario)
+            .flat_map(|scenario| &scenario.steps);
+        self.connection.redirects > 0
+            || steps.any(|step| step.redirects > Some(0))
+            || requests.any(|request| request.path.starts_with_captured())
     }
 
     /// The workload's fingerprint, from the due times (`arrivals`) and the requests.

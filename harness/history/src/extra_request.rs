@@ -12,6 +12,8 @@ pub enum Purpose {
     Rehearsal,
     /// To see whether an outage ends after the load.
     Recovery,
+    /// To see whether a login that was denied has expired. It was denied again.
+    Expiry,
 }
 
 /// A request outside the schedule. It counts in no figure.

@@ -44,11 +44,15 @@ pub(crate) struct Access {
     pub(crate) is_anonymous: bool,
     /// Its users have taken a `login` before it.
     follows_login: bool,
+    /// An earlier step of its iteration signs out.
+    pub(crate) follows_sign_out: bool,
     pub(crate) has_captures: bool,
     /// It has succeeded without meeting the sign-in page, so that is not where it should lead.
     was_served: AtomicBool,
     /// It has got a 403 right after a login.
     was_forbidden: AtomicBool,
+    /// It has been denied, and then served with the same login.
+    denies_valid_logins: AtomicBool,
 }
 
 impl Access {
@@ -58,12 +62,18 @@ impl Access {
         let mut later = requests.iter().take(spec.teardown).skip(index + 1);
         let precedes_sign_in =
             spec.login.is_empty() && later.any(|request| is_sign_in_url(request.path.text()));
+        let mut earlier = requests.iter().take(index).skip(spec.login.end);
         Self {
             is_anonymous: !is_iterated || precedes_sign_in,
             follows_login: is_iterated && !spec.login.is_empty(),
+            follows_sign_out: earlier.any(|request| is_named(path_of(request.path.text()), &SIGN_OUT_NAMES)),
             has_captures: !spec.steps[index].captures.is_empty(),
             ..Self::default()
         }
+    }
+
+    pub(crate) const fn should_be_signed_in(&self) -> bool {
+        self.follows_login && !self.follows_sign_out
     }
 
     /// Notes a success that has not met the sign-in page.
@@ -80,6 +90,14 @@ impl Access {
     /// Notes that a new login did not help against a 403.
     pub(crate) fn note_forbidden(&self) {
         self.was_forbidden.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn note_valid_login_denied(&self) {
+        self.denies_valid_logins.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn denies_valid_logins(&self) -> bool {
+        self.denies_valid_logins.load(Ordering::Relaxed)
     }
 
     /// Whether a step that ended so may have met an expired login. A 403 has not if the step has never got anything else.

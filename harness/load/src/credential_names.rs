@@ -12,16 +12,22 @@ pub(crate) fn is_credential_name(name: &str) -> bool {
             .any(|part| name.contains(part))
 }
 
-/// The values in the query of `text` that grant access, as those of a presigned URL and the code of a single sign-on do.
+/// The parts of a URL that grant access: a password, a session in the path, and signatures, codes and tokens in the query or the
+/// fragment. Any other text has none.
 pub(crate) fn signatures(text: &str) -> impl Iterator<Item = &str> {
     let is_url = text.starts_with('/') || text.starts_with("http://") || text.starts_with("https://");
-    let (_, query) = if is_url {
-        text.split_once('?').unwrap_or_default()
-    } else {
-        ("", "")
-    };
-    let fields = query.split(['&', '#']).filter_map(|field| field.split_once('='));
-    fields.filter_map(|(name, value)| {
-        (matches!(name, "code" | "sig") || is_credential_name(name)).then_some(value)
-    })
+    let url = if is_url { text } else { "" };
+    let (place, query) = url.split_once(['?', '#']).unwrap_or((url, ""));
+
+    let parameters = place.split('/').flat_map(|segment| segment.split(';').skip(1));
+    let values = parameters.chain(query.split(['&', '#'])).filter_map(|field| {
+        let (name, value) = field.split_once('=')?;
+        (matches!(name, "code" | "sig" | "ticket") || is_credential_name(name)).then_some(value)
+    });
+    values.chain(password(place))
+}
+
+fn password(url: &str) -> Option<&str> {
+    let authority = url.split_once("//")?.1.split('/').next()?;
+    Some(authority.rsplit_once('@')?.0.split_once(':')?.1)
 }

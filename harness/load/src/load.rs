@@ -9,7 +9,9 @@ use tally_agents::{Data, SealingKey};
 use tally_clients::{Limits, Options, Origins};
 use tally_config::Share;
 use tally_core::{Context, Silent};
-use tally_history::{CARRIERS, Cause, Contract, FINAL_READS, FaultRecord, Line, Timeline};
+use tally_history::{
+    CARRIERS, Cause, Contract, ExtraRequest, FINAL_READS, FaultRecord, Line, Purpose, Timeline,
+};
 use tally_trial::{Figures, LaneReport, Load, Trial, TrialError};
 
 use crate::agent;
@@ -64,6 +66,7 @@ impl ServiceClient<'_> {
             limits: self.probe.options().limits,
             recorder: Recorder::new(self.trial.writer()?.clone()),
             started: AtomicU64::new(0),
+            denied_probes: AtomicU64::new(0),
             contract: self.contract(),
             teardown: OnceLock::new(),
             rivals: OnceLock::new(),
@@ -101,6 +104,8 @@ struct ServiceLoad<'a> {
     contract: Contract,
     /// The requests that this process has started, including those in flight; 0 once the load is sent.
     started: AtomicU64,
+    /// Those of them that count in no figure.
+    denied_probes: AtomicU64,
     /// The failures of the scenarios' teardown, once that has run.
     teardown: OnceLock<Vec<String>>,
     /// The warning that two nodes claimed the followed role during the read-back.
@@ -172,9 +177,27 @@ impl ServiceLoad<'_> {
         }
     }
 
+    fn started(&self) -> u64 {
+        let all = self.started.load(Ordering::Relaxed);
+        all.saturating_sub(self.denied_probes.load(Ordering::Relaxed))
+    }
+
+    fn record_denied_probe(&self, done: Completed) {
+        self.unused.note(done.which);
+        self.denied_probes.fetch_add(1, Ordering::Relaxed);
+        let extra = ExtraRequest {
+            purpose: Purpose::Expiry,
+            request: done.record,
+        };
+        self.trial.write(|writer| writer.extra_request(&extra));
+    }
+
     fn record(&self, done: Completed) {
-        self.observe(&done);
         self.carriers.add(&self.client.loads, &done);
+        if done.is_denied_probe {
+            return self.record_denied_probe(done);
+        }
+        self.observe(&done);
         if let Some(flights) = &self.flights
             && !done.record.done.elsewhere
         {
@@ -304,7 +327,7 @@ impl Load for ServiceLoad<'_> {
 
     fn counts(&self) -> String {
         let counts = self.recorder.counts();
-        let started = self.started.load(Ordering::Relaxed);
+        let started = self.started();
         let mut line = format!("sent {}  ok {}", counts.sent.max(started), counts.succeeded);
         if started > counts.sent {
             line += &format!("  in flight {}", started - counts.sent);
@@ -317,7 +340,7 @@ impl Load for ServiceLoad<'_> {
     }
 
     fn figures(&self) -> Figures {
-        let started = self.started.load(Ordering::Relaxed);
+        let started = self.started();
         Figures {
             users: crate::users::active(self.trial, &self.client.loads),
             ..self
@@ -365,6 +388,9 @@ impl Load for ServiceLoad<'_> {
         trial.step("the service has not visibly recovered, so the load goes on");
 
         let record = |done: Completed| {
+            if done.is_denied_probe {
+                return self.record_denied_probe(done);
+            }
             self.observe(&done);
             self.recorder
                 .overtime_request(done.which, done.record, &done.captured);

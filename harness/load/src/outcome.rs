@@ -17,7 +17,7 @@ use crate::empty_reply::Empty;
 use crate::protocol::{BODY_ERROR, PreparedRequest};
 use crate::requests::observations::Mismatch;
 use crate::requests::{BoundLoad, BoundLoads, ReadBackCheck, RequestPosition};
-use crate::sign_in::SignIn;
+use crate::sign_in::{Intent, SignIn};
 use crate::{origins, stream, transcript};
 
 /// Maximum length of a value that is captured from a response.
@@ -32,6 +32,9 @@ pub(crate) struct Completed {
     pub(crate) captured: String,
     /// See [`Sent::new_connections`].
     pub(crate) new_connections: u8,
+    /// It only confirmed that a login is denied, and counts in no figure.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_denied_probe: bool,
 }
 
 /// Why a response is no success.
@@ -215,10 +218,9 @@ fn responded(
     let confirms = !is_error && (!is_redirect || is_expected);
     let examine = |took| examine(load, response, request, took, values, confirms);
     let took = Duration::from_nanos(sent.response_ns());
-    let sign_in = SignIn::of(loads, request, response);
-    if let Some(sign_in) = &sign_in
-        && !SignIn::is_intended(load, request, is_expected, || examine(took).is_ok())
-    {
+    let intent = || SignIn::intent(load, request, is_expected, || examine(took).is_ok());
+    let sign_in = SignIn::of(loads, request, response).map(|sign_in| (sign_in, intent()));
+    if let Some((sign_in, Intent::TurnedAway)) = &sign_in {
         sign_in.fail(load, request, &mut done);
         done.checks = vec![None; load.checks.len()];
         return (done, String::new());
@@ -226,11 +228,13 @@ fn responded(
 
     let examined = if is_error && !is_expected {
         Err(Objection::Status)
+    } else if let Some((sign_in, Intent::Unclear)) = &sign_in {
+        Err(Objection::Undecided(sign_in.reason_with_remedy()))
     } else if let Err(why) = classified {
         Err(Objection::Undecided(why))
     } else if let Some(why) = stream::doubt(loads, load, sent, response) {
         Err(Objection::Undecided(why))
-    } else if let Some(objection) = unfollowed(loads, sent, response).filter(|_| !is_expected) {
+    } else if let Some(objection) = unfollowed(loads, load, sent, response).filter(|_| !is_expected) {
         Err(objection)
     } else {
         examine(took)
@@ -409,8 +413,9 @@ fn apply(
 }
 
 /// The objection to a redirect that is left over although redirects are followed.
-fn unfollowed(loads: &BoundLoads, sent: &Sent, response: &Response) -> Option<Objection> {
-    let is_redirect = loads.max_redirects > 0 && matches!(response.status(), 301..=303 | 307 | 308);
+fn unfollowed(loads: &BoundLoads, load: &BoundLoad, sent: &Sent, response: &Response) -> Option<Objection> {
+    let most = load.max_redirects.unwrap_or(loads.max_redirects);
+    let is_redirect = most > 0 && matches!(response.status(), 301..=303 | 307 | 308);
     let location = is_redirect.then(|| response.header("location"))??;
     let place = transcript::url_excerpt(location);
     Some(if let Some(origin) = loads.forbidden_origin(location) {
@@ -418,7 +423,7 @@ fn unfollowed(loads: &BoundLoads, sent: &Sent, response: &Response) -> Option<Ob
             "it leads to `{place}`, and {}",
             origins::refusal(&origin)
         ))
-    } else if sent.redirects < loads.max_redirects {
+    } else if sent.redirects < most {
         Objection::Undecided(format!("it leads to `{place}`, which Tally cannot follow"))
     } else {
         Objection::Check {
@@ -603,7 +608,7 @@ pub(crate) fn describe(exchange: &Exchange, request: &PreparedRequest) -> String
     };
     let location = response.header("location").map(transcript::url_excerpt);
     let location = location.map(|location| format!(" [location: {location}]"));
-    let followed = response.redirected_to().map(transcript::excerpt);
+    let followed = response.redirected_to().map(transcript::url_excerpt);
     let location = location.or_else(|| followed.map(|path| format!(" [redirected to {path}]")));
     let status = request.protocol.status(response);
     let location = location.unwrap_or_default();

@@ -62,6 +62,8 @@ pub(crate) struct BoundLoad {
     pub(crate) has_users: bool,
     /// Where the response to a step ends, if it is a stream of events.
     pub(crate) stream: Option<tally_clients::StreamEnd>,
+    /// How many redirects a step follows, if it says so itself.
+    pub(crate) max_redirects: Option<u8>,
     /// Whether it is a step with an `effect`.
     pub(crate) has_effect: bool,
     /// For a step: what it means if it is turned away.

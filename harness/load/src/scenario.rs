@@ -1,6 +1,7 @@
 //! Takes the users of a load through its scenario: the login, then the steps of each iteration.
 
 mod cursor;
+mod denials;
 mod groups;
 pub(crate) mod iterate;
 pub(crate) mod read_back;
@@ -17,6 +18,7 @@ use tally_history::{Completion, Ending, Op, RequestRecord};
 
 use crate::outcome::Completed;
 use crate::users::{Behavior, Next, Start, Turn};
+use denials::HeldDenials;
 pub(crate) use step::Steps;
 use user::User;
 
@@ -29,16 +31,18 @@ pub(crate) struct ScenarioUsers<'a> {
     /// The load's pause.
     think: Think,
     users: Vec<User>,
+    denials: HeldDenials,
     /// The number of each user's first iteration.
     first_iteration: u32,
 }
 
 impl<'a> ScenarioUsers<'a> {
-    pub(crate) const fn new(steps: Steps<'a>, think: Think) -> Self {
+    pub(crate) fn new(steps: Steps<'a>, think: Think) -> Self {
         Self {
             steps,
             think,
             users: Vec::new(),
+            denials: HeldDenials::default(),
             first_iteration: 0,
         }
     }
@@ -67,6 +71,11 @@ impl Behavior for ScenarioUsers<'_> {
         self.steps.origin(iteration.step(lane), iteration.origins[lane])
     }
 
+    fn max_redirects(&self, user: u32, lane: usize) -> Option<u8> {
+        self.steps
+            .max_redirects(self.users[user as usize].iteration.step(lane))
+    }
+
     fn follows_url(&self, user: u32, lane: usize) -> bool {
         self.steps
             .follows_url(self.users[user as usize].iteration.step(lane))
@@ -80,17 +89,7 @@ impl Behavior for ScenarioUsers<'_> {
     }
 
     fn write(&mut self, turn: Turn, out: &mut Vec<u8>) {
-        let User {
-            session, iteration, ..
-        } = &mut self.users[turn.user as usize];
-        let index = iteration.step(turn.lane);
-        let step = &self.steps.scenario.steps[index];
-        if iteration.repeated != Some(index) {
-            self.steps.set(&step.set, session);
-        }
-        if iteration.stuck.is_none() {
-            iteration.origins[turn.lane] = self.steps.write(index, session, out);
-        }
+        self.users[turn.user as usize].write(self.steps, turn.lane, out);
     }
 
     fn fork(&mut self, user: u32) -> u32 {
@@ -157,8 +156,27 @@ impl Behavior for ScenarioUsers<'_> {
             record: RequestRecord { op, done },
             captured: String::new(),
             new_connections: sent.new_connections,
+            is_denied_probe: false,
         };
         (completed, next)
+    }
+
+    fn record(&mut self, turn: Turn, mut completed: Completed, record: &dyn Fn(Completed)) {
+        if self.users[turn.user as usize]
+            .iteration
+            .renewal
+            .is_probing(turn.lane)
+        {
+            return self.denials.hold(turn, completed);
+        }
+        if let Some(denial) = self.denials.settle(turn, &mut completed) {
+            record(denial);
+        }
+        record(completed);
+    }
+
+    fn flush(&mut self, record: &dyn Fn(Completed)) {
+        self.denials.release().for_each(record);
     }
 
     fn ending(&mut self, user: u32, is_cut: bool, last: &mut Completion) -> Ending {

@@ -188,6 +188,7 @@ impl Sender<'_> {
             record,
             captured,
             new_connections: exchange.sent.new_connections,
+            is_denied_probe: false,
         });
     }
 }

@@ -3,6 +3,7 @@
 
 use tally_clients::Response;
 use tally_history::{Cause, Completion, Outcome, SIGN_IN};
+use tally_request::BoundCheck;
 
 use crate::access::{Purpose, is_sign_in_url, path_of, without_query};
 use crate::protocol::PreparedRequest;
@@ -15,6 +16,15 @@ pub(crate) struct SignIn {
     page: String,
     /// Whether the request's own response led there, and not a later redirect.
     is_direct: bool,
+}
+
+/// Whether a request should have ended at the sign-in page.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Intent {
+    Meant,
+    /// It passes its checks, which may as well have been written for another page.
+    Unclear,
+    TurnedAway,
 }
 
 impl SignIn {
@@ -40,32 +50,55 @@ impl SignIn {
             later => request.purpose != Purpose::Other && later.iter().any(|place| place.starts_with('/')),
         };
         (!has_gone_on).then(|| Self {
-            page: crate::transcript::excerpt(without_query(places[last]).trim_end_matches('/')),
+            page: crate::transcript::url_excerpt(without_query(places[last]).trim_end_matches('/')),
             is_direct: is_page(&places[0]),
         })
     }
 
     /// Whether the experiment means `request` to end there. `is_expected` says that a check expects the status of its response, and
     /// `passes` whether that passes all checks.
-    pub(crate) fn is_intended(
+    pub(crate) fn intent(
         load: &BoundLoad,
         request: &PreparedRequest,
         is_expected: bool,
         passes: impl FnOnce() -> bool,
-    ) -> bool {
+    ) -> Intent {
         let access = &load.access;
-        let mut checks = load.checks.iter();
-        let checks_page = checks.any(|(_, check)| check.asks_content() || check.asks_url());
-        if load.writes() || load.read_value().is_some() {
-            // A registration may end there.
-            return checks_page && !access.was_served() && passes();
+        let is_relied_on = load.writes() || load.read_value().is_some();
+        if !is_relied_on && (access.is_anonymous || request.purpose == Purpose::Session) {
+            return Intent::Meant;
         }
-        if access.is_anonymous || request.purpose == Purpose::Session {
-            return true;
+
+        let asks = |about: fn(&BoundCheck) -> bool| load.checks.iter().any(|(_, check)| about(check));
+        let checks_page = asks(BoundCheck::asks_content);
+        // A registration may end there, which its read-back then confirms.
+        let intent = if asks(BoundCheck::asks_destination) || (is_relied_on && checks_page) {
+            Intent::Meant
+        } else if is_relied_on || access.should_be_signed_in() {
+            Intent::TurnedAway
+        } else if access.has_captures
+            || (is_expected && request.purpose == Purpose::Read)
+            || (checks_page && access.follows_sign_out)
+        {
+            Intent::Meant
+        } else if checks_page || is_expected {
+            Intent::Unclear
+        } else {
+            Intent::TurnedAway
+        };
+
+        if intent != Intent::TurnedAway && !access.was_served() && passes() {
+            intent
+        } else {
+            Intent::TurnedAway
         }
-        let is_examined =
-            checks_page || access.has_captures || (is_expected && request.purpose == Purpose::Read);
-        is_examined && !access.was_served() && passes()
+    }
+
+    pub(crate) fn reason_with_remedy(&self) -> String {
+        format!(
+            "{}; if it should be, check `response.url` or `header('location')`",
+            self.reason()
+        )
     }
 
     pub(crate) fn reason(&self) -> String {
@@ -83,7 +116,11 @@ impl SignIn {
         };
         done.cause = Some(Cause::Status);
         done.code = Some(SIGN_IN.to_owned());
-        done.reason = Some(self.reason());
+        done.reason = Some(if load.access.was_served() {
+            self.reason()
+        } else {
+            self.reason_with_remedy()
+        });
         done.unconfirmed = false;
         done.observed = None;
     }

@@ -12,10 +12,27 @@ pub(crate) fn excerpt(text: &str) -> String {
         .apply(tally_secrets::mask(text).trim_end())
 }
 
-/// Like [`excerpt`], for a URL that a service has issued: without the signatures in its query.
+/// Like [`excerpt`], for a URL that a service has issued: without the parts that grant access.
 pub(crate) fn url_excerpt(url: &str) -> String {
     let signatures = crate::credential_names::signatures(url).filter(|value| !value.is_empty());
     excerpt(&signatures.fold(url.to_owned(), |url, value| {
         url.replace(&format!("={value}"), "=***")
+            .replace(&format!(":{value}@"), ":***@")
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_part_of_a_url_shows_a_credential() {
+        for masked in [
+            "http://ann:***@shop:80/a@b",
+            "/done#access_token=***&state=1",
+            "/a;jsessionid=***/b;v=2?ticket=***&page=3",
+        ] {
+            assert_eq!(url_excerpt(&masked.replace("***", "hush1234")), masked);
+        }
+    }
 }

@@ -49,6 +49,7 @@ pub(crate) fn run(
     Outbox::with(on_complete, |outbox| {
         let mut users = Users::new(requests, load, think, behavior, outbox);
         let report = tally_clients::run_script(options, &mut users, control)?;
+        users.behavior.flush(&|done| outbox.push(done));
         for turn in users.users.iter().filter_map(|user| user.turn) {
             users.behavior.end(turn.user);
         }
@@ -452,6 +453,11 @@ impl Script for Users<'_> {
         self.behavior.origin(user, lane)
     }
 
+    fn max_redirects(&self, id: u32) -> Option<u8> {
+        let (user, lane) = self.split(id);
+        self.behavior.max_redirects(user, lane)
+    }
+
     fn follows_url(&self, id: u32) -> bool {
         let (user, lane) = self.split(id);
         self.behavior.follows_url(user, lane)
@@ -568,6 +574,7 @@ impl Script for Users<'_> {
                 }
             }
         }
-        self.outbox.push(completed);
+        self.behavior
+            .record(turn, completed, &|done| self.outbox.push(done));
     }
 }

@@ -283,9 +283,12 @@ impl BoundCheck {
         })
     }
 
-    /// Whether it reads `response.url`.
-    pub fn asks_url(&self) -> bool {
-        self.root.any(&mut |node| matches!(node, Node::Url))
+    /// Whether it reads where redirects lead: `response.url`, or the `Location`.
+    pub fn asks_destination(&self) -> bool {
+        self.root.any(&mut |node| match node {
+            Node::Header(name) => name.eq_ignore_ascii_case("location"),
+            other => matches!(other, Node::Url),
+        })
     }
 
     /// Whether it reads the body.

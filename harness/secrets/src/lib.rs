@@ -30,7 +30,7 @@ pub use discover::{credential_sources, discover};
 use gate::Content;
 pub use issued::with_issued;
 use masker::{Masker, Words};
-pub use names::{is_credential_field, is_credential_header};
+pub use names::{is_credential_field, is_credential_header, is_credential_variable};
 
 /// A value that must not be recorded or shown.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -61,8 +61,8 @@ fn ends_like_credential(name: &str) -> bool {
     ENDINGS.iter().any(|ending| name.ends_with(ending))
 }
 
-/// Like [`ends_like_credential`], and also true for `DB_PASS`, `STRIPE_KEY` and `SECRET_KEY_BASE`.
-pub(crate) fn is_credential_variable(name: &str) -> bool {
+/// Whether a variable is named like a credential: `API_TOKEN`, `DB_PASS`, `STRIPE_KEY`, `SECRET_KEY_BASE`.
+pub fn is_credential_variable(name: &str) -> bool {
     if ends_like_credential(name) || ["pass", "pwd"].contains(&last_word(name).as_str()) {
         return true;
     }

@@ -28,10 +28,19 @@ impl Sender<'_> {
         }
     }
 
+    fn max_redirects(&self, id: u32) -> u8 {
+        if let Supply::Scripted(scripted) = &self.supply
+            && let Some(own) = scripted.script.max_redirects(id)
+        {
+            return own;
+        }
+        self.options.redirects
+    }
+
     /// Prepares the next request if `message` is a redirect to follow.
     pub(super) fn follow_redirect(&mut self, id: u32, message: &Message, bytes: &[u8]) -> Option<()> {
         let hops = self.supply.slot(id).sent.redirects;
-        if hops >= self.options.redirects || !matches!(message.status, 301 | 302 | 303 | 307 | 308) {
+        if !matches!(message.status, 301 | 302 | 303 | 307 | 308) || hops >= self.max_redirects(id) {
             return None;
         }
 

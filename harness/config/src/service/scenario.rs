@@ -78,6 +78,9 @@ pub struct Step {
     /// Where its response ends, if that is a stream of events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<Stream>,
+    /// How many redirects it follows, instead of the number of the target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub redirects: Option<u8>,
     /// Steps of one name are reported together.
     pub name: String,
     /// The variables that are set before the request, in order.

@@ -90,6 +90,7 @@ impl Behavior for ModelUsers<'_> {
                 record,
                 captured: String::new(),
                 new_connections: exchange.sent.new_connections,
+                is_denied_probe: false,
             },
             next,
         )

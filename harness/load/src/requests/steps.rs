@@ -8,7 +8,7 @@ use tally_config::{COUNTERS, Group, Plan, Scenario, Service, Step, Url};
 use tally_request::{
     BoundCheck, Cell, CellType, CookieJar, Name, ParseError, Request, Scope, Template, Values, url_decode,
 };
-use tally_secrets::{credential_sources, is_credential_header, with_issued};
+use tally_secrets::{credential_sources, is_credential_header, is_credential_variable, with_issued};
 use tally_trial::TrialError;
 
 use super::credentials::{SecretKeys, is_within};
@@ -100,6 +100,7 @@ impl BoundStep {
             load: BoundLoad {
                 requests: vec![prepared],
                 lines: vec![line],
+                max_redirects: step.redirects,
                 has_effect: step.effect.is_some(),
                 access: Access::of_step(spec, index, requests),
                 stream: step.stream.as_ref().map(|end| StreamEnd {
@@ -137,11 +138,22 @@ fn bind_foreign(
     scope: &Scope,
     authority: &str,
 ) -> Result<PreparedRequest, ParseError> {
+    let is_named_so = |name: &str| is_credential_name(name) || is_credential_variable(name);
+    let is_credential = |name: &Name| match name {
+        Name::Cookie(_) => true,
+        Name::Environment(name) | Name::Row(name) => is_named_so(name),
+        Name::Variable(name) => {
+            let mut of_login = spec.steps[spec.login.clone()].iter().flat_map(Step::variables);
+            is_named_so(name) || of_login.any(|own| own == name)
+        }
+        _ => false,
+    };
+
     let mut request = request.clone();
     request.headers.retain(|header| {
         let name = header.0.to_ascii_lowercase();
         let is_inherited = spec.headers.contains(header) && !name.starts_with("content-");
-        !is_inherited && name != "host" && !is_credential_header(&name)
+        !is_inherited && name != "host" && !is_credential_name(&name) && !header.1.names().any(is_credential)
     });
     // Its generated values must not change those of the requests that are bound after it.
     let scope = &Scope {

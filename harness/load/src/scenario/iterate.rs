@@ -39,7 +39,11 @@ pub fn iterate(
         let mut bytes = Vec::new();
         users.write(turn, &mut bytes);
         let (done, next) = users.complete(turn, &send(which.n, &bytes));
-        recorder.request(which, done.record, done.captured);
+        users.record(turn, done, &|done| {
+            if !done.is_denied_probe {
+                recorder.request(done.which, done.record, done.captured);
+            }
+        });
         which.n += 1;
         if matches!(next, Next::End(_)) {
             users.end(0);

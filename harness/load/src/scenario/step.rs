@@ -14,7 +14,7 @@ use tally_secrets::{mask, with_issued};
 use crate::outcome::{completion, describe};
 use crate::protocol::PreparedRequest;
 use crate::requests::{Assignment, BoundLoad, BoundLoads, BoundScenario, RequestPosition, Session};
-use crate::sign_in::SignIn;
+use crate::sign_in::{Intent, SignIn};
 use crate::trace::Entry;
 
 /// The most bytes of a captured value.
@@ -170,6 +170,10 @@ impl<'a> Steps<'a> {
     /// Whether the origin of step `index` is known only when it is written.
     pub(super) fn follows_url(self, index: usize) -> bool {
         self.scenario.steps[index].foreign.is_some()
+    }
+
+    pub(super) fn max_redirects(self, index: usize) -> Option<u8> {
+        self.scenario.steps[index].load.max_redirects
     }
 
     /// The other origin of step `index`, given the one that [`Self::write`] last returned for its user.
@@ -579,7 +583,7 @@ impl<'a> Steps<'a> {
             && let Some(status) = done.status.filter(|status| !status.is_error())
         {
             if let Some(sign_in) = SignIn::of(self.loads, request, response)
-                && !SignIn::is_intended(&step.load, request, false, || false)
+                && SignIn::intent(&step.load, request, false, || false) == Intent::TurnedAway
             {
                 sign_in.fail(&step.load, request, &mut done);
                 return (done, captured);

@@ -222,6 +222,10 @@ impl Script for Sequence<'_> {
         self.steps.origin(walker.steps.start, walker.origin)
     }
 
+    fn max_redirects(&self, user: u32) -> Option<u8> {
+        self.steps.max_redirects(self.users[user as usize].steps.start)
+    }
+
     fn follows_url(&self, user: u32) -> bool {
         self.steps.follows_url(self.users[user as usize].steps.start)
     }

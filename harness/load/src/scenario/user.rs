@@ -1,14 +1,17 @@
 //! One user of a scenario: its login, its iteration, and what it does after each response.
 
+mod renewal;
+
 use std::ops::Range;
 use std::time::Duration;
 
 use tally_base::nanos;
 use tally_clients::{Exchange, Sent};
 use tally_config::Think;
-use tally_history::{Cause, Completion, Ending, Outcome, Status};
+use tally_history::{Cause, Completion, Ending, Outcome};
 use tally_request::{Cell, CellType};
 
+use self::renewal::{Reaction, Renewal};
 use super::cursor::{Cursor, Latest, Pauses, Stop};
 use super::groups::{Passes, Sequel};
 use super::step::Steps;
@@ -20,6 +23,8 @@ use crate::users::{LANES, Next, Start, Turn};
 pub(super) struct User {
     pub(super) session: Session,
     is_logged_in: bool,
+    /// The step that was denied its current login, and could not be probed, with the cookies that it had.
+    doubted_step: Option<(usize, Jars)>,
     pub(super) iterations: u32,
     /// The first request of its latest iteration.
     pub(super) first: Turn,
@@ -40,11 +45,7 @@ pub(super) struct Iteration {
     busy: u32,
     pub(super) forks: u32,
     waiting: Range<usize>,
-    is_parallel: bool,
-    /// The step that is repeated after a new login.
-    pub(super) repeated: Option<usize>,
-    /// Whether the user has logged in during it.
-    has_new_login: bool,
+    pub(super) renewal: Renewal,
     passes: Passes,
     /// How many of its requests have ended.
     sent: u32,
@@ -63,7 +64,6 @@ impl Iteration {
     fn send(&mut self, mut steps: Range<usize>) {
         self.busy = steps.len().min(LANES) as u32;
         self.forks = self.busy - 1;
-        self.is_parallel = self.busy > 1;
         for (lane, step) in self.lanes.iter_mut().zip(&mut steps) {
             *lane = step as u16;
         }
@@ -76,6 +76,7 @@ impl User {
         Self {
             session: steps.new_session(),
             is_logged_in: false,
+            doubted_step: None,
             iterations: 0,
             first,
             iteration: Iteration::default(),
@@ -122,7 +123,8 @@ impl User {
 
     fn log_in(&mut self, steps: Steps<'_>) {
         steps.act_as_user(&mut self.session, self.first.global_user);
-        self.iteration.has_new_login = true;
+        self.doubted_step = None;
+        self.iteration.renewal.note_login();
         self.iteration.login = Some(Cursor::new(steps.scenario.program.login, self.session.draw));
     }
 
@@ -135,13 +137,15 @@ impl User {
                 Stop::End => (iteration.login, self.is_logged_in) = (None, true),
                 stop => return stop,
             }
-            if let (Some(start), Some(cursor)) = (iteration.repeated, &iteration.cursor) {
-                steps.act_in_iteration(session, self.first.which, cursor.draw);
-                return Stop::Send(Range {
-                    start,
-                    end: start + 1,
-                });
-            }
+        }
+        if let Some(cursor) = &iteration.cursor
+            && let Some(start) = iteration.renewal.next_repetition()
+        {
+            steps.act_in_iteration(session, self.first.which, cursor.draw);
+            return Stop::Send(Range {
+                start,
+                end: start + 1,
+            });
         }
         let cursor = iteration.cursor.get_or_insert_with(|| {
             steps.act_in_iteration(session, self.first.which, self.first.draw);
@@ -171,39 +175,6 @@ impl User {
         false
     }
 
-    /// Whether `step` was denied, and is repeated after a new login.
-    fn repeats(&mut self, steps: Steps<'_>, step: usize, done: &mut Completion) -> bool {
-        if self.iteration.login.is_some() {
-            return false;
-        }
-        let was_repeated = self.iteration.repeated.take().is_some();
-        if !steps.needs_login(step, done) {
-            return false;
-        }
-
-        let iteration = &self.iteration;
-        let repeats = done.outcome == Outcome::Fail && !was_repeated && !iteration.is_parallel;
-        if repeats || !iteration.has_new_login {
-            // The step's checks apply once its user has logged in again.
-            done.session_expired = true;
-            done.failed_check = None;
-        }
-        if !done.session_expired && done.status.is_some_and(Status::is_forbidden) {
-            steps.scenario.steps[step].load.access.note_forbidden();
-            // Only a repetition shows that the login was still valid.
-            self.is_logged_in &= was_repeated;
-        } else {
-            self.is_logged_in = false;
-        }
-        if !repeats {
-            steps.forget(step, &mut self.session);
-            return false;
-        }
-        self.iteration.repeated = Some(step);
-        self.log_in(steps);
-        true
-    }
-
     /// Decides what follows the request of `lane`. It `is_complete` if it succeeded with all its captures. `usual` is the load's pause.
     pub(super) fn next(
         &mut self,
@@ -216,7 +187,11 @@ impl User {
     ) -> Next {
         let step = self.iteration.step(lane);
         let spec = &steps.scenario.spec.steps[step];
-        let repeats = self.repeats(steps, step, done);
+        let repeats = match self.react(steps, lane, done) {
+            Reaction::Probe => return Next::Beside,
+            Reaction::Repeat => true,
+            Reaction::Accept => false,
+        };
         let iteration = &mut self.iteration;
         iteration.sent += 1;
         if !is_complete && !repeats {
@@ -229,6 +204,12 @@ impl User {
             return Next::Beside;
         }
         iteration.busy -= 1;
+        let renews = iteration.busy == 0 && !iteration.must_stop && iteration.renewal.needs_login();
+        if renews {
+            self.log_in(steps);
+        }
+
+        let iteration = &self.iteration;
         let is_login = iteration.login.is_some();
         let after_failure = spec.think.filter(|_| !is_login).unwrap_or(usual);
         if iteration.busy > 0 {
@@ -237,10 +218,11 @@ impl User {
             return self.end_early(steps, exchange, after_failure);
         }
 
-        let step_think = spec
-            .think
-            .filter(|_| !repeats)
-            .or(is_login.then_some(Think::NONE));
+        let step_think = if renews || (!is_login && iteration.renewal.is_under_way()) {
+            Some(Think::NONE)
+        } else {
+            spec.think.or(is_login.then_some(Think::NONE))
+        };
         let mean = |think: Think| nanos(think.min).midpoint(nanos(think.max));
         let mut pauses = Pauses {
             default: step_think.map_or_else(|| mean(usual), |_| 0),
@@ -294,7 +276,7 @@ impl User {
         }
 
         let iteration = &mut self.iteration;
-        let is_repeated = iteration.repeated.is_some();
+        let is_repeated = iteration.renewal.is_under_way();
         let (sequel, is_cut_short) = match (next, &iteration.cursor) {
             (Next::End(_), _) => (Sequel::End, iteration.has_failed || iteration.stuck.is_some()),
             (Next::Step(_), Some(cursor)) if !is_repeated => {
@@ -302,7 +284,7 @@ impl User {
             }
             _ => (Sequel::Pending, false),
         };
-        let has_failed = is_cut_short || !(is_complete || is_repeated);
+        let has_failed = is_cut_short || !(is_complete || iteration.renewal.sends_again(step));
         iteration.passes.add(
             groups,
             (step, sent, has_failed),

@@ -200,6 +200,10 @@ impl Script for OneStep<'_> {
         self.steps.origin(self.step, self.origin)
     }
 
+    fn max_redirects(&self, _user: u32) -> Option<u8> {
+        self.steps.max_redirects(self.step)
+    }
+
     fn follows_url(&self, _user: u32) -> bool {
         self.steps.follows_url(self.step)
     }

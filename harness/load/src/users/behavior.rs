@@ -81,6 +81,11 @@ pub(crate) trait Behavior: Send {
         None
     }
 
+    /// See [`Script::max_redirects`](tally_clients::Script::max_redirects).
+    fn max_redirects(&self, _user: u32, _lane: usize) -> Option<u8> {
+        None
+    }
+
     /// Appends the request, which is due now.
     fn write(&mut self, turn: Turn, out: &mut Vec<u8>);
 
@@ -104,6 +109,14 @@ pub(crate) trait Behavior: Send {
 
     /// Decides the outcome of the request, and what follows.
     fn complete(&mut self, turn: Turn, exchange: &Exchange) -> (Completed, Next);
+
+    /// Passes a completed request on to `record`, or holds it back until a later one shows what it meant.
+    fn record(&mut self, _turn: Turn, completed: Completed, record: &dyn Fn(Completed)) {
+        record(completed);
+    }
+
+    /// Passes on those that are still held back when the load ends.
+    fn flush(&mut self, _record: &dyn Fn(Completed)) {}
 
     /// A user that is pausing within an iteration, and a new due time for its next request. Called until it returns none, after
     /// each request and each response.

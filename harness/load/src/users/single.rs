@@ -116,6 +116,7 @@ impl Behavior for Single<'_> {
             record,
             captured,
             new_connections: exchange.sent.new_connections,
+            is_denied_probe: false,
         };
         self.trace(&completed, exchange);
         (completed, Next::End(None))

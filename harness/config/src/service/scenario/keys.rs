@@ -109,6 +109,8 @@ keys! {
         capture: Vec<Variable<Check>> = Kind::Pairs;
         /// What the step does to the item that checks with `when = "after"` read back.
         effect: Option<Effect>;
+        /// How many redirects to follow. Default: as in `[target]`.
+        redirects: Option<u8> = Kind::integer(0, 50);
     }
 
     pub(crate) struct ResponseKeys in "a request" {

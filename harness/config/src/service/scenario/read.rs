@@ -310,6 +310,10 @@ impl Builder<'_> {
     /// Adds an entry that has a request.
     fn step(&mut self, table: &Table<EntryKeys>) {
         let keys = &table.keys.step.0;
+        if table.scheme.is_some() || keys.request.as_ref().is_some_and(|own| own.request.is_call()) {
+            table.refuse(&["redirects"], "it only applies to HTTP", self.diagnostics);
+        }
+
         let numbered = || format!("step-{}", self.requests.len() + 1 - self.scenario.login.end);
         let captures = keys.capture.iter().map(|capture| Capture {
             name: capture.name.clone(),
@@ -321,6 +325,7 @@ impl Builder<'_> {
             captures: captures.collect(),
             think: table.keys.think,
             effect: keys.effect,
+            redirects: keys.redirects,
             continues: self.around.continues,
             is_optional: self.around.is_optional,
             ..self.judged(&keys.response.0, keys.request.as_ref(), table)

@@ -1,0 +1,57 @@
+//! Holds the record of a denial back until its probe shows whether the login had expired.
+
+use std::collections::BTreeMap;
+
+use tally_history::{Completion, Outcome};
+
+use crate::outcome::Completed;
+use crate::users::Turn;
+
+/// Puts a denial down to an expired login. The step's checks apply once its user has logged in again.
+pub(super) fn excuse(done: &mut Completion) {
+    done.session_expired = true;
+    done.failed_check = None;
+}
+
+/// Whether a response shows that its login is valid. An error does not, even if a check allows it.
+pub(super) fn is_served(done: &Completion) -> bool {
+    !done.is_denial() && done.status.is_some_and(|status| !status.is_error())
+}
+
+/// At most one for each user and lane.
+#[derive(Debug, Default)]
+pub(super) struct HeldDenials(BTreeMap<(u32, usize), Completed>);
+
+impl HeldDenials {
+    pub(super) fn hold(&mut self, turn: Turn, denial: Completed) {
+        self.0.insert((turn.user, turn.lane), denial);
+    }
+
+    /// The denial that the request of `turn` has probed, if any.
+    pub(super) fn settle(&mut self, turn: Turn, probe: &mut Completed) -> Option<Completed> {
+        let mut denial = self.0.remove(&(turn.user, turn.lane))?;
+        let (first, second) = (&mut denial.record.done, &mut probe.record.done);
+
+        if second.is_denial() && second.outcome == Outcome::Fail {
+            // No real user would have asked twice, so only the first counts.
+            probe.is_denied_probe = true;
+            first.iteration = second.iteration.take();
+            first.samples = std::mem::take(&mut second.samples);
+            if second.session_expired {
+                excuse(first);
+            }
+        } else if !is_served(second) {
+            // Nothing speaks against an expiry, and the probe counts with its own error.
+            excuse(first);
+        }
+        Some(denial)
+    }
+
+    /// Those whose probes the end of the trial has prevented.
+    pub(super) fn release(&mut self) -> impl Iterator<Item = Completed> {
+        std::mem::take(&mut self.0).into_values().map(|mut denial| {
+            excuse(&mut denial.record.done);
+            denial
+        })
+    }
+}

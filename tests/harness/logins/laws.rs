@@ -1,0 +1,141 @@
+//! Over generated services: an expiry never fails a run, and denials of valid logins do.
+
+use std::sync::{Arc, Mutex};
+
+use serde_json::Value;
+use tally_request::Random;
+
+use super::{
+    DENIALS, Denial, LOGIN, MockServer, Sandbox, UNHURRIED, in_turns, line, parts, reply, response, run,
+};
+
+const ALONE: &str = "request = 'GET /account/{{ iteration }}'";
+const PARALLEL: &str = "steps = [{ parallel = true, steps = [{ request = '/account/{{ iteration }}' }, { request = '/account/1' }] }]";
+/// It is carried out, and only its confirmation needs the login.
+const CONFIRMED: &str = "request = 'POST /order/{{ iteration }}'";
+const ITERATIONS: u64 = 240;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Defect {
+    /// One in 13 requests is denied, by chance.
+    DeniesRequests,
+    /// One in 13 pages is denied to everyone.
+    DeniesPages,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Case {
+    seed: u64,
+    steps: &'static str,
+    denial: Denial,
+    /// A denial also replaces the session's cookie.
+    replaces_cookie: bool,
+    /// For how many requests a session is good.
+    lifetime: u64,
+    users: u64,
+    defect: Option<Defect>,
+}
+
+impl Case {
+    fn draw(seed: u64) -> Self {
+        let mut random = Random::new(seed, 0);
+        let steps = [ALONE, PARALLEL, CONFIRMED][seed as usize % 3];
+        Self {
+            seed,
+            steps,
+            denial: DENIALS[seed as usize % 4],
+            replaces_cookie: random.up_to(1) == 1,
+            lifetime: 6 + random.up_to(40),
+            users: 1 + random.up_to(2),
+            defect: Some([Defect::DeniesRequests, Defect::DeniesPages][random.up_to(1) as usize]),
+        }
+    }
+
+    fn serve(self, truth: Arc<Mutex<Truth>>) -> MockServer {
+        MockServer::on("127.0.0.1:0", move |request| {
+            let truth = &mut *truth.lock().unwrap();
+            let target = parts(request).1;
+            if target == "/enter" {
+                truth.sessions.push(self.lifetime);
+                let cookie = format!("Set-Cookie: session={}; Path=/\r\n", truth.sessions.len() - 1);
+                return response("200 OK", &cookie, b"");
+            } else if let Some(order) = target.strip_prefix("/order/") {
+                truth.orders += 1;
+                return response("303 See", &format!("Location: /account/{order}\r\n"), b"");
+            }
+            let Some(page) = target.strip_prefix("/account/") else {
+                return reply(200, "");
+            };
+
+            truth.requests += 1;
+            let is_spoilt = self.defect.is_some_and(|defect| match defect {
+                Defect::DeniesRequests => Random::new(self.seed, truth.requests).up_to(12) == 0,
+                Defect::DeniesPages => page.parse::<u64>().unwrap() % 13 == 5,
+            });
+            let session = line(request, "Cookie: session=").parse::<usize>();
+            if let Ok(left @ 1..) = session.map(|session| &mut truth.sessions[session])
+                && !is_spoilt
+            {
+                *left -= 1;
+                return reply(200, "");
+            }
+            let mut headers = self.denial.1.to_owned();
+            if self.replaces_cookie {
+                headers += "Set-Cookie: session=guest; Path=/\r\n";
+            }
+            response(self.denial.0, &headers, b"")
+        })
+    }
+}
+
+#[derive(Debug, Default)]
+struct Truth {
+    /// For how many more requests each is good.
+    sessions: Vec<u64>,
+    requests: u64,
+    orders: u64,
+}
+
+#[test]
+fn only_a_login_that_has_expired_excuses_a_denial() {
+    let broken = (0..12).map(Case::draw);
+    in_turns(
+        broken.flat_map(|case| [case, Case { defect: None, ..case }]),
+        |case| {
+            let (sandbox, truth) = (Sandbox::new(), Arc::<Mutex<Truth>>::default());
+            let load = format!(
+                "users = {}\niterations = {ITERATIONS}\n{LOGIN}\n{}",
+                case.users, case.steps
+            );
+            let flags = [UNHURRIED, &["--set", "target.redirects=3"]].concat();
+            let done = run(&sandbox, &case.serve(Arc::clone(&truth)), &load, &flags);
+
+            let results = std::fs::read(sandbox.path("runs/latest/results.json")).expect(&done.err);
+            let results: Value = serde_json::from_slice(&results).unwrap();
+            let counts = &results["trials"][0]["summary"]["windows"][0]["counts"];
+            let [sent, answered, expired] =
+                ["sent", "answered", "session_expired"].map(|key| counts[key].as_u64().unwrap_or(0));
+            if case.defect.is_some() {
+                // On a busy machine, the verdict on so few errors is inconclusive.
+                let errors = sent - answered - expired;
+                assert!(
+                    errors * 100 > sent && !done.out.starts_with("PASS"),
+                    "{case:?}: {}",
+                    done.out
+                );
+            } else {
+                done.expect_of_run(0);
+            }
+
+            let truth = truth.lock().unwrap();
+            assert!(truth.orders <= ITERATIONS, "an order was sent twice: {case:?}");
+            if case.defect.is_none() {
+                assert!(expired > 0 && answered + expired == sent, "{case:?}");
+                if case.steps == ALONE {
+                    let renewals = truth.sessions.len() as u64 - case.users;
+                    assert_eq!(expired, renewals, "each expiry counts once: {case:?}");
+                }
+            }
+        },
+    );
+}
