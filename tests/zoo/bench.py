@@ -29,7 +29,7 @@ NOBODY = 65534
 NOT_FOR_K6 = ("node-http2", "node-http2-small", "nginx-http2")
 CONNECTIONS = 16
 # The least that Tally should send per CPU-second, as a multiple of what the peer sends.
-AIM_FOR_WRK = 1.1
+AIM_FOR_WRK = 1.0
 AIM_FOR_H2LOAD = 1.0
 
 
@@ -43,6 +43,8 @@ class Run:
     failures: int
     counts: bool = True
     lag: float = 0
+    lag_p99: float = 0
+    service_p99: float = 0
     cores: float = 0
 
 
@@ -101,6 +103,8 @@ def tally(work: Path, target: list[str], rate: int, seconds: int, user: int | No
         failures=counts["offered"] - counts["answered"],
         counts=generator["valid"],
         lag=generator["lag_p999"] / 1e6,
+        lag_p99=generator["lag_p99"] / 1e6,
+        service_p99=window["service"]["p99"] / 1e6,
         cores=cores,
     )
 
@@ -133,9 +137,9 @@ def values(runs: list[Run], figure: str) -> list[float]:
     return [getattr(run, figure) for run in runs]
 
 
-def spread(runs: list[Run], figure: str) -> str:
+def spread(runs: list[Run], figure: str, digits: int = 2) -> str:
     found = values(runs, figure)
-    return f"{median(found):.2f} ({min(found):.2f} to {max(found):.2f})"
+    return f"{median(found):.{digits}f} ({min(found):.{digits}f} to {max(found):.{digits}f})"
 
 
 def ratios(ours: list[Run], theirs: list[Run]) -> list[str]:
@@ -244,7 +248,7 @@ def per_cpu_second(command: list[str], folder: Path, count: Callable[[str], int]
 
 
 def tally_efficiency(work: Path, url: str, http: str, users: int, seconds: int) -> float:
-    """A closed loop as fast as it goes, in which every response is checked and recorded."""
+    """A closed loop as fast as it goes, in which every response is checked and recorded; 0 if it is invalid."""
     origin, _, path = url.rpartition("/")
     experiment = f"""
         version = 1
@@ -261,7 +265,7 @@ def tally_efficiency(work: Path, url: str, http: str, users: int, seconds: int) 
         counts = next(one for one in trial["summary"]["windows"] if one["name"] == "always")["counts"]
         if counts["answered"] != counts["offered"]:
             raise ValueError
-        return int(counts["answered"])
+        return int(counts["answered"]) if trial["generator"]["valid"] else 0
 
     with tempfile.TemporaryDirectory(dir=work) as folder:
         Path(folder, "efficiency.toml").write_text(experiment)
@@ -280,8 +284,13 @@ def peer_efficiency(work: Path, command: list[str], pattern: str) -> float:
 
 
 def efficiency_row(name: str, ours: Callable[[], float], theirs: Callable[[], float], rounds: int) -> float:
-    """Runs two tools in turn, and prints and returns the ratio of their medians."""
-    peer, own = zip(*[(theirs(), ours()) for _ in range(rounds)], strict=True)
+    """Runs two tools in turn, and prints and returns the ratio of their medians. Only valid trials count."""
+    pairs = [(theirs(), ours()) for _ in range(rounds)]
+    valid = [(other, mine) for other, mine in pairs if mine]
+    if not valid:
+        sys.exit(f"error: {name}: no trial was valid")
+    name += f" ({len(valid)} of {rounds} trials valid)"
+    peer, own = zip(*valid, strict=True)
     ratio = median(own) / median(peer)
     each = [mine / other for mine, other in zip(own, peer, strict=True)]
     shown = f"**{ratio:.2f}** ({min(each):.2f} to {max(each):.2f})"

@@ -73,24 +73,28 @@ check = [{{ name = "right", that = "{check}" }}]
     window = next(one for one in trial["summary"]["windows"] if one["name"] == "always")
     if window["counts"]["answered"] < window["counts"]["sent"]:
         sys.exit(f"error: requests failed: {window['counts']}")
-    return window, cpu
+    return window | {"valid": trial["generator"]["valid"]}, cpu
 
 
 def compare(args: argparse.Namespace, work: Path, url: str, request: str, check: str, peer: str) -> bool:
-    """Prints a row. The peer sends as many requests as Tally did."""
+    """Prints a row of the valid trials. The peer sends as many requests as Tally did."""
     ours, theirs = [], []
     for _ in range(args.runs):
         load = f'users = {CLIENTS}, think = "0s", request = "{request}"'
         window, cpu = tally(args, work, f'url = "{url}"', load, check)
+        if not window["valid"]:
+            continue
         each = window["counts"]["answered"] // CLIENTS
         ours.append(each * CLIENTS / cpu)
         theirs.append(each * CLIENTS / timed(peer.format(each=each, all=each * CLIENTS).split(), work)[1])
+    if not ours:
+        sys.exit(f"error: no trial of {request} was valid")
     ratio = float(median(ours) / median(theirs))
     name = request.split()[0]
     rounds = [mine / other for mine, other in zip(ours, theirs, strict=True)]
     cells = [f"**{ratio:.2f}** ({min(rounds):.2f} to {max(rounds):.2f})"]
     cells += [f"{median(one):,.0f} ({min(one):,.0f} to {max(one):,.0f})" for one in (ours, theirs)]
-    print(f"| `{name}` | {peer.split()[0]} | {' | '.join(cells)} |", flush=True)
+    print(f"| `{name}` ({len(ours)} of {args.runs} trials valid) | {peer.split()[0]} | {' | '.join(cells)} |", flush=True)
     return ratio >= AIM
 
 
