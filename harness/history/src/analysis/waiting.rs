@@ -59,6 +59,14 @@ impl Analysis {
             ),
         };
 
+        let mut has_bad_request = false;
+        self.rows
+            .scan(&[Window::ALWAYS], |row| has_bad_request |= is_bad(row));
+        if !has_bad_request {
+            // The passes below cost several times as much.
+            return 0.0;
+        }
+
         // An endpoint that is mostly slow takes much of the time by its nature, and its count shows that already.
         let mut balance = BTreeMap::<_, i64>::new();
         let mut requests = 0_u64;
