@@ -117,7 +117,7 @@ fn begin(args: &Args) -> Duration {
 }
 
 fn measure(variant: Variant, suite: Suite, batch: u32, length: Duration) -> Line {
-    let before = Primitives::measure(suite);
+    let before = Primitives::measure(suite, loopback::round_trip());
     let measurement = variant.run(suite, batch, length);
     Line {
         variant,
@@ -125,7 +125,7 @@ fn measure(variant: Variant, suite: Suite, batch: u32, length: Duration) -> Line
         batch,
         measurement,
         before,
-        after: Primitives::measure(suite),
+        after: Primitives::measure(suite, loopback::round_trip()),
     }
 }
 

@@ -26,7 +26,8 @@ pub(crate) struct Primitives {
 }
 
 impl Primitives {
-    pub(crate) fn measure(suite: Suite) -> Self {
+    /// `round_trip` is that of a small packet between two nodes.
+    pub(crate) fn measure(suite: Suite, round_trip: Duration) -> Self {
         let keys = Keys::generate(suite, [3; 32]).unwrap();
         let statement = [1; STATEMENT];
         let signature = keys.sign(&statement);
@@ -44,7 +45,7 @@ impl Primitives {
                 queue.push_back(Box::new([1_u8; MESSAGE]));
                 black_box(queue.pop_front());
             }),
-            packet: crate::agreement::loopback::round_trip() / 2,
+            packet: round_trip / 2,
         }
     }
 
