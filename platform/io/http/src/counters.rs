@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use tally_model::{AnswerMessage, Failure, Instant};
 
 /// Upper bounds of the latency histogram, seconds.
-pub(crate) const BOUNDS: [f64; 13] = [
+pub(crate) const LATENCY_BOUNDS: [f64; 13] = [
     0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
 ];
 /// Statuses that responses are counted by.
-pub(crate) const STATUSES: [u16; 14] = [
+pub(crate) const COUNTED_STATUSES: [u16; 14] = [
     200, 202, 400, 404, 405, 408, 409, 411, 413, 414, 415, 429, 500, 503,
 ];
 
@@ -18,9 +18,9 @@ pub(crate) const STATUSES: [u16; 14] = [
 pub(crate) struct Metrics {
     pub(crate) values: AtomicU64,
     pub(crate) failures: [AtomicU64; Failure::ALL.len()],
-    pub(crate) buckets: [AtomicU64; BOUNDS.len() + 1],
+    pub(crate) buckets: [AtomicU64; LATENCY_BOUNDS.len() + 1],
     pub(crate) latency_micros: AtomicU64,
-    pub(crate) statuses: [AtomicU64; STATUSES.len()],
+    pub(crate) statuses: [AtomicU64; COUNTED_STATUSES.len()],
     /// Requests in a handler now.
     pub(crate) active: AtomicUsize,
     /// The peak of `active`.
@@ -39,7 +39,7 @@ impl Metrics {
         }
         .fetch_add(1, Ordering::Relaxed);
         let latency = now.since(answer.accepted);
-        let bucket = BOUNDS.partition_point(|bound| *bound < latency.as_secs_f64());
+        let bucket = LATENCY_BOUNDS.partition_point(|bound| *bound < latency.as_secs_f64());
         self.buckets[bucket].fetch_add(1, Ordering::Relaxed);
         let micros = u64::try_from(latency.as_micros()).unwrap_or(u64::MAX);
         self.latency_micros.fetch_add(micros, Ordering::Relaxed);
@@ -47,7 +47,7 @@ impl Metrics {
 
     /// Counts a response.
     pub(crate) fn responded(&self, status: u16) {
-        if let Some(index) = STATUSES.iter().position(|s| *s == status) {
+        if let Some(index) = COUNTED_STATUSES.iter().position(|s| *s == status) {
             self.statuses[index].fetch_add(1, Ordering::Relaxed);
         }
     }

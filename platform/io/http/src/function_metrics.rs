@@ -8,12 +8,12 @@ use std::time::Duration;
 use tally_model::AnswerMessage;
 use tally_model::function::MAX_CALL_TIME;
 
-use crate::counters::BOUNDS;
+use crate::counters::LATENCY_BOUNDS;
 
 /// Functions that have a label of their own: the first that were called.
 const MAX_LABELS: usize = 200;
 /// The label of all further ones. No function can have this name.
-const OTHERS: &str = "(others)";
+const OVERFLOW_LABEL: &str = "(others)";
 
 #[derive(Debug, Default)]
 pub(crate) struct FunctionMetrics(Mutex<BTreeMap<String, Counts>>);
@@ -21,7 +21,7 @@ pub(crate) struct FunctionMetrics(Mutex<BTreeMap<String, Counts>>);
 #[derive(Debug, Default)]
 struct Counts {
     errors: u64,
-    buckets: [u64; BOUNDS.len() + 1],
+    buckets: [u64; LATENCY_BOUNDS.len() + 1],
     duration: Duration,
 }
 
@@ -50,13 +50,13 @@ impl FunctionMetrics {
 
     fn record_call(&self, function: &str, duration: Duration, is_error: bool) {
         let mut all = self.counts();
-        let labels = all.len() - usize::from(all.contains_key(OTHERS));
+        let labels = all.len() - usize::from(all.contains_key(OVERFLOW_LABEL));
         let has_label = labels < MAX_LABELS || all.contains_key(function);
-        let label = if has_label { function } else { OTHERS };
+        let label = if has_label { function } else { OVERFLOW_LABEL };
 
         let counts = all.entry(label.to_owned()).or_default();
         counts.errors += u64::from(is_error);
-        counts.buckets[BOUNDS.partition_point(|bound| *bound < duration.as_secs_f64())] += 1;
+        counts.buckets[LATENCY_BOUNDS.partition_point(|bound| *bound < duration.as_secs_f64())] += 1;
         counts.duration += duration;
     }
 
@@ -95,7 +95,7 @@ impl FunctionMetrics {
         )?;
         writeln!(text, "# TYPE {DURATION} histogram")?;
         for (name, counts) in all.iter() {
-            let bounds = BOUNDS
+            let bounds = LATENCY_BOUNDS
                 .iter()
                 .map(|bound| format!("{bound:?}"))
                 .chain(["+Inf".to_owned()]);

@@ -22,7 +22,7 @@ use crate::submit::Resolved;
 use crate::{access, input, read, submit};
 
 /// `NAME=VALUE`, percent-encoded. It is a header because proxies log queries.
-const VARIABLE: HeaderName = HeaderName::from_static("tally-variable");
+const VARIABLE_HEADER: HeaderName = HeaderName::from_static("tally-variable");
 
 type Name = Result<Path<String>, PathRejection>;
 
@@ -33,7 +33,7 @@ pub(crate) async fn list(State(app): State<App>) -> Result<Json<Vec<Function>>, 
 
 /// `GET /v1/functions/{name}`.
 pub(crate) async fn get(State(app): State<App>, name: Name) -> Result<Json<Function>, ApiError> {
-    let name = valid(name)?;
+    let name = validated_name(name)?;
     let function = app.handle.registry()?.get(&name).await?;
     function.map(Json).ok_or_else(|| not_found(&name))
 }
@@ -47,18 +47,23 @@ pub(crate) async fn deploy(
     body: Body,
 ) -> Result<Json<Function>, ApiError> {
     let mut http = false;
-    for (parameter, value) in read::query(&uri)? {
+    for (parameter, value) in read::query_parameters(&uri)? {
         http = match (parameter.as_str(), value.as_str()) {
             ("http", "true") => true,
             ("http", "false") => false,
-            _ => return Err(read::unknown(&parameter, "`http=true` and `http=false`")),
+            _ => {
+                return Err(read::unknown_parameter_error(
+                    &parameter,
+                    "`http=true` and `http=false`",
+                ));
+            }
         };
     }
-    let (registry, name) = authorized(&app, &headers, name)?;
-    let variables = variables(&headers)?;
+    let (registry, name) = authorized_registry(&app, &headers, name)?;
+    let variables = variables_from_headers(&headers)?;
 
     let _upload = app.handle.inner.uploads.acquire().await;
-    let module = input::bytes(&app.handle.inner.limits, MAX_MODULE_BYTES, &headers, body).await?;
+    let module = input::read_body(&app.handle.inner.limits, MAX_MODULE_BYTES, &headers, body).await?;
     let deployment = Deployment {
         module: module.into(),
         http,
@@ -67,9 +72,9 @@ pub(crate) async fn deploy(
     Ok(Json(registry.deploy(&name, deployment).await?))
 }
 
-fn variables(headers: &HeaderMap) -> Result<Variables, ApiError> {
+fn variables_from_headers(headers: &HeaderMap) -> Result<Variables, ApiError> {
     let mut variables = Variables::default();
-    for entry in headers.get_all(VARIABLE) {
+    for entry in headers.get_all(VARIABLE_HEADER) {
         let entry = percent_decode(entry.as_bytes()).decode_utf8().ok();
         let Some((name, value)) = entry.as_deref().and_then(|entry| entry.split_once('=')) else {
             return Err(ApiError::bad_request(
@@ -87,7 +92,7 @@ pub(crate) async fn roll_back(
     name: Name,
     headers: HeaderMap,
 ) -> Result<Json<Function>, ApiError> {
-    let (registry, name) = authorized(&app, &headers, name)?;
+    let (registry, name) = authorized_registry(&app, &headers, name)?;
     let function = registry.roll_back(&name).await?;
     function.map(Json).ok_or_else(|| not_found(&name))
 }
@@ -98,7 +103,7 @@ pub(crate) async fn log(
     name: Name,
     headers: HeaderMap,
 ) -> Result<Json<Vec<LogEntry>>, ApiError> {
-    let (registry, name) = authorized(&app, &headers, name)?;
+    let (registry, name) = authorized_registry(&app, &headers, name)?;
     registry.get(&name).await?.ok_or_else(|| not_found(&name))?;
     Ok(Json(app.handle.inner.function_logs.entries(&name)))
 }
@@ -109,7 +114,7 @@ pub(crate) async fn remove(
     name: Name,
     headers: HeaderMap,
 ) -> Result<Json<Function>, ApiError> {
-    let (registry, name) = authorized(&app, &headers, name)?;
+    let (registry, name) = authorized_registry(&app, &headers, name)?;
     let function = registry.remove(&name).await?.ok_or_else(|| not_found(&name))?;
     app.handle.inner.function_logs.remove(&name);
     app.handle.inner.function_metrics.remove(&name);
@@ -124,38 +129,38 @@ pub(crate) async fn call(
     body: Body,
 ) -> Result<HttpResponse, ApiError> {
     let handle = &app.handle;
-    let name = valid(name)?;
-    let key = input::token(&headers, &submit::KEY, submit::MAX_KEY_LEN)?;
-    let body = input::bytes(&handle.inner.limits, MAX_INPUT_BYTES, &headers, body).await?;
+    let name = validated_name(name)?;
+    let key = input::token_header(&headers, &submit::IDEMPOTENCY_KEY_HEADER, submit::MAX_KEY_LEN)?;
+    let body = input::read_body(&handle.inner.limits, MAX_INPUT_BYTES, &headers, body).await?;
     let argument = str::from_utf8(&body).map_err(|_| ApiError::bad_request("the body is not UTF-8"))?;
 
     let expression = format!("{name}({})", tally_expression::quote(argument));
-    let Resolved { versions, wrong_kind } = submit::resolve(handle, &expression).await?;
+    let Resolved { versions, wrong_kind } = submit::resolve_functions(handle, &expression).await?;
     let is_deployed = !versions.is_empty();
     let response = handle.submit(expression, versions, key, None, None, None).await;
     let id = match response.map_err(|_| read::gateway_unavailable(handle))? {
         Response::Accepted { id } => id,
-        Response::Answered { answer } => return Ok(result(&answer)),
+        Response::Answered { answer } => return Ok(call_response(&answer)),
         Response::Refused { .. } if !is_deployed => {
             return Err(wrong_kind.unwrap_or_else(|| not_found(&name)));
         }
-        Response::Busy { retry_after } => return Err(read::busy(submit::BUSY, retry_after)),
-        other => return read::render(other, false),
+        Response::Busy { retry_after } => return Err(read::busy_error(submit::BUSY_MESSAGE, retry_after)),
+        other => return read::to_http_response(other, false),
     };
 
     if let Ok(Response::Answered { answer }) = handle.wait(id, Duration::MAX).await {
-        return Ok(result(&answer));
+        return Ok(call_response(&answer));
     }
     let message = format!("no result yet; the call stays accepted as {id}");
-    Ok(located(
+    Ok(with_answer_headers(
         id,
         ApiError::new(StatusCode::GATEWAY_TIMEOUT, "pending", message),
     ))
 }
 
-fn result(answer: &AnswerMessage) -> HttpResponse {
+fn call_response(answer: &AnswerMessage) -> HttpResponse {
     let failure = match answer.outcome.value() {
-        Ok(text) => return located(answer.id, text.to_owned()),
+        Ok(text) => return with_answer_headers(answer.id, text.to_owned()),
         Err(failure) => failure,
     };
 
@@ -166,11 +171,11 @@ fn result(answer: &AnswerMessage) -> HttpResponse {
         StatusCode::INTERNAL_SERVER_ERROR
     };
     let message = answer.detail.as_deref().unwrap_or(failure.name());
-    located(answer.id, ApiError::new(status, failure.name(), message))
+    with_answer_headers(answer.id, ApiError::new(status, failure.name(), message))
 }
 
 /// Adds the location of the answer and its certificate, and stops browsers from rendering a guest's text as a page.
-fn located(id: RequestId, response: impl IntoResponse) -> HttpResponse {
+fn with_answer_headers(id: RequestId, response: impl IntoResponse) -> HttpResponse {
     let headers = [
         (header::LOCATION, format!("/v1/expressions/{id}")),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff".to_owned()),
@@ -179,7 +184,7 @@ fn located(id: RequestId, response: impl IntoResponse) -> HttpResponse {
 }
 
 /// The registry and the function's name, for a client that may change functions and read their logs.
-fn authorized<'a>(
+fn authorized_registry<'a>(
     app: &'a App,
     headers: &HeaderMap,
     name: Name,
@@ -187,10 +192,10 @@ fn authorized<'a>(
     // The registry comes first: until it is open, the token is not known.
     let registry = app.handle.registry()?;
     access::authorize(headers, app.handle.deploy_token(), app.is_loopback)?;
-    Ok((registry, valid(name)?))
+    Ok((registry, validated_name(name)?))
 }
 
-fn valid(name: Name) -> Result<String, ApiError> {
+fn validated_name(name: Name) -> Result<String, ApiError> {
     match name {
         Ok(Path(name)) if is_name(&name) => Ok(name),
         _ => Err(ApiError::bad_request(NAME_RULE)),

@@ -15,7 +15,8 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 /// The response to a connection above the cap.
-const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: text/plain\r\nretry-after: 1\r\n\
+const AT_CAP_RESPONSE: &[u8] =
+    b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: text/plain\r\nretry-after: 1\r\n\
 connection: close\r\ncontent-length: 30\r\n\r\nthe connection cap is reached\n";
 
 /// Whether the process can do its work now.
@@ -47,7 +48,7 @@ pub async fn serve_health(
         service,
         limits,
         connections: Arc::new(Connections::default()),
-        refusal: REFUSAL,
+        refusal: AT_CAP_RESPONSE,
         ambiguous,
         stop: CancellationToken::new(),
     };

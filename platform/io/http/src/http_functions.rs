@@ -22,7 +22,7 @@ use crate::problem::ApiError;
 use crate::{access, functions, input, read, submit};
 
 /// Where the request and its response are, with their certificate.
-const CERTIFICATE: HeaderName = HeaderName::from_static("tally-certificate");
+const CERTIFICATE_HEADER: HeaderName = HeaderName::from_static("tally-certificate");
 /// Every connection may hold a body of this size. Larger ones need a permit, so that all fit the gateway's memory.
 const SMALL_BODY_BYTES: usize = 16 << 10;
 
@@ -35,8 +35,8 @@ pub(crate) async fn serve(State(app): State<App>, request: Request) -> Result<Ht
             let message = "this Idempotency-Key was used with another method, path, query or body";
             return Err(ApiError::new(StatusCode::CONFLICT, "conflict", message));
         }
-        Response::Busy { retry_after } => return Err(read::busy(submit::BUSY, retry_after)),
-        other => return read::render(other, false),
+        Response::Busy { retry_after } => return Err(read::busy_error(submit::BUSY_MESSAGE, retry_after)),
+        other => return read::to_http_response(other, false),
     };
 
     if let Ok(Response::Answered { answer }) = handle.wait(id, Duration::MAX).await {
@@ -52,7 +52,11 @@ pub(crate) async fn serve(State(app): State<App>, request: Request) -> Result<Ht
 async fn submit_request(handle: &GatewayHandle, request: Request) -> Result<Response, ApiError> {
     let (head, mut body) = request.into_parts();
     let name = function_name(&head)?;
-    let key = input::token(&head.headers, &submit::KEY, submit::MAX_KEY_LEN)?;
+    let key = input::token_header(
+        &head.headers,
+        &submit::IDEMPOTENCY_KEY_HEADER,
+        submit::MAX_KEY_LEN,
+    )?;
 
     let is_small = input::is_within(&handle.inner.limits, SMALL_BODY_BYTES, &head.headers, &mut body).await?;
     let _permit = if is_small {
@@ -60,7 +64,7 @@ async fn submit_request(handle: &GatewayHandle, request: Request) -> Result<Resp
     } else {
         Some(handle.inner.large_requests.acquire().await)
     };
-    let body = input::bytes(&handle.inner.limits, MAX_BODY_BYTES, &head.headers, body).await?;
+    let body = input::read_body(&handle.inner.limits, MAX_BODY_BYTES, &head.headers, body).await?;
 
     let target = head.uri.path_and_query().map_or("", |target| target.as_str());
     let client = head.extensions.get::<ClientAddress>();
@@ -162,7 +166,7 @@ fn function_response(handle: &GatewayHandle, answer: &AnswerMessage) -> Result<H
         return Err(ApiError::new(status, failure.name(), message));
     }
     if answer.is_discarded() {
-        return Err(read::discarded());
+        return Err(read::discarded_error());
     }
 
     // Only a faulty worker without replicas gets this far with such a response.
@@ -210,7 +214,7 @@ impl AsRef<[u8]> for LargeBody {
 fn with_gateway_headers(id: RequestId, mut response: HttpResponse) -> HttpResponse {
     let headers = response.headers_mut();
     if let Ok(path) = HeaderValue::try_from(format!("/v1/expressions/{id}?certificate=true")) {
-        headers.insert(CERTIFICATE, path);
+        headers.insert(CERTIFICATE_HEADER, path);
     }
     headers.insert(
         header::X_CONTENT_TYPE_OPTIONS,

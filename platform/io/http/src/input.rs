@@ -22,29 +22,33 @@ struct SubmitBody {
 
 /// Reads an expression in either form: `{"expression": "1+2"}` as `application/json`, or the report's
 /// `"string": (expression)`, or the bare expression, as `text/plain`.
-pub(crate) async fn expression(limits: &Limits, headers: &HeaderMap, body: Body) -> Result<String, ApiError> {
-    let form = form(headers)?;
-    let bytes = bytes(limits, limits.body, headers, body).await?;
+pub(crate) async fn read_expression(
+    limits: &Limits,
+    headers: &HeaderMap,
+    body: Body,
+) -> Result<String, ApiError> {
+    let form = body_form(headers)?;
+    let bytes = read_body(limits, limits.body, headers, body).await?;
     let text = std::str::from_utf8(&bytes).map_err(|error| {
         let at = error.valid_up_to();
-        syntax("", "the body is not UTF-8", Span::new(at, at + 1))
+        syntax_error("", "the body is not UTF-8", Span::new(at, at + 1))
     })?;
     match form {
         Form::Json => serde_json::from_str::<SubmitBody>(text)
             .map(|parsed| parsed.expression)
             .map_err(|error| {
-                let at = offset(text, error.line(), error.column());
-                syntax(text, &error.to_string(), Span::new(at, at + 1))
+                let at = byte_offset(text, error.line(), error.column());
+                syntax_error(text, &error.to_string(), Span::new(at, at + 1))
             }),
         Form::Text if text.trim_start().starts_with('"') => parse_report_form(text)
             .map(Into::into)
-            .map_err(|diagnostic| refused(text, diagnostic)),
+            .map_err(|diagnostic| diagnostic_error(text, diagnostic)),
         Form::Text => Ok(text.into()),
     }
 }
 
 /// Reads a body of at most `limit` bytes.
-pub(crate) async fn bytes(
+pub(crate) async fn read_body(
     limits: &Limits,
     limit: usize,
     headers: &HeaderMap,
@@ -117,7 +121,7 @@ enum Form {
     Text,
 }
 
-fn form(headers: &HeaderMap) -> Result<Form, ApiError> {
+fn body_form(headers: &HeaderMap) -> Result<Form, ApiError> {
     let unsupported = |message: &str| {
         Err(ApiError::new(
             StatusCode::UNSUPPORTED_MEDIA_TYPE,
@@ -158,17 +162,17 @@ fn too_large(limit: usize) -> ApiError {
     ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message)
 }
 
-fn syntax(text: &str, message: &str, span: Span) -> ApiError {
+fn syntax_error(text: &str, message: &str, span: Span) -> ApiError {
     let help = "send {\"expression\": \"(3+5)*2\"}, nothing else";
-    refused(text, Diagnostic::new("H0001", message).at(span).help(help))
+    diagnostic_error(text, Diagnostic::new("H0001", message).at(span).help(help))
 }
 
-fn refused(text: &str, diagnostic: Diagnostic) -> ApiError {
+fn diagnostic_error(text: &str, diagnostic: Diagnostic) -> ApiError {
     ApiError::new(StatusCode::BAD_REQUEST, "syntax", diagnostic.message.clone()).diagnose(text, &[diagnostic])
 }
 
 /// Converts the 1-based line and byte column of `serde_json` to a byte offset.
-fn offset(text: &str, line: usize, column: usize) -> usize {
+fn byte_offset(text: &str, line: usize, column: usize) -> usize {
     let start: usize = text
         .split_inclusive('\n')
         .take(line.saturating_sub(1))
@@ -183,7 +187,7 @@ pub(crate) fn text(bytes: &[u8]) -> String {
 }
 
 /// A header of at most `max_len` visible ASCII characters.
-pub(crate) fn token(
+pub(crate) fn token_header(
     headers: &HeaderMap,
     name: &HeaderName,
     max_len: usize,
@@ -203,8 +207,8 @@ pub(crate) fn token(
 }
 
 /// A header that is an unsigned number of 64 bits.
-pub(crate) fn number(headers: &HeaderMap, name: &HeaderName) -> Result<Option<u64>, ApiError> {
-    let Some(text) = token(headers, name, 20)? else {
+pub(crate) fn number_header(headers: &HeaderMap, name: &HeaderName) -> Result<Option<u64>, ApiError> {
+    let Some(text) = token_header(headers, name, 20)? else {
         return Ok(None);
     };
     let number = text
@@ -220,7 +224,7 @@ pub(crate) fn request_id(text: &str) -> Result<RequestId, ApiError> {
 }
 
 /// A duration such as `500ms`, `5s` or `1m`.
-pub(crate) fn duration(text: &str) -> Result<Duration, ApiError> {
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, ApiError> {
     let digits = text.len() - text.trim_start_matches(|c: char| c.is_ascii_digit()).len();
     let (number, unit) = text.split_at(digits);
     let unit = match unit {
@@ -252,7 +256,7 @@ mod tests {
                 chunks <= 2
             );
             assert_eq!(
-                bytes(&limits, 9, &headers, body).await.unwrap(),
+                read_body(&limits, 9, &headers, body).await.unwrap(),
                 (0..chunks).collect::<Vec<_>>()
             );
         }
@@ -262,10 +266,14 @@ mod tests {
     #[test]
     fn durations_have_a_unit() {
         for (text, millis) in [("0s", 0), ("500ms", 500), ("5s", 5000), ("1m", 60_000)] {
-            assert_eq!(duration(text).unwrap(), Duration::from_millis(millis), "{text}");
+            assert_eq!(
+                parse_duration(text).unwrap(),
+                Duration::from_millis(millis),
+                "{text}"
+            );
         }
         for text in ["", "5", "s", "-1s", "1.5s", "5 s", "99999999999s", "\u{ff11}s"] {
-            assert!(duration(text).is_err(), "{text}");
+            assert!(parse_duration(text).is_err(), "{text}");
         }
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tally_model::Failure;
 
-use crate::counters::{BOUNDS, Metrics, STATUSES};
+use crate::counters::{COUNTED_STATUSES, LATENCY_BOUNDS, Metrics};
 use crate::handle::GatewayHandle;
 
 /// The whole page; ends with `# EOF` as the format demands.
@@ -14,11 +14,11 @@ pub(crate) fn page(handle: &GatewayHandle) -> String {
     let metrics = &handle.inner.metrics;
     let mut text = String::with_capacity(4096);
     // Writing to a String cannot fail.
-    let _infallible = answers(&mut text, metrics)
-        .and_then(|()| latency(&mut text, metrics))
+    let _infallible = write_answers(&mut text, metrics)
+        .and_then(|()| write_latency(&mut text, metrics))
         .and_then(|()| gateway_metrics(&mut text, handle))
         .and_then(|()| handle.inner.function_metrics.write(&mut text))
-        .and_then(|()| layers(&mut text, handle));
+        .and_then(|()| write_layers(&mut text, handle));
     text.push_str("# EOF\n");
     text
 }
@@ -27,7 +27,7 @@ fn get(counter: &AtomicU64) -> u64 {
     counter.load(Ordering::Relaxed)
 }
 
-fn answers(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
+fn write_answers(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
     writeln!(text, "# HELP tally_answers Stored answers by outcome.")?;
     writeln!(text, "# TYPE tally_answers counter")?;
     writeln!(
@@ -45,7 +45,7 @@ fn answers(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
 
     writeln!(text, "# HELP tally_responses HTTP responses by status.")?;
     writeln!(text, "# TYPE tally_responses counter")?;
-    for (status, count) in STATUSES.iter().zip(&metrics.statuses) {
+    for (status, count) in COUNTED_STATUSES.iter().zip(&metrics.statuses) {
         writeln!(
             text,
             "tally_responses_total{{status=\"{status}\"}} {}",
@@ -55,13 +55,13 @@ fn answers(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
     Ok(())
 }
 
-fn latency(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
+fn write_latency(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
     writeln!(text, "# HELP tally_latency_seconds From accepted to stored.")?;
     writeln!(text, "# TYPE tally_latency_seconds histogram")?;
     let mut count = 0;
     for (index, bucket) in metrics.buckets.iter().enumerate() {
         count += get(bucket);
-        let bound = BOUNDS
+        let bound = LATENCY_BOUNDS
             .get(index)
             .map_or_else(|| "+Inf".into(), |b| format!("{b:?}"));
         writeln!(text, "tally_latency_seconds_bucket{{le=\"{bound}\"}} {count}")?;
@@ -75,7 +75,7 @@ fn write_gauge(text: &mut String, name: &str, help: &str, value: u64) -> std::fm
     writeln!(text, "# HELP {name} {help}\n# TYPE {name} gauge\n{name} {value}")
 }
 
-fn count(text: &mut String, name: &str, help: &str, value: u64) -> std::fmt::Result {
+fn write_counter(text: &mut String, name: &str, help: &str, value: u64) -> std::fmt::Result {
     writeln!(
         text,
         "# HELP {name} {help}\n# TYPE {name} counter\n{name}_total {value}"
@@ -111,38 +111,38 @@ fn gateway_metrics(text: &mut String, handle: &GatewayHandle) -> std::fmt::Resul
         load(&metrics.active),
     )?;
 
-    count(text, "tally_accepted", "Requests accepted.", gauge.accepted)?;
-    count(
+    write_counter(text, "tally_accepted", "Requests accepted.", gauge.accepted)?;
+    write_counter(
         text,
         "tally_duplicate_outcomes",
         "Equal second outcomes.",
         gauge.duplicates,
     )?;
-    count(
+    write_counter(
         text,
         "tally_conflicting_outcomes",
         "Safety violations.",
         gauge.conflicts,
     )?;
-    count(
+    write_counter(
         text,
         "tally_unreadable_messages",
         "Outbound messages that are not answers.",
         gauge.unreadable,
     )?;
-    count(
+    write_counter(
         text,
         "tally_port_troubles",
         "Port calls of the gateway that failed.",
         gauge.port_errors,
     )?;
-    count(
+    write_counter(
         text,
         "tally_expired_answers",
         "Answers removed after their retention.",
         gauge.expired,
     )?;
-    count(
+    write_counter(
         text,
         "tally_refused_connections",
         "Connections above the cap.",
@@ -150,7 +150,7 @@ fn gateway_metrics(text: &mut String, handle: &GatewayHandle) -> std::fmt::Resul
     )
 }
 
-fn layers(text: &mut String, handle: &GatewayHandle) -> std::fmt::Result {
+fn write_layers(text: &mut String, handle: &GatewayHandle) -> std::fmt::Result {
     let status = handle.inner.source.status();
     writeln!(
         text,
@@ -185,7 +185,7 @@ fn layers(text: &mut String, handle: &GatewayHandle) -> std::fmt::Result {
         )?;
     }
 
-    count(text, "tally_faults", "Faults raised.", status.faults)?;
+    write_counter(text, "tally_faults", "Faults raised.", status.faults)?;
     if let Some(bytes) = status.rss_bytes {
         write_gauge(text, "tally_resident_memory_bytes", "Resident memory.", bytes)?;
     }

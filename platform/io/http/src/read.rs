@@ -27,15 +27,15 @@ pub(crate) async fn read(
     uri: Uri,
     headers: HeaderMap,
 ) -> Result<HttpResponse, ApiError> {
-    let id = id(path)?;
+    let id = id_from_path(path)?;
     let mut wait = None;
     let mut certificate = false;
-    for (name, value) in query(&uri)? {
+    for (name, value) in query_parameters(&uri)? {
         match (name.as_str(), value.as_str()) {
-            ("wait", text) => wait = Some(input::duration(text)?),
+            ("wait", text) => wait = Some(input::parse_duration(text)?),
             ("certificate", "true") => certificate = true,
             ("certificate", "false") => certificate = false,
-            _ => return Err(unknown(&name, "`wait=5s` and `certificate=true`")),
+            _ => return Err(unknown_parameter_error(&name, "`wait=5s` and `certificate=true`")),
         }
     }
 
@@ -47,13 +47,13 @@ pub(crate) async fn read(
     if certificate && let Response::Answered { answer } = &response {
         check_may_see_request(answer, &headers)?;
     }
-    render(response, certificate)
+    to_http_response(response, certificate)
 }
 
 /// The certificate of an HTTP request contains its credentials, so only a client that has them already gets it.
 fn check_may_see_request(answer: &AnswerMessage, headers: &HeaderMap) -> Result<(), ApiError> {
     if answer.is_discarded() {
-        return Err(discarded());
+        return Err(discarded_error());
     }
     let Some(request) = answer.http_job().and_then(Call::of).and_then(|call| call.request) else {
         return Ok(());
@@ -75,20 +75,20 @@ fn check_may_see_request(answer: &AnswerMessage, headers: &HeaderMap) -> Result<
 }
 
 /// The error for an HTTP response that the store no longer has.
-pub(crate) fn discarded() -> ApiError {
+pub(crate) fn discarded_error() -> ApiError {
     let message =
         "this request was answered, but it and its response were discarded to make room for newer large ones";
     ApiError::new(StatusCode::GONE, "discarded", message)
 }
 
 /// The id in a path.
-pub(crate) fn id(path: Result<Path<String>, PathRejection>) -> Result<RequestId, ApiError> {
+pub(crate) fn id_from_path(path: Result<Path<String>, PathRejection>) -> Result<RequestId, ApiError> {
     let Path(text) = path.map_err(|error| ApiError::bad_request(error.body_text()))?;
     input::request_id(&text)
 }
 
 /// The parameters of a query string, in order.
-pub(crate) fn query(uri: &Uri) -> Result<Vec<(String, String)>, ApiError> {
+pub(crate) fn query_parameters(uri: &Uri) -> Result<Vec<(String, String)>, ApiError> {
     let query = Query::<Vec<(String, String)>>::try_from_uri(uri);
     query
         .map(|Query(pairs)| pairs)
@@ -96,7 +96,7 @@ pub(crate) fn query(uri: &Uri) -> Result<Vec<(String, String)>, ApiError> {
 }
 
 /// The error for an unknown query parameter.
-pub(crate) fn unknown(name: &str, known: &str) -> ApiError {
+pub(crate) fn unknown_parameter_error(name: &str, known: &str) -> ApiError {
     let name: String = name.chars().take(40).collect();
     ApiError::bad_request(format!(
         "`{name}` is not a parameter with such a value here; there are {known}"
@@ -111,14 +111,14 @@ pub(crate) fn gateway_unavailable(handle: &GatewayHandle) -> ApiError {
 }
 
 /// A limit was reached; `message` says which.
-pub(crate) fn busy(message: &str, retry_after: Duration) -> ApiError {
+pub(crate) fn busy_error(message: &str, retry_after: Duration) -> ApiError {
     ApiError::new(StatusCode::TOO_MANY_REQUESTS, "refused_busy", message).retry(retry_after)
 }
 
 /// Turns the gateway's response to a lookup into an HTTP response.
-pub(crate) fn render(response: Response, certificate: bool) -> Result<HttpResponse, ApiError> {
+pub(crate) fn to_http_response(response: Response, certificate: bool) -> Result<HttpResponse, ApiError> {
     match response {
-        Response::Answered { answer } => Ok(Json(done(&answer, certificate)).into_response()),
+        Response::Answered { answer } => Ok(Json(answer_json(&answer, certificate)).into_response()),
         Response::Pending { id } | Response::Accepted { id } => {
             Ok(Json(json!({"id": id, "status": "pending"})).into_response())
         }
@@ -137,9 +137,10 @@ pub(crate) fn render(response: Response, certificate: bool) -> Result<HttpRespon
             );
             Err(ApiError::new(StatusCode::CONFLICT, "conflict", message))
         }
-        Response::Busy { retry_after } => {
-            Err(busy("too many clients ask for answers; ask again", retry_after))
-        }
+        Response::Busy { retry_after } => Err(busy_error(
+            "too many clients ask for answers; ask again",
+            retry_after,
+        )),
         Response::Unavailable { retry_after, message } => {
             Err(ApiError::unavailable(message).retry(retry_after))
         }
@@ -152,7 +153,7 @@ pub(crate) fn render(response: Response, certificate: bool) -> Result<HttpRespon
 }
 
 /// An answer as clients see it.
-pub(crate) fn done(answer: &AnswerMessage, certificate: bool) -> Value {
+pub(crate) fn answer_json(answer: &AnswerMessage, certificate: bool) -> Value {
     let mut value = json!({
         "id": answer.id,
         "status": "done",
@@ -183,7 +184,7 @@ mod tests {
     #[test]
     fn a_throttled_lookup_does_not_report_the_request_as_refused() {
         let retry_after = Duration::from_secs(1);
-        let problem = render(Response::Busy { retry_after }, false).unwrap_err();
+        let problem = to_http_response(Response::Busy { retry_after }, false).unwrap_err();
         let text = format!("{problem:?}");
         assert!(text.contains("429") && text.contains("ask again"), "{text}");
         assert!(!text.contains("executed"), "{text}");

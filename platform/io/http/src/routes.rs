@@ -64,7 +64,7 @@ pub(crate) fn table() -> Vec<(&'static str, &'static str, MethodRouter<App>)> {
 /// them to have an effect.
 fn without_query(handler: MethodRouter<App>) -> MethodRouter<App> {
     async fn refuse(request: Request, next: Next) -> Response {
-        match read::query(request.uri()) {
+        match read::query_parameters(request.uri()) {
             Ok(pairs) if pairs.is_empty() => next.run(request).await,
             Ok(pairs) => {
                 let name: String = pairs[0].0.chars().take(40).collect();

@@ -14,7 +14,7 @@ use crate::problem::ApiError;
 use crate::routes::router;
 
 /// The response to a connection above the cap.
-const REFUSAL: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\nretry-after: 1\r\n\
+const AT_CAP_RESPONSE: &[u8] = b"HTTP/1.1 503 Service Unavailable\r\ncontent-type: application/json\r\nretry-after: 1\r\n\
 connection: close\r\ncontent-length: 122\r\n\r\n\
 {\"error\":{\"code\":\"too_many_connections\",\"message\":\"the connection cap is reached\",\"diagnostics\":[],\"retry_after_ms\":1000}}";
 
@@ -32,7 +32,7 @@ pub async fn serve(listener: TcpListener, handle: GatewayHandle, shutdown: impl 
         }),
         limits: handle.inner.limits,
         connections: Arc::clone(&handle.inner.connections),
-        refusal: REFUSAL,
+        refusal: AT_CAP_RESPONSE,
         ambiguous,
         stop,
     };

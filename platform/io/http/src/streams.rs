@@ -24,7 +24,7 @@ use crate::subscribers::Item;
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A stream of events that begins with a comment, so that the client sees at once that it is subscribed.
-fn sse(events: impl Stream<Item = Event> + Send + 'static) -> HttpResponse {
+fn event_stream_response(events: impl Stream<Item = Event> + Send + 'static) -> HttpResponse {
     let hello = stream::once(async { Event::default().comment("listening") });
     let events = hello.chain(events).map(Ok::<Event, Infallible>);
     let alive = KeepAlive::new().interval(KEEP_ALIVE_INTERVAL).text("keep-alive");
@@ -36,21 +36,23 @@ pub(crate) async fn events(
     State(app): State<App>,
     path: Result<Path<String>, PathRejection>,
 ) -> Result<HttpResponse, ApiError> {
-    let id = read::id(path)?;
+    let id = read::id_from_path(path)?;
     let known = app
         .handle
         .lookup(id)
         .await
         .map_err(|_| read::gateway_unavailable(&app.handle))?;
     if !matches!(known, Response::Pending { .. } | Response::Answered { .. }) {
-        return read::render(known, false);
+        return read::to_http_response(known, false);
     }
 
     let accepted = Event::default()
         .event("accepted")
         .data(json!({"id": id}).to_string());
     let done = stream::once(done_event(app, id, known)).filter_map(|event| async { event });
-    Ok(sse(stream::once(async { accepted }).chain(done)))
+    Ok(event_stream_response(
+        stream::once(async { accepted }).chain(done),
+    ))
 }
 
 /// Waits for the answer to a request whose lookup gave `response`. Returns `None` if the stream should end without it.
@@ -58,7 +60,7 @@ async fn done_event(app: App, id: RequestId, mut response: Response) -> Option<E
     loop {
         match response {
             Response::Answered { answer } => {
-                let data = read::done(&answer, false).to_string();
+                let data = read::answer_json(&answer, false).to_string();
                 return Some(Event::default().event("done").data(data));
             }
             Response::Pending { .. } => {}
@@ -73,7 +75,7 @@ async fn done_event(app: App, id: RequestId, mut response: Response) -> Option<E
     }
 }
 
-fn lost(count: u64) -> Event {
+fn lost_event(count: u64) -> Event {
     Event::default()
         .event("lost")
         .data(json!({"lost": count}).to_string())
@@ -82,12 +84,17 @@ fn lost(count: u64) -> Event {
 /// `GET /v1/answers?tag=T`: every answer of the tag that is stored from now on.
 pub(crate) async fn answers(State(app): State<App>, uri: Uri) -> Result<HttpResponse, ApiError> {
     let mut tag = None;
-    for (name, value) in read::query(&uri)? {
+    for (name, value) in read::query_parameters(&uri)? {
         let is_valid =
             (1..=MAX_TAG_LEN).contains(&value.len()) && value.bytes().all(|b| b.is_ascii_graphic());
         match name.as_str() {
             "tag" if is_valid => tag = Some(value),
-            _ => return Err(read::unknown(&name, "`tag=NAME`, visible ASCII, required")),
+            _ => {
+                return Err(read::unknown_parameter_error(
+                    &name,
+                    "`tag=NAME`, visible ASCII, required",
+                ));
+            }
         }
     }
     let tag = tag.ok_or_else(|| ApiError::bad_request("a tag is required: `?tag=NAME`"))?;
@@ -100,9 +107,9 @@ pub(crate) async fn answers(State(app): State<App>, uri: Uri) -> Result<HttpResp
         };
         item.map(|item| (item, (subscription, stop)))
     });
-    Ok(sse(items.map(|item| match item {
+    Ok(event_stream_response(items.map(|item| match item {
         Item::Answer(json) => Event::default().event("answer").data(&*json),
-        Item::Lost(count) => lost(count),
+        Item::Lost(count) => lost_event(count),
     })))
 }
 
@@ -114,10 +121,10 @@ pub(crate) async fn observations(
     uri: Uri,
 ) -> Result<HttpResponse, ApiError> {
     let mut from = app.handle.inner.journal.end();
-    for (name, value) in read::query(&uri)? {
+    for (name, value) in read::query_parameters(&uri)? {
         match (name.as_str(), value.parse()) {
             ("since", Ok(since)) => from = since,
-            _ => return Err(read::unknown(&name, "`since=NUMBER`")),
+            _ => return Err(read::unknown_parameter_error(&name, "`since=NUMBER`")),
         }
     }
     let last = headers.get("last-event-id").and_then(|value| value.to_str().ok());
@@ -126,20 +133,20 @@ pub(crate) async fn observations(
     }
 
     let pages = stream::unfold((app, from), |(app, from)| async move {
-        let (events, next) = page(&app, from, &app.stop).await?;
+        let (events, next) = next_observations(&app, from, &app.stop).await?;
         Some((stream::iter(events), (app, next)))
     });
-    Ok(sse(pages.flatten()))
+    Ok(event_stream_response(pages.flatten()))
 }
 
-async fn page(app: &App, from: u64, stop: &CancellationToken) -> Option<(Vec<Event>, u64)> {
+async fn next_observations(app: &App, from: u64, stop: &CancellationToken) -> Option<(Vec<Event>, u64)> {
     let page = tokio::select! {
         () = stop.cancelled() => return None,
         page = app.handle.inner.journal.page(from) => page,
     };
     let mut events = Vec::with_capacity(page.entries.len() + 1);
     if page.lost > 0 {
-        events.push(lost(page.lost));
+        events.push(lost_event(page.lost));
     }
     let mut number = page.first;
     for entry in &page.entries {

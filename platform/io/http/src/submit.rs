@@ -17,15 +17,15 @@ use crate::input;
 use crate::problem::ApiError;
 use crate::read;
 
-pub(crate) const KEY: HeaderName = HeaderName::from_static("idempotency-key");
-const TAG: HeaderName = HeaderName::from_static("tally-tag");
-const WORK_KEY: HeaderName = HeaderName::from_static("tally-work-key");
+pub(crate) const IDEMPOTENCY_KEY_HEADER: HeaderName = HeaderName::from_static("idempotency-key");
+const TAG_HEADER: HeaderName = HeaderName::from_static("tally-tag");
+const WORK_KEY_HEADER: HeaderName = HeaderName::from_static("tally-work-key");
 /// Longest idempotency key.
 pub(crate) const MAX_KEY_LEN: usize = 200;
 /// Longest tag.
 pub(crate) const MAX_TAG_LEN: usize = 100;
 /// The error message for a submission that is refused because the gateway is full.
-pub(crate) const BUSY: &str =
+pub(crate) const BUSY_MESSAGE: &str =
     "too many requests have no outcome yet; this one was not accepted and will not be executed";
 
 /// `POST /v1/expressions`.
@@ -34,14 +34,14 @@ pub(crate) async fn submit(
     headers: HeaderMap,
     body: Body,
 ) -> Result<HttpResponse, ApiError> {
-    let key = input::token(&headers, &KEY, MAX_KEY_LEN)?;
-    let tag = input::token(&headers, &TAG, MAX_TAG_LEN)?;
-    let work_key = input::number(&headers, &WORK_KEY)?;
-    let expression = input::expression(&app.handle.inner.limits, &headers, body).await?;
+    let key = input::token_header(&headers, &IDEMPOTENCY_KEY_HEADER, MAX_KEY_LEN)?;
+    let tag = input::token_header(&headers, &TAG_HEADER, MAX_TAG_LEN)?;
+    let work_key = input::number_header(&headers, &WORK_KEY_HEADER)?;
+    let expression = input::read_expression(&app.handle.inner.limits, &headers, body).await?;
 
     // Kept to show error positions; the gateway gets the other copy.
     let text = expression.clone();
-    let Resolved { versions, wrong_kind } = resolve(&app.handle, &expression).await?;
+    let Resolved { versions, wrong_kind } = resolve_functions(&app.handle, &expression).await?;
     let response = app
         .handle
         .submit(expression, versions, key, tag, work_key, None)
@@ -55,10 +55,10 @@ pub(crate) async fn submit(
             Ok((StatusCode::ACCEPTED, [(header::LOCATION, location)], Json(body)).into_response())
         }
         Response::Refused { failure, diagnostics } => {
-            Err(wrong_kind.unwrap_or_else(|| refusal(&text, failure, &diagnostics)))
+            Err(wrong_kind.unwrap_or_else(|| invalid_expression_error(&text, failure, &diagnostics)))
         }
-        Response::Busy { retry_after } => Err(read::busy(BUSY, retry_after)),
-        other => read::render(other, false),
+        Response::Busy { retry_after } => Err(read::busy_error(BUSY_MESSAGE, retry_after)),
+        other => read::to_http_response(other, false),
     }
 }
 
@@ -72,14 +72,16 @@ pub(crate) struct Resolved {
     pub(crate) wrong_kind: Option<ApiError>,
 }
 
-pub(crate) async fn resolve(handle: &GatewayHandle, text: &str) -> Result<Resolved, ApiError> {
+pub(crate) async fn resolve_functions(handle: &GatewayHandle, text: &str) -> Result<Resolved, ApiError> {
     let mut resolved = Resolved::default();
+    // A function's name has a letter, so plain arithmetic need not be parsed here as well as in the gateway.
     if !text.bytes().any(|byte| byte.is_ascii_alphabetic()) {
         return Ok(resolved);
     }
 
     let parsed = tally_expression::parse_with_calls(text);
-    let expression = parsed.map_err(|error| refusal(text, error.failure, &error.diagnostics))?;
+    let expression =
+        parsed.map_err(|error| invalid_expression_error(text, error.failure, &error.diagnostics))?;
     for (name, _) in expression.calls() {
         if resolved.versions.contains_key(name) {
             continue;
@@ -103,9 +105,10 @@ pub(crate) async fn parse(
     headers: HeaderMap,
     body: Body,
 ) -> Result<Json<Value>, ApiError> {
-    let text = input::expression(&app.handle.inner.limits, &headers, body).await?;
+    let text = input::read_expression(&app.handle.inner.limits, &headers, body).await?;
     let parsed = tally_expression::parse_with_calls(&text);
-    let expression = parsed.map_err(|error| refusal(&text, error.failure, &error.diagnostics))?;
+    let expression =
+        parsed.map_err(|error| invalid_expression_error(&text, error.failure, &error.diagnostics))?;
 
     let dag = expression.dag();
     Ok(Json(json!({
@@ -140,7 +143,7 @@ fn operand(operand: &Operand) -> Value {
 }
 
 /// The error response for a text that is not a valid expression.
-fn refusal(text: &str, failure: Failure, diagnostics: &[Diagnostic]) -> ApiError {
+fn invalid_expression_error(text: &str, failure: Failure, diagnostics: &[Diagnostic]) -> ApiError {
     let status = match failure {
         Failure::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         _ => StatusCode::BAD_REQUEST,

@@ -7,7 +7,7 @@ use tally_model::AnswerMessage;
 use tokio::sync::mpsc;
 
 /// Answers that may wait for a subscriber.
-const BUFFER: usize = 4096;
+const MAX_BUFFERED_ANSWERS: usize = 4096;
 /// Bytes of answers that may wait for a subscriber while there is room for all.
 const BUFFER_BYTES: usize = 8 << 20;
 /// Bytes of answers that may wait for all subscribers together.
@@ -90,7 +90,7 @@ impl Subscribers {
     pub(crate) fn subscribe(&self, tag: String) -> Subscription {
         let mut subscribers = self.subscribers.lock().unwrap_or_else(PoisonError::into_inner);
         subscribers.retain(|subscriber| !subscriber.sender.is_closed());
-        let (sender, receiver) = mpsc::channel(BUFFER);
+        let (sender, receiver) = mpsc::channel(MAX_BUFFERED_ANSWERS);
         let backlog = Arc::new(Backlog {
             bytes: AtomicUsize::new(0),
             lost: AtomicU64::new(0),
@@ -176,12 +176,12 @@ mod tests {
     async fn nothing_is_lost_without_being_counted() {
         let subscribers = Subscribers::default();
         let mut subscription = subscribers.subscribe("a".into());
-        for _ in 0..BUFFER + 7 {
+        for _ in 0..MAX_BUFFERED_ANSWERS + 7 {
             subscribers.publish(&answer("a"));
             subscribers.publish(&answer("b"));
         }
         assert_eq!(subscription.next().await, Some(Item::Lost(7)));
-        for _ in 0..BUFFER {
+        for _ in 0..MAX_BUFFERED_ANSWERS {
             assert!(matches!(subscription.next().await, Some(Item::Answer(_))));
         }
         subscribers.publish(&answer("a"));

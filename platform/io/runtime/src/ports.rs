@@ -195,7 +195,7 @@ impl<Q: Queue, M: MetadataStore, C: Cluster, E: Send + 'static> PortRunner<Q, M,
         self.spawn(async move {
             let mut known = BTreeSet::new();
             loop {
-                if let Err(error) = follow(store.as_ref(), &prefix, &mut known, &inbox, wrap).await {
+                if let Err(error) = forward_changes(store.as_ref(), &prefix, &mut known, &inbox, wrap).await {
                     tracing::warn!(%error, %prefix, "a watch was lost and is opened again");
                 }
                 if inbox.is_closed() {
@@ -273,7 +273,9 @@ async fn put_and_send<Q: Queue, M: MetadataStore, C>(
     Ok(put)
 }
 
-async fn follow<M: MetadataStore, E>(
+/// Sends the changes under `prefix` to the inbox until the watch fails or the inbox closes. `known` holds the keys that
+/// exist, and outlives the watch, so that the next one can tell which were deleted in between.
+async fn forward_changes<M: MetadataStore, E>(
     store: &M,
     prefix: &str,
     known: &mut BTreeSet<String>,
