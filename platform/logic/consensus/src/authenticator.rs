@@ -20,7 +20,7 @@ use crate::mutant::{self, Mutant};
 const RSA_BITS: usize = 2048;
 /// First byte of a simulated key. It makes the key one byte longer than an Ed25519 key, so that the two cannot be
 /// confused.
-const SIMULATED: &[u8] = &[0];
+const SIMULATED_KEY_PREFIX: &[u8] = &[0];
 
 /// A key that cannot be made or read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,7 +91,7 @@ impl PublicKey {
                 Ok(Self::Report(Box::new(pkcs1v15::VerifyingKey::new(key))))
             }
             // Its first byte distinguishes it from the keys of other suites.
-            Suite::Simulation => match bytes.strip_prefix(SIMULATED) {
+            Suite::Simulation => match bytes.strip_prefix(SIMULATED_KEY_PREFIX) {
                 Some(rest) => rest.try_into().map(Self::Simulation).map_err(|_| malformed),
                 None => Err(malformed),
             },
@@ -137,7 +137,7 @@ impl std::fmt::Display for PublicKey {
                 write!(
                     f,
                     "{}{}",
-                    hexadecimal::encode(SIMULATED),
+                    hexadecimal::encode(SIMULATED_KEY_PREFIX),
                     hexadecimal::encode(key)
                 )
             }

@@ -110,7 +110,10 @@ impl Corruptible {
 
     /// Replaces the results in the messages that are about to be sent.
     fn falsify(&self, out: &mut [Outgoing]) {
-        let Some(membership) = self.membership.as_ref().filter(|_| self.corrupted) else {
+        if !self.corrupted {
+            return;
+        }
+        let Some(membership) = &self.membership else {
             return;
         };
 

@@ -81,13 +81,15 @@ impl Membership {
             let NodeId::Replica(set, index) = member.node else {
                 return Err(MembershipError::Place(member.node));
             };
-            let peer = read(member, config.suite)?;
+            let peer = peer_of_member(member, config.suite)?;
             if set != record.id || index >= size || replicas.insert(index, peer).is_some() {
                 return Err(MembershipError::Place(member.node));
             }
         }
         let worker = match &record.worker {
-            Some(member) if member.node == NodeId::Worker(record.id) => Some(read(member, config.suite)?),
+            Some(member) if member.node == NodeId::Worker(record.id) => {
+                Some(peer_of_member(member, config.suite)?)
+            }
             Some(member) => return Err(MembershipError::Place(member.node)),
             None => None,
         };
@@ -236,7 +238,7 @@ impl Membership {
     }
 }
 
-fn read(member: &Member, suite: Suite) -> Result<Peer, MembershipError> {
+fn peer_of_member(member: &Member, suite: Suite) -> Result<Peer, MembershipError> {
     let key = PublicKey::parse(suite, &member.public_key).map_err(|error| MembershipError::Key {
         node: member.node,
         error,

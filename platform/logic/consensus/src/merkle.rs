@@ -34,9 +34,9 @@ impl Path {
         let mut hash = leaf;
         while width > 1 {
             if index % 2 == 1 {
-                hash = node(suite, *siblings.next()?, hash);
+                hash = parent_digest(suite, *siblings.next()?, hash);
             } else if index + 1 < width {
-                hash = node(suite, hash, *siblings.next()?);
+                hash = parent_digest(suite, hash, *siblings.next()?);
             }
             index /= 2;
             width = width.div_ceil(2);
@@ -95,13 +95,13 @@ fn parent_level(suite: Suite, level: &[Digest]) -> Vec<Digest> {
     level
         .chunks(2)
         .map(|pair| match pair {
-            [left, right] => node(suite, *left, *right),
+            [left, right] => parent_digest(suite, *left, *right),
             odd => odd.first().copied().unwrap_or(Digest([0; 32])),
         })
         .collect()
 }
 
-fn node(suite: Suite, left: Digest, right: Digest) -> Digest {
+fn parent_digest(suite: Suite, left: Digest, right: Digest) -> Digest {
     digest_pair(suite, Domain::Node, left, right)
 }
 

@@ -1,13 +1,13 @@
-//! The messages of a `collect` set. All are signed.
+//! The envelope of every consensus message, and the messages of the `collect` protocol, which are all signed.
 //!
-//! | report | message | from, to |
-//! |---|---|---|
-//! | (b) "sends it to Replica leader" | [`Propose`] | worker, leader |
-//! | (i) pre-prepare and (ii) prepare with the leader's result | [`PrePrepare`], one signature for both | leader, followers |
-//! | (iii) "Quorum Certificate message (Commit)", which is a single vote | [`Commit`] | follower, leader |
-//! | (iv), (v) "R_L replies back" | [`Reply`] with 2f+1 votes | leader, worker |
-//! | (d) "R_L informs" when 2f+1 are not reached | [`NoQuorum`] | leader, worker |
-//! | (none) who stopped voting, so that a masked fault is repaired | [`Health`] | leader, worker |
+//! In `collect`, a set that tolerates f faulty replicas certifies a batch of jobs in four steps:
+//!
+//! 1. The worker sends the batch to the leader: [`Propose`].
+//! 2. The leader numbers it, computes it, and sends it to the followers with its own vote: [`PrePrepare`].
+//! 3. Each follower computes it too, and sends its vote to the leader: [`Commit`].
+//! 4. The leader sends 2f+1 matching votes to the worker: [`Reply`]. If they do not come in time, it sends [`NoQuorum`].
+//!
+//! A quorum hides a member that has stopped voting, so the leader names such members in [`Health`], to have them replaced.
 
 pub(crate) mod pbft;
 
@@ -87,9 +87,10 @@ pub enum Body {
 pub struct Item {
     /// What to compute.
     pub job: Job,
-    /// Selects the simulated service time, for replicas that repeat it.
+    /// Seeds the simulated service time, so that every member that computes the job takes equally long.
     pub work_key: u64,
-    /// Of a call: what this member got when it ran the function. It is never sent, so no member can suggest it to another.
+    /// If the job calls a function: what this member got when it ran it. It is never sent, so no member can suggest a
+    /// result to another.
     pub result: Option<Arc<Outcome>>,
 }
 
@@ -107,6 +108,7 @@ pub(crate) fn take_batch(waiting: &mut VecDeque<Item>) -> Vec<Item> {
     let mut bytes = 0;
     while let Some(item) = waiting.front() {
         bytes += item.bytes();
+        // The first job is taken whatever its size, or a large one would block the queue.
         if items.len() == MAX_BATCH || (bytes > BATCH_BYTES && !items.is_empty()) {
             break;
         }
@@ -115,11 +117,13 @@ pub(crate) fn take_batch(waiting: &mut VecDeque<Item>) -> Vec<Item> {
     items
 }
 
-/// The worker submits a batch. For the replicas each slot of the worker is a client, with one batch in flight and growing
-/// timestamps, so that they can tell a retransmission from a new batch.
+/// The worker submits a batch.
+///
+/// The worker has several slots, each with at most one batch in flight. A slot's timestamp grows with every batch, so
+/// replicas can tell a retransmission from a new batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Propose {
-    /// Which client of the worker.
+    /// Which of the worker's slots carries the batch.
     pub slot: u8,
     /// Grows with every batch of the slot.
     pub timestamp: u64,
@@ -149,7 +153,7 @@ pub struct Commit {
     pub sequence: u64,
     /// Index of the sender.
     pub member: u8,
-    /// Root over (job digest, outcome) of the batch.
+    /// What it votes for: the root of the Merkle tree with one leaf for each job and its outcome.
     pub root: Digest,
     /// The follower's outcomes, only if they differ from the leader's.
     pub outcomes: Vec<Outcome>,
@@ -211,8 +215,9 @@ impl Propose {
             .collect()
     }
 
+    /// The bytes that the worker signs. `digests` is the result of [`Propose::digests`].
     pub(crate) fn statement(&self, scope: &Scope, digests: &[Digest]) -> Statement {
-        let keys: Vec<[u8; 8]> = self
+        let work_keys: Vec<[u8; 8]> = self
             .items
             .iter()
             .map(|item| item.work_key.to_be_bytes())
@@ -220,19 +225,21 @@ impl Propose {
         let parts: Vec<&[u8]> = digests
             .iter()
             .map(|digest| &digest.0[..])
-            .chain(keys.iter().map(|key| &key[..]))
+            .chain(work_keys.iter().map(|key| &key[..]))
             .collect();
         let batch = digest(scope.suite, Domain::Batch, &parts);
         let body = [&[self.slot][..], &self.timestamp.to_be_bytes(), &batch.0].concat();
+        // The sequence number is 0, because the leader has not assigned one yet.
         scope.statement(Kind::Propose, 0, NodeId::Worker(scope.set), &body)
     }
 }
 
 impl Reply {
+    /// The bytes that the leader signs.
     pub(crate) fn statement(&self, scope: &Scope, leader: u8) -> Statement {
-        let texts: Vec<Vec<u8>> = self.outcomes.iter().map(Outcome::canonical).collect();
+        let outcomes: Vec<Vec<u8>> = self.outcomes.iter().map(Outcome::canonical).collect();
         let members: Vec<[u8; 1]> = self.votes.iter().map(|vote| [vote.member]).collect();
-        let mut parts: Vec<&[u8]> = texts.iter().map(Vec::as_slice).collect();
+        let mut parts: Vec<&[u8]> = outcomes.iter().map(Vec::as_slice).collect();
         for (member, vote) in members.iter().zip(&self.votes) {
             parts.push(member);
             parts.push(&vote.signature);
@@ -242,7 +249,8 @@ impl Reply {
         let body = [
             &[self.slot][..],
             &self.timestamp.to_be_bytes(),
-            &(texts.len() as u16).to_be_bytes(),
+            // The count fixes where the outcomes end and the votes begin among the digested parts.
+            &(outcomes.len() as u16).to_be_bytes(),
             &content.0,
         ]
         .concat();
@@ -256,6 +264,7 @@ impl Reply {
 }
 
 impl NoQuorum {
+    /// The bytes that the leader signs.
     pub(crate) fn statement(&self, scope: &Scope, leader: u8) -> Statement {
         let body = [&[self.slot][..], &self.timestamp.to_be_bytes(), &self.missing].concat();
         scope.statement(
@@ -268,6 +277,7 @@ impl NoQuorum {
 }
 
 impl Health {
+    /// The bytes that the leader signs.
     pub(crate) fn statement(&self, scope: &Scope, leader: u8) -> Statement {
         scope.statement(
             Kind::Health,

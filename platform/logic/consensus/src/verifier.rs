@@ -12,7 +12,7 @@ use crate::statement::ClusterId;
 
 /// Epochs remembered per set: a certificate made just before a change still counts just after it. Not more than two, so that an
 /// attacker with the keys of replaced members (at most f per change) cannot gather f+1 keys of an epoch that still counts.
-const EPOCHS: usize = 2;
+const ACCEPTED_EPOCHS: usize = 2;
 /// Capacity of the cache of verified signatures.
 const CACHE_CAPACITY: usize = 4096;
 
@@ -50,7 +50,7 @@ pub struct Verifier {
 impl Verifier {
     /// For one cluster; knows no set yet. Remembers the last two epochs of a set.
     pub const fn new(cluster: ClusterId, config: PlatformConfig) -> Self {
-        Self::with_epochs(cluster, config, EPOCHS)
+        Self::with_epochs(cluster, config, ACCEPTED_EPOCHS)
     }
 
     /// As [`Verifier::new`] with another number of epochs per set, at least 1: an audit needs all of them.

@@ -9,9 +9,9 @@ use crate::codec::Reader;
 use crate::merkle::{MAX_PATH, Path};
 
 /// First byte of a certificate that a leader collected.
-const COLLECTED: u8 = 1;
+const COLLECTED_MARKER: u8 = 1;
 /// First byte of a certificate whose votes went to the worker directly.
-const REPLIED: u8 = 2;
+const REPLIED_MARKER: u8 = 2;
 /// Bytes of the longest number: numerator and denominator of 4,096 bits have 1,234 digits each.
 pub const MAX_OUTCOME: usize = 2600;
 /// Bytes of the longest signature, RSA-2048.
@@ -42,9 +42,9 @@ impl Certificate {
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(128 + self.path.siblings.len() * 32 + self.votes.len() * 66);
         bytes.push(if self.leader == NO_COLLECTOR {
-            REPLIED
+            REPLIED_MARKER
         } else {
-            COLLECTED
+            COLLECTED_MARKER
         });
         bytes.push(self.set.layer.index() as u8);
         bytes.extend_from_slice(&self.set.number.to_be_bytes());
@@ -108,9 +108,9 @@ impl Reader<'_> {
         };
 
         let expected = if certificate.leader == NO_COLLECTOR {
-            REPLIED
+            REPLIED_MARKER
         } else {
-            COLLECTED
+            COLLECTED_MARKER
         };
         (format == expected).then_some(certificate)
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use tally_model::{Deadline, FaultType, Instant, NodeId, SetRecord};
+use tally_model::{Deadline, FaultType, Instant, MissedMessage, NodeId, SetRecord};
 
 use super::early::EarlyMessages;
 use super::flight::InFlightBatch;
@@ -200,11 +200,11 @@ impl CollectClient {
         self.quorum_timer.on_timeout();
 
         for member in &report.missing {
-            self.suspect(membership, now, *member, "no vote within the quorum timeout", out);
+            self.suspect(membership, now, *member, MissedMessage::Vote.reason(), out);
         }
         let leader_id = membership.replica(leader).map(|peer| (leader, peer.incarnation));
         if leader_id.is_some_and(|leader_id| self.quorum_timer.no_quorum(leader_id, membership.epoch())) {
-            let reason = "no quorum, even after replacing members";
+            let reason = MissedMessage::Quorum.reason();
             self.suspect(membership, now, leader, reason, out);
         }
         Ok(())
@@ -245,7 +245,7 @@ impl CollectClient {
             let since = *self.silent.entry(*member).or_insert(now);
             if now.since(since) >= self.quorum_timer.grace() {
                 self.quorum_timer.on_timeout();
-                let reason = "votes of others only, for a quorum timeout";
+                let reason = MissedMessage::VoteWhileOthersVote.reason();
                 self.suspect(membership, now, *member, reason, out);
             }
         }
@@ -366,7 +366,7 @@ impl Client for CollectClient {
 
         if leader_timed_out {
             self.quorum_timer.on_timeout();
-            let reason = "no answer within the quorum timeout";
+            let reason = MissedMessage::LeaderAnswer.reason();
             self.suspect(&membership, now, membership.leader(), reason, out);
         }
     }

@@ -256,7 +256,10 @@ impl Leader {
             let Phase::Collecting { until } = round.phase else {
                 continue;
             };
-            let Some(pre_prepare) = round.pre_prepare.as_ref().filter(|_| until <= now) else {
+            if now < until {
+                continue;
+            }
+            let Some(pre_prepare) = &round.pre_prepare else {
                 continue;
             };
 

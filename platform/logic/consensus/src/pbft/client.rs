@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use tally_model::{Deadline, Epoch, FaultType, Instant, NodeId, Protocol, SetRecord};
+use tally_model::{Deadline, Epoch, FaultType, Instant, MissedMessage, NodeId, Protocol, SetRecord};
 
 use super::broken_connections::BrokenConnections;
 use super::flight::{InFlightRequest, ReplyQuorum};
@@ -351,7 +351,7 @@ impl crate::Client for Client {
             return;
         }
         for member in &silent {
-            let reason = "no reply for a quorum timeout while others reply";
+            let reason = MissedMessage::ReplyWhileOthersReply.reason();
             self.suspect(&membership, *member, reason, out);
         }
         if self.reply_monitor.set_full(false) {

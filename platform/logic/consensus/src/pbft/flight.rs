@@ -45,7 +45,7 @@ pub(super) struct Completed {
 }
 
 /// f+1 replies must match: at least one of them is of a correct member.
-fn needed(membership: &Membership) -> usize {
+fn matching_replies_needed(membership: &Membership) -> usize {
     if mutant::is(Mutant::AnyReply) {
         return 1;
     }
@@ -100,7 +100,7 @@ impl InFlightRequest {
         let claimed = (reply.sequence, tree.root());
         self.replies.insert(reply.member, (reply.sequence, tree, reply));
         let matching = self.matching(claimed).count();
-        Ok(if matching >= needed(membership) {
+        Ok(if matching >= matching_replies_needed(membership) {
             ReplyQuorum::Reached
         } else {
             ReplyQuorum::Waiting
@@ -116,7 +116,7 @@ impl InFlightRequest {
 
     /// The answer of f+1 members, with one certificate per job; none if there is no such answer.
     pub(super) fn certify(&self, membership: &Membership) -> Option<Completed> {
-        let need = needed(membership);
+        let need = matching_replies_needed(membership);
         let claimed = self
             .replies
             .iter()

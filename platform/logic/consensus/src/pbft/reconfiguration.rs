@@ -28,9 +28,12 @@ use crate::replica::{Outgoing, Refusal};
 impl Replica {
     /// The control plane announces a membership.
     pub(super) fn on_announcement(&mut self, now: Instant, next: Membership, out: &mut Vec<Outgoing>) {
-        let Some(known) = self.epochs.current().filter(|_| self.is_voter()) else {
-            self.join(Arc::new(next));
-            return;
+        let known = match self.epochs.current() {
+            Some(known) if self.is_voter() => known,
+            _ => {
+                self.join(Arc::new(next));
+                return;
+            }
         };
 
         // A primary that hangs will not order its own replacement, and its connections stay open.
@@ -150,7 +153,10 @@ impl Replica {
         let Some(EpochEnd { membership, state }) = self.epochs.ended() else {
             return Err(Refusal::OtherEpoch);
         };
-        let Some(status) = status_in(message).filter(|_| message.epoch == membership.epoch()) else {
+        if message.epoch != membership.epoch() {
+            return Err(Refusal::OtherEpoch);
+        }
+        let Some(status) = status_in(message) else {
             return Err(Refusal::OtherEpoch);
         };
         if status.executed > state.proof.sequence || status.member == self.me {

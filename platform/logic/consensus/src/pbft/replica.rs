@@ -325,10 +325,13 @@ impl crate::Replica for Replica {
             at,
             reason: "something is missing",
         });
-        let membership = self.membership().ok().filter(|_| self.is_voter());
-        let broken =
-            membership.and_then(|membership| self.broken_connections.at(primary(&membership, self.view())));
-        let broken = broken.map(|at| Deadline {
+        let broken_at = match self.membership() {
+            Ok(membership) if self.is_voter() => {
+                self.broken_connections.at(primary(&membership, self.view()))
+            }
+            _ => None,
+        };
+        let broken = broken_at.map(|at| Deadline {
             at,
             reason: "the connection to the primary broke",
         });

@@ -143,7 +143,11 @@ impl Replica {
             // Usually the backups time out. But a backup that executed this batch does not wait for it, and one that left the view
             // does not vote on it. If too few left to start a view change, the primary has to time out too.
             let view_change_started = self.changes.at_least(self.view().saturating_add(1)) > 0;
-            return next_sequence().filter(|_| view_change_started);
+            return if view_change_started {
+                next_sequence()
+            } else {
+                None
+            };
         }
 
         if let Some(WaitingFor::Request(client, timestamp)) = self.timer.watched()

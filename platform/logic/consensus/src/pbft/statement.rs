@@ -102,11 +102,11 @@ pub(super) fn view_change(membership: &Membership, change: &ViewChange) -> State
         Kind::ViewChange,
         0,
         change.member,
-        &content(&scope, change).0,
+        &view_change_content(&scope, change).0,
     )
 }
 
-fn content(scope: &Scope, change: &ViewChange) -> Digest {
+fn view_change_content(scope: &Scope, change: &ViewChange) -> Digest {
     let mut bytes = Vec::new();
     match &change.stable {
         None => bytes.push(0),
@@ -156,7 +156,7 @@ pub(super) fn new_view(membership: &Membership, view: u32, primary: u8, new: &Ne
     let mut bytes = Vec::new();
     for change in &new.changes {
         bytes.push(change.member);
-        bytes.extend_from_slice(&content(&scope, change).0);
+        bytes.extend_from_slice(&view_change_content(&scope, change).0);
         put(&mut bytes, &change.signature);
     }
 
