@@ -388,13 +388,16 @@ impl Machine for Autoscaler {
                 reason: "start",
             });
         }
-        let tick = self.deciding.then_some(Deadline {
+        if !self.deciding {
+            return None;
+        }
+
+        let tick = Some(Deadline {
             at: self.tick,
             reason: "scale tick",
         });
         let early_polls = self.layers.iter().filter_map(LayerScaler::next_early_poll);
         early_polls
-            .filter(|_| self.deciding)
             .map(|at| Deadline {
                 at,
                 reason: "enqueued",

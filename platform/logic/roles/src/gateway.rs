@@ -308,8 +308,8 @@ impl Gateway {
             self.ledger.gauge.conflicts += 1;
             let note = format!(
                 "kept `{}`, refused `{}`",
-                truncated(&first.outcome),
-                truncated(&second.outcome)
+                truncated_outcome(&first.outcome),
+                truncated_outcome(&second.outcome)
             );
             let observation = Observation::new(now, Step::ConflictingOutcome).with_request(first.id);
             out.push(GatewayCommand::Observe(observation.with_note(note)));
@@ -435,7 +435,7 @@ fn unknown_function(expression: &Expression, submission: &Submission) -> Option<
     })
 }
 
-fn truncated(outcome: &Outcome) -> String {
+fn truncated_outcome(outcome: &Outcome) -> String {
     outcome.to_string().chars().take(MAX_NOTE_CHARS).collect()
 }
 

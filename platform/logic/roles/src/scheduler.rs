@@ -57,7 +57,7 @@ use sets::Sets;
 pub use interface::{Command, Event};
 
 /// Most messages asked for in one receive.
-const BATCH: usize = 64;
+const RECEIVE_LIMIT: usize = 64;
 /// The most requests held at once; more wait in the inbound queue.
 const REQUESTS_MAX: usize = 8_192;
 /// The most tasks of the pending requests; further requests wait in the inbound queue. Without this limit, [`REQUESTS_MAX`]
@@ -76,10 +76,11 @@ const BYTES_PER_REQUEST_MAX: usize = MAX_TEXT_BYTES + HTTP_BYTE_WEIGHT * (MAX_HE
 /// response, so [`BYTES_MAX`] does not bound them.
 const UNSENT_BYTES_MAX: usize = 16 << 20;
 // An idle scheduler has room for a full batch of the largest requests.
-const _: () =
-    assert!(TASKS_MAX >= BATCH * TASKS_PER_REQUEST_MAX && BYTES_MAX >= BATCH * BYTES_PER_REQUEST_MAX);
+const _: () = assert!(
+    TASKS_MAX >= RECEIVE_LIMIT * TASKS_PER_REQUEST_MAX && BYTES_MAX >= RECEIVE_LIMIT * BYTES_PER_REQUEST_MAX
+);
 /// Pause after a port failed.
-const RETRY: Duration = Duration::from_millis(200);
+const PORT_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// The scheduler.
 #[derive(Debug)]

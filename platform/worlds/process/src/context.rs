@@ -142,8 +142,8 @@ pub async fn until_terminated_or_failed(shutdown: &CancellationToken) -> Result<
 
 /// The 16 bytes of a platform's name, 32 hexadecimal digits; none if it is not one.
 pub fn cluster_bytes(name: &str) -> Option<[u8; 16]> {
-    u128::from_str_radix(name, 16)
-        .ok()
-        .filter(|_| name.len() == 32)
-        .map(u128::to_be_bytes)
+    if name.len() != 32 {
+        return None;
+    }
+    u128::from_str_radix(name, 16).ok().map(u128::to_be_bytes)
 }

@@ -47,6 +47,7 @@ pub fn start<W: World>(
             }
         }
         command => {
+            // The handle carries out what concerns HTTP clients, and gives back the commands for the ports.
             if let Some(command) = handle.execute(command) {
                 runner.run(command);
             }

@@ -96,7 +96,7 @@ pub async fn run(settings: Settings, listener: TcpListener) -> Result<(), Error>
     let can_lie = settings.platform.corruptible && matches!(settings.node, NodeId::Replica(..));
     let lie_switch = can_lie.then(|| Arc::clone(&lies) as Arc<dyn ByzantineSwitch>);
     let service = NodeServer::service(identity, streams.clone(), lie_switch);
-    serve(service, streams.clone(), listener, &tasks, &shutdown);
+    spawn_server(service, streams.clone(), listener, &tasks, &shutdown);
 
     let node = Node {
         me: settings.node,
@@ -144,7 +144,7 @@ fn unsupported(error: tally_consensus::Unsupported) -> Error {
     Error::Config(error.to_string())
 }
 
-fn serve(
+fn spawn_server(
     service: tally_wire::services::node_server::NodeServer<NodeServer>,
     streams: Streams,
     listener: TcpListener,
@@ -186,7 +186,7 @@ impl Node {
                             }
                         };
                         if let (NodeId::Control, Packet::Configure(record)) = (from, &packet) {
-                            route(me, record, &streams);
+                            route_to_replicas(me, record, &streams);
                         }
 
                         let packet = if me.runs_functions() {
@@ -266,7 +266,7 @@ impl Node {
                 spin(&tasks, sender.clone(), duration, WorkerEvent::SpinDone { task });
             }
             WorkerCommand::Call(job) => {
-                tasks.spawn(call(
+                tasks.spawn(run_function(
                     Arc::clone(&calls),
                     job,
                     sender.clone(),
@@ -320,7 +320,7 @@ impl Node {
                 spin(&tasks, sender.clone(), duration, done);
             }
             replica::Command::Replica(ReplicaCommand::Call(job)) => {
-                tasks.spawn(call(
+                tasks.spawn(run_function(
                     Arc::clone(&calls),
                     job,
                     sender.clone(),
@@ -354,7 +354,7 @@ impl Node {
 }
 
 /// Streams to the other members: the worker opens one to each replica, a replica to those after it.
-fn route(me: NodeId, record: &SetRecord, streams: &Streams) {
+fn route_to_replicas(me: NodeId, record: &SetRecord, streams: &Streams) {
     for member in &record.replicas {
         let should_dial = match (me, member.node) {
             (NodeId::Worker(_), NodeId::Replica(..)) => true,
@@ -367,7 +367,12 @@ fn route(me: NodeId, record: &SetRecord, streams: &Streams) {
     }
 }
 
-async fn call<E>(calls: Arc<Calls>, job: Job, inbox: Inbox<E>, wrap: fn(TaskId, Option<Execution>) -> E) {
+async fn run_function<E>(
+    calls: Arc<Calls>,
+    job: Job,
+    inbox: Inbox<E>,
+    wrap: fn(TaskId, Option<Execution>) -> E,
+) {
     let execution = calls.run(&job).await;
     // A closed inbox means that the node is stopping.
     let _ = inbox.send(wrap(job.task, execution)).await;

@@ -55,12 +55,14 @@ pub fn start<W: World>(
         streams.clone(),
         sender.clone(),
     ));
-    context.tasks.spawn(forward(events, sender.clone(), lost, chunks));
-
-    let calls = Calls::default();
     context
         .tasks
-        .spawn(trigger(triggers, calls.clone(), sender.clone()));
+        .spawn(forward_stream_events(events, sender.clone(), lost, chunks));
+
+    let calls = PendingTriggers::default();
+    context
+        .tasks
+        .spawn(forward_triggers(triggers, calls.clone(), sender.clone()));
 
     let mut machine = Scheduler::new(context.platform.clone(), context.cluster);
     let mut commands = Vec::new();
@@ -81,7 +83,8 @@ pub fn start<W: World>(
     context.drive(machine, commands, receiver, execute);
 }
 
-async fn forward(
+/// Turns stream events into events of the scheduler. Requests for modules go to `chunks` instead.
+async fn forward_stream_events(
     mut streams: mpsc::Receiver<StreamEvent>,
     inbox: Inbox<Event>,
     mut lost: Box<dyn FnMut(NodeId) + Send>,
@@ -91,10 +94,12 @@ async fn forward(
         let event = match event {
             StreamEvent::Packet { from, payload } => match tally_wire::decode(&payload) {
                 Ok(Packet::Module(request)) => {
+                    // A request needs no bytes; dropping any that came keeps the queue small.
                     let request = ModuleChunk {
                         bytes: None,
                         ..request
                     };
+                    // If the queue is full, the member repeats its request. Waiting here would hold up every other packet.
                     let _full = chunks.try_send((from, request));
                     continue;
                 }
@@ -129,6 +134,7 @@ async fn serve_modules<W: World>(
         let Ok(bytes) = read_chunk(&*context.ports.metadata, chunk.version, chunk.index).await else {
             continue;
         };
+        // Every stored module has a first chunk.
         if bytes.is_none() && chunk.index == 0 {
             let _full = inbox.try_send(Event::ModuleGone(chunk.version));
         }
@@ -140,11 +146,11 @@ async fn serve_modules<W: World>(
 
 /// TriggerParsing calls that wait for the scheduler, by number. Their count is bounded by the channel they come through.
 #[derive(Clone, Debug, Default)]
-struct Calls {
+struct PendingTriggers {
     waiting: Arc<Mutex<BTreeMap<u64, oneshot::Sender<u64>>>>,
 }
 
-impl Calls {
+impl PendingTriggers {
     fn register(&self, call: u64, reply: oneshot::Sender<u64>) {
         self.waiting
             .lock()
@@ -165,7 +171,12 @@ impl Calls {
     }
 }
 
-async fn trigger(mut triggers: mpsc::Receiver<TriggerParsing>, calls: Calls, inbox: Inbox<Event>) {
+/// Numbers each call, because the scheduler's events are plain data and cannot carry the channel for the reply.
+async fn forward_triggers(
+    mut triggers: mpsc::Receiver<TriggerParsing>,
+    calls: PendingTriggers,
+    inbox: Inbox<Event>,
+) {
     let mut call = 0;
     while let Some(trigger) = triggers.recv().await {
         call += 1;

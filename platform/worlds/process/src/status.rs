@@ -162,7 +162,7 @@ pub fn start<W: World>(context: &RoleContext<W>, status: &Arc<Status>) {
     let watch_status = Arc::clone(status);
     context.tasks.spawn(async move {
         let shutdown = watch_context.shutdown.clone();
-        tokio::select! { () = watch(&watch_context, &watch_status) => {}, () = shutdown.cancelled() => {} }
+        tokio::select! { () = watch_sets(&watch_context, &watch_status) => {}, () = shutdown.cancelled() => {} }
     });
 
     let poll_context = context.clone();
@@ -173,7 +173,7 @@ pub fn start<W: World>(context: &RoleContext<W>, status: &Arc<Status>) {
     });
 }
 
-async fn watch<W: World>(context: &RoleContext<W>, status: &Status) {
+async fn watch_sets<W: World>(context: &RoleContext<W>, status: &Status) {
     loop {
         if let Ok(mut watch) = context.ports.metadata.watch("sets/").await {
             while let Ok(changes) = watch.next().await {

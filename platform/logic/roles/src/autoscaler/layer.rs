@@ -223,7 +223,9 @@ impl LayerScaler {
         }
 
         let decisions = self.policies.decide(&signal);
-        if let Some(backlog) = backlog.filter(|_| Some(decisions.active.wanted) > self.wanted) {
+        if let Some(backlog) = backlog
+            && Some(decisions.active.wanted) > self.wanted
+        {
             self.record_scale_up(now, backlog, out);
         }
         self.apply_decisions(now, decisions, out);

@@ -131,8 +131,9 @@ impl MemberSlot {
             return true;
         }
 
-        let address = pod.address.clone().filter(|_| pod.phase == PodPhase::Running);
-        if let Some(address) = address {
+        if pod.phase == PodPhase::Running
+            && let Some(address) = pod.address.clone()
+        {
             self.request_identity(address, cx);
         }
         false

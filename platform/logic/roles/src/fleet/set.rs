@@ -208,9 +208,10 @@ impl Set {
             .pod(node, incarnation)
             .is_some_and(|pod| pod.phase == PodPhase::Running);
         let known = self.slots[index].on_described(cx.now, incarnation, alive && identity.is_some());
-        let Some((address, public_key)) =
-            identity.filter(|_| known && self.record.state != SetState::Draining)
-        else {
+        if !known || self.record.state == SetState::Draining {
+            return;
+        }
+        let Some((address, public_key)) = identity else {
             return;
         };
 
@@ -264,15 +265,16 @@ impl Set {
     fn acquire_leader_lock(&self, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) -> bool {
         let id = self.record.id;
         let leader = self.member(NodeId::Replica(id, self.record.leader));
-        match leader.filter(|_| set_config.locks && self.dirty && self.deletion != DeletionStage::Record) {
-            Some(leader) => {
+        let needs_lock = set_config.locks && self.dirty && self.deletion != DeletionStage::Record;
+        match leader {
+            Some(leader) if needs_lock => {
                 let key = lock_key(id);
                 let holder = lock_holder(leader);
                 // A write of the record that names the current leader may still be in flight.
                 let may_change = cx.store.is_synced(&record_key(id));
                 (may_change || cx.store.wants(&key, &holder)) && cx.store.lock(key, holder)
             }
-            None => true,
+            _ => true,
         }
     }
 

@@ -10,7 +10,7 @@ use super::recent::AnswerCache;
 use crate::port::{PortCommand, PortError, Token};
 
 /// Answers kept in memory.
-const RECENT: usize = 10_000;
+const MAX_RECENT_ANSWERS: usize = 10_000;
 /// Approximate limit on the bytes of answers kept in memory.
 const RECENT_BYTES: usize = 64 << 20;
 /// The most removals in flight at once; one page of a sweep may exceed it.
@@ -132,7 +132,7 @@ impl Ledger {
         Self {
             limits,
             timing,
-            recent: AnswerCache::new(RECENT, RECENT_BYTES),
+            recent: AnswerCache::new(MAX_RECENT_ANSWERS, RECENT_BYTES),
             pending: Pending::default(),
             inherited: 0,
             started: None,

@@ -40,9 +40,9 @@ pub(crate) struct RequestRecord {
 ///
 /// The key of an HTTP request counts only for one function and one user, so nobody gets the response to another's request.
 pub(crate) fn request_id(submission: &Submission) -> RequestId {
-    let key = submission.key.as_ref().filter(|_| !mutant::is(Mutant::IgnoreKey));
-    let Some(key) = key else {
-        return RequestId(submission.entropy);
+    let key = match &submission.key {
+        Some(key) if !mutant::is(Mutant::IgnoreKey) => key,
+        _ => return RequestId(submission.entropy),
     };
     let hash = match &submission.http {
         None => blake3::derive_key(ID_DOMAIN, key.as_bytes()),

@@ -39,7 +39,7 @@ impl AnswerCache {
         if self.answers.contains_key(&answer.id) {
             return;
         }
-        let weight = weigh(answer);
+        let weight = approximate_bytes(answer);
         self.answers.insert(answer.id, Arc::clone(answer));
         self.order.push_back((Arc::clone(answer), weight));
         self.weight += weight;
@@ -64,7 +64,7 @@ impl AnswerCache {
 }
 
 /// Roughly the bytes an answer occupies.
-fn weigh(answer: &AnswerMessage) -> usize {
+fn approximate_bytes(answer: &AnswerMessage) -> usize {
     let task = |task: &CertifiedTask| {
         size_of::<CertifiedTask>()
             + task.job.left.len()
@@ -105,7 +105,7 @@ mod tests {
     /// Neither bound is ever exceeded, and what is kept is the newest.
     #[test]
     fn the_cache_keeps_the_newest_within_both_bounds() {
-        let one = weigh(&answer(0));
+        let one = approximate_bytes(&answer(0));
         for (max_entries, max_weight, kept) in [(3, usize::MAX, 3), (100, one * 5, 5), (100, 1, 1)] {
             let mut recent = AnswerCache::new(max_entries, max_weight);
             (0..50).for_each(|id| recent.insert(&answer(id)));
@@ -126,6 +126,9 @@ mod tests {
         assert!((1..=3).all(|id| recent.get(RequestId(id)).is_some()));
         recent.insert(&answer(4));
         assert!(recent.get(RequestId(1)).is_none());
-        assert_eq!((recent.order.len(), recent.weight), (3, 3 * weigh(&answer(0))));
+        assert_eq!(
+            (recent.order.len(), recent.weight),
+            (3, 3 * approximate_bytes(&answer(0)))
+        );
     }
 }

@@ -239,8 +239,11 @@ impl Retention {
 
     /// When the next answer expires.
     pub(crate) fn deadline(&self, ledger: &Ledger) -> Option<Instant> {
+        // While no removal can start, waking would achieve nothing. The end of a removal wakes it instead.
+        if !ledger.can_start_removal() {
+            return None;
+        }
         let due = self.due.front().map(|(at, _)| *at);
-        let due = due.filter(|_| ledger.can_start_removal());
         [due, self.sweep.deadline(ledger)].into_iter().flatten().min()
     }
 }

@@ -15,7 +15,7 @@ use crate::port::PortCommand;
 /// Answers per page. If a page is full, its prefix is divided.
 pub(super) const PAGE: usize = 64;
 /// Pause between two pages, so that a sweep takes little of the gateway's time. It reads about 2,000 answers a second.
-const PAUSE: std::time::Duration = std::time::Duration::from_millis(10);
+const PAUSE_BETWEEN_PAGES: std::time::Duration = std::time::Duration::from_millis(10);
 
 /// The position of the sweep, and when the next one is due.
 #[derive(Debug, Default)]
@@ -82,7 +82,7 @@ impl Sweep {
             next_prefix(digits)
         };
         self.due = if self.digits.is_some() {
-            Some(now + PAUSE)
+            Some(now + PAUSE_BETWEEN_PAGES)
         } else {
             let next = self.untracked_until.filter(|until| *until > self.began);
             next.map(|until| until.min(self.began + ledger.timing.retention).max(now))
@@ -92,7 +92,10 @@ impl Sweep {
 
     /// When [`Sweep::wake`] is next due.
     pub(super) fn deadline(&self, ledger: &Ledger) -> Option<Instant> {
-        self.due.filter(|_| !self.reading && ledger.can_start_removal())
+        if self.reading || !ledger.can_start_removal() {
+            return None;
+        }
+        self.due
     }
 }
 

@@ -76,7 +76,7 @@ impl AgreeingReplica {
 
     fn on_message(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<ReplicaCommand>) {
         let repeated = self.held.iter().any(|held| held.message == message);
-        let until = match batch(&message) {
+        let until = match items_to_compute(&message) {
             Some(_) if repeated || self.held.len() >= MAX_HELD => return,
             Some(items) => {
                 let config = &self.config;
@@ -128,7 +128,7 @@ impl AgreeingReplica {
 }
 
 /// The jobs that a message asks this replica to compute.
-fn batch(message: &Message) -> Option<impl Iterator<Item = &Item>> {
+fn items_to_compute(message: &Message) -> Option<impl Iterator<Item = &Item>> {
     let items: Vec<&[Item]> = match &message.body {
         Body::Propose(propose) => vec![&propose.items],
         Body::PrePrepare(pre_prepare) => vec![&pre_prepare.propose.items],

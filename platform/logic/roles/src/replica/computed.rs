@@ -10,7 +10,7 @@ use std::time::Duration;
 use tally_model::{Instant, Job};
 
 /// Jobs remembered: far more than are in flight at a time.
-const CAPACITY: usize = 1024;
+const MAX_REMEMBERED_JOBS: usize = 1024;
 
 /// The time at which each recent job is done.
 #[derive(Debug)]
@@ -54,7 +54,7 @@ impl Computed {
 
         self.ready.insert(job.clone(), done);
         self.order.push_back(job.clone());
-        while self.order.len() > CAPACITY {
+        while self.order.len() > MAX_REMEMBERED_JOBS {
             if let Some(oldest) = self.order.pop_front() {
                 self.ready.remove(&oldest);
             }
@@ -109,10 +109,13 @@ mod tests {
     #[test]
     fn old_jobs_are_forgotten() {
         let mut computed = Computed::new(1);
-        for left in 0..=CAPACITY as u32 {
+        for left in 0..=MAX_REMEMBERED_JOBS as u32 {
             computed.ready(Instant::ZERO, &job(left), Duration::ZERO);
         }
-        assert_eq!((computed.ready.len(), computed.order.len()), (CAPACITY, CAPACITY));
+        assert_eq!(
+            (computed.ready.len(), computed.order.len()),
+            (MAX_REMEMBERED_JOBS, MAX_REMEMBERED_JOBS)
+        );
         assert!(!computed.ready.contains_key(&job(0)));
     }
 }

@@ -50,7 +50,7 @@ impl Answer {
         }
 
         self.short = match self.short {
-            None if self.full.len() > ALWAYS_ACCEPTED_BYTES => shortened(&self.full),
+            None if self.full.len() > ALWAYS_ACCEPTED_BYTES => shortened_answer(&self.full),
             None | Some(_) => None,
         };
         self.short.is_some()
@@ -67,7 +67,7 @@ fn without_logs(body: &str) -> Option<String> {
 }
 
 /// The same answer in a shorter form; none if nothing can be left out.
-fn shortened(body: &str) -> Option<String> {
+fn shortened_answer(body: &str) -> Option<String> {
     let mut answer: AnswerMessage = serde_json::from_str(body).ok()?;
     let tasks = answer.tasks.len();
     match answer.outcome.value() {

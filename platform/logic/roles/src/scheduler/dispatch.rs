@@ -198,8 +198,11 @@ impl Scheduler {
 
     /// The set of a node that gets its tasks from the scheduler.
     pub(super) fn set_served_by(&self, node: NodeId) -> Option<SetId> {
-        node.set()
-            .filter(|_| self.is_direct() || matches!(node, NodeId::Worker(_)))
+        if self.is_direct() || matches!(node, NodeId::Worker(_)) {
+            node.set()
+        } else {
+            None
+        }
     }
 
     pub(super) fn peer_lost(&mut self, now: Instant, node: NodeId, out: &mut Vec<Command>) {

@@ -14,14 +14,14 @@ use super::flight::Waiting;
 use super::receipts::Receipts;
 use super::requests::{Admitted, Held, Progress};
 use super::sending::PendingSend;
-use super::{BATCH, Command, Scheduler, delete};
+use super::{Command, RECEIVE_LIMIT, Scheduler, delete};
 use crate::port::{LONG_WAIT, PortCommand, PortError};
 
 impl Scheduler {
     /// Receives from every queue for which there is room.
     pub(super) fn receive_all(&mut self, out: &mut Vec<Command>) {
         self.receive_inbound(out);
-        self.receive(QueueName::Faults, BATCH, out);
+        self.receive(QueueName::Faults, RECEIVE_LIMIT, out);
         self.receive_dead(out);
         for layer in Layer::PER_OPERATION {
             self.receive_leftovers(layer, out);
@@ -32,7 +32,7 @@ impl Scheduler {
     pub(super) fn receive_inbound(&mut self, out: &mut Vec<Command>) {
         let room = self.requests.room();
         if room > 0 {
-            self.receive(QueueName::Inbound, room.min(BATCH), out);
+            self.receive(QueueName::Inbound, room.min(RECEIVE_LIMIT), out);
         }
     }
 
@@ -47,7 +47,7 @@ impl Scheduler {
     /// Empties a layer's queue that this scheduler does not use. A stored platform may have left tasks there.
     fn receive_leftovers(&mut self, layer: Layer, out: &mut Vec<Command>) {
         if !self.config.queues_tasks() {
-            self.receive(QueueName::Layer(layer), BATCH, out);
+            self.receive(QueueName::Layer(layer), RECEIVE_LIMIT, out);
         }
     }
 
@@ -64,7 +64,7 @@ impl Scheduler {
             // Each restart leaves stale copies of tasks in the layer. They need no room, and would take a minute to discard two
             // at a time.
             let limit = room + self.stale[layer];
-            self.receive(QueueName::Layer(layer), limit.min(BATCH), out);
+            self.receive(QueueName::Layer(layer), limit.min(RECEIVE_LIMIT), out);
         }
     }
 
@@ -114,7 +114,7 @@ impl Scheduler {
         match queue {
             QueueName::Layer(layer) => self.receive_leftovers(layer, out),
             QueueName::Inbound => self.receive_inbound(out),
-            QueueName::Faults => self.receive(queue, BATCH, out),
+            QueueName::Faults => self.receive(queue, RECEIVE_LIMIT, out),
             QueueName::Dead => self.receive_dead(out),
             QueueName::Outbound => {}
         }

@@ -3,7 +3,7 @@
 use tally_model::{Instant, Layer, QueueName, Receipt, RequestId};
 
 use super::answer::Answer;
-use super::{Command, RETRY, Scheduler, delete};
+use super::{Command, PORT_RETRY_DELAY, Scheduler, delete};
 use crate::port::{PortCommand, PortError};
 
 /// Answers still to be made durable, and sends still to be confirmed, by token.
@@ -90,7 +90,7 @@ impl Scheduler {
     }
 
     pub(super) fn retry_later(&mut self, now: Instant) {
-        self.retry_at.get_or_insert(now + RETRY);
+        self.retry_at.get_or_insert(now + PORT_RETRY_DELAY);
     }
 
     pub(super) fn retry(&mut self, now: Instant, out: &mut Vec<Command>) {

@@ -16,7 +16,7 @@ use tally_model::{
 use super::answer::Answer;
 use super::receipts::Receipts;
 use super::requests::{Admitted, Held, Progress, Requests};
-use super::{BATCH, Command, Scheduler};
+use super::{Command, RECEIVE_LIMIT, Scheduler};
 use crate::port::{PortCommand, PortError};
 
 /// Prefix of the keys that count the test runs that began and did not end, by request.
@@ -49,7 +49,7 @@ pub(super) struct Suspects {
 impl Suspects {
     /// How many more suspects may wait.
     pub(super) fn room(&self) -> usize {
-        BATCH.saturating_sub(self.waiting.len())
+        RECEIVE_LIMIT.saturating_sub(self.waiting.len())
     }
 
     /// Whether a write records a test run.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tally_consensus::{Certificate, CertificateError, Poll};
 use tally_model::{
-    FaultEvent, FaultType, Instant, Job, NodeId, Observation, SetId, Step, TaskId, TaskMessage,
+    FaultEvent, FaultType, Instant, Job, MissedMessage, NodeId, Observation, SetId, Step, TaskId, TaskMessage,
 };
 
 use super::{Command, Scheduler};
@@ -152,7 +152,9 @@ impl Scheduler {
             self.report_replica(now, liar, "it signed a wrong result", out);
         }
 
-        if let Some(certificate) = certificate.filter(|_| !self.tasks.has_different_job(&done.job)) {
+        if let Some(certificate) = certificate
+            && !self.tasks.has_different_job(&done.job)
+        {
             self.note_absent(now, &certificate, out);
             done.certificate = Some(certificate.encode());
             self.accept(now, set, done, out);
@@ -206,7 +208,7 @@ impl Scheduler {
             });
             absence.quorums = absence.quorums.saturating_add(1);
             if absence.quorums >= MISSED_QUORUMS && now.since(absence.since) >= timeout {
-                self.report_replica(now, node, "no result within the quorum timeout", out);
+                self.report_replica(now, node, MissedMessage::DirectResult.reason(), out);
             }
         }
     }

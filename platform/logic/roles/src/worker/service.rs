@@ -44,7 +44,7 @@ pub(crate) fn service(config: &PlatformConfig, job: &Job, work_key: u64) -> Opti
     let mut service = Service::default();
     let mut add = |work: Option<Work>, index| {
         if let Some(work) = work {
-            service.add(work, draw(config, work, work_key, index));
+            service.add(work, draw_service_time(config, work, work_key, index));
         }
     };
     match &job.expression {
@@ -71,12 +71,15 @@ pub fn service_time(config: &PlatformConfig, job: &Job, work_key: u64) -> Option
 }
 
 /// The service time of one operation.
-fn draw(config: &PlatformConfig, work: Work, work_key: u64, index: u16) -> Duration {
-    let drift = config.scaling.drift.filter(|_| work_key & Drift::BIT != 0);
-    let mean = drift.map_or(work.mean, |drift| work.mean.mul_f64(drift.factor));
-    let (first, second) = uniforms(config.seed, work_key, index);
+fn draw_service_time(config: &PlatformConfig, work: Work, work_key: u64, index: u16) -> Duration {
+    let mean = match config.scaling.drift {
+        Some(drift) if work_key & Drift::BIT != 0 => work.mean.mul_f64(drift.factor),
+        _ => work.mean,
+    };
+    let (first, second) = uniform_pair(config.seed, work_key, index);
     let factor = match work.distribution {
         WorkDistribution::Fixed => 1.0,
+        // Inverse transform sampling. `first` is below 1, so the logarithm is finite.
         WorkDistribution::Exponential => -(1.0 - first).ln(),
         WorkDistribution::LogNormal => log_normal(first, second),
     };
@@ -109,7 +112,7 @@ fn log_normal(first: f64, second: f64) -> f64 {
 }
 
 /// Two uniform numbers in [0, 1), determined by the arguments.
-fn uniforms(seed: u64, work_key: u64, index: u16) -> (f64, f64) {
+fn uniform_pair(seed: u64, work_key: u64, index: u16) -> (f64, f64) {
     let mut hasher = blake3::Hasher::new_derive_key("tally v1 service time");
     hasher.update(&seed.to_be_bytes());
     hasher.update(&work_key.to_be_bytes());

@@ -97,7 +97,7 @@ fn the_dead_letter_queue_is_read_again_when_there_is_room() {
     bench.deliver(QueueName::Dead, request());
     let (token, ..) = started_test_run(&mut bench);
     let mut message: RequestMessage = serde_json::from_str(&request()).unwrap();
-    for _ in 0..BATCH {
+    for _ in 0..RECEIVE_LIMIT {
         bench.take();
         message.id.0 += 1;
         bench.deliver(QueueName::Dead, serde_json::to_string(&message).unwrap());

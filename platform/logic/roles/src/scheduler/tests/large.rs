@@ -137,7 +137,7 @@ fn an_answer_rejected_in_both_forms_is_retried_in_full() {
         };
         let (answers, _) = run(&mut bench, |queue, _| queue != QueueName::Outbound);
         assert_eq!(sizes(&answers), attempts);
-        bench.advance(RETRY);
+        bench.advance(PORT_RETRY_DELAY);
         let (answers, _) = run(&mut bench, within(LIMIT));
         assert_eq!(sizes(&answers), attempts[..1]);
         assert!(matches!(answers[0].0.outcome, Outcome::Value(_)));

@@ -46,7 +46,7 @@ fn pending_tasks_are_bounded() {
     let mut bench = Bench::new(|_| {});
     let mut held = 0;
     let mut limit = inbound_limit(&mut bench);
-    assert_eq!(limit, Some(BATCH));
+    assert_eq!(limit, Some(RECEIVE_LIMIT));
     while let Some(batch) = limit {
         assert!((held + batch) * tasks <= TASKS_MAX, "{held} and {batch} more");
         held += 1;
@@ -69,7 +69,10 @@ fn small_requests_are_bounded_by_their_number() {
     for id in 0..REQUESTS_MAX {
         let room = REQUESTS_MAX - id;
         let limit = inbound_limit(&mut bench).unwrap();
-        assert!(limit >= room.min(BATCH - 3) && limit <= room, "{limit} at {id}");
+        assert!(
+            limit >= room.min(RECEIVE_LIMIT - 3) && limit <= room,
+            "{limit} at {id}"
+        );
         bench.request(id as u128, "1+2");
     }
     assert_eq!(inbound_limit(&mut bench), None);

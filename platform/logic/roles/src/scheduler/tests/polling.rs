@@ -56,19 +56,19 @@ fn a_task_goes_out_at_the_next_tick() {
 fn a_failed_poll_waits_for_the_next_tick() {
     let mut bench = Bench::new(|config| {
         config.dispatch = Dispatch::Report;
-        config.timing.report_poll = RETRY * 3;
+        config.timing.report_poll = PORT_RETRY_DELAY * 3;
     });
     bench.set(Layer::Add, 0, SetState::Ready);
-    bench.advance(RETRY * 3);
+    bench.advance(PORT_RETRY_DELAY * 3);
     assert_eq!(waits(&mut bench), [Duration::ZERO]);
     let error = PortError {
         transient: true,
         message: "lost".into(),
     };
     bench.port(PortEvent::Received(LAYER, Err(error)));
-    bench.advance(RETRY * 2);
+    bench.advance(PORT_RETRY_DELAY * 2);
     assert_eq!(waits(&mut bench), []);
-    bench.advance(RETRY);
+    bench.advance(PORT_RETRY_DELAY);
     assert_eq!(waits(&mut bench), [Duration::ZERO]);
 }
 
