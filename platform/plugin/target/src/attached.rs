@@ -12,7 +12,7 @@ use tally_trial::TrialError;
 use super::gateway::Client;
 
 /// Timeout for reading the platform's settings.
-const TIMEOUT: Duration = Duration::from_secs(2);
+const SETTINGS_TIMEOUT: Duration = Duration::from_secs(2);
 /// Prefixes of settings that experiment files omit.
 const FLATTENED_GROUPS: [&str; 3] = ["timing.", "bounds.", "scaling."];
 
@@ -57,7 +57,7 @@ pub fn changes_for_shared_pool(wanted: &[&PlatformConfig]) -> Vec<(String, Strin
 }
 
 fn running_config(http: SocketAddr) -> Result<PlatformConfig, String> {
-    let reply = Client::new(http, TIMEOUT)
+    let reply = Client::new(http, SETTINGS_TIMEOUT)
         .status()
         .map_err(|error| error.to_string())?;
     let status: Value = serde_json::from_slice(&reply.body).map_err(|error| error.to_string())?;
@@ -88,7 +88,7 @@ fn check_settings_match(http: SocketAddr, wanted: &PlatformConfig) -> Result<(),
 
 /// One line per setting that differs. The seed may differ.
 fn differences(running: &PlatformConfig, wanted: &PlatformConfig) -> Vec<String> {
-    let (running, wanted) = (settings(running), settings(wanted));
+    let (running, wanted) = (effective_settings(running), effective_settings(wanted));
     let names: BTreeSet<&String> = running.keys().chain(wanted.keys()).collect();
     let value_of = |values: &BTreeMap<String, String>, name: &String| {
         values.get(name).cloned().unwrap_or_else(|| "none".into())
@@ -108,7 +108,7 @@ fn differences(running: &PlatformConfig, wanted: &PlatformConfig) -> Vec<String>
 }
 
 /// Every setting that has an effect, by its name in experiment files.
-fn settings(config: &PlatformConfig) -> BTreeMap<String, String> {
+fn effective_settings(config: &PlatformConfig) -> BTreeMap<String, String> {
     let effective = PlatformConfig {
         seed: 0,
         replicas: config.replicas_per_set(),

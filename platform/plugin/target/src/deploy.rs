@@ -42,7 +42,7 @@ impl Deploy {
     /// # Errors
     /// If `$TALLY_DEPLOY_DIR` names something else, or the state directory cannot be written.
     pub fn locate(bundle: Bundle) -> Result<Self, String> {
-        if let Some(dir) = find()? {
+        if let Some(dir) = find_deploy_directory()? {
             return Ok(Self { dir, bundle });
         }
         let dir = bundle.dir();
@@ -120,7 +120,7 @@ fn current_exe() -> Result<PathBuf, String> {
 }
 
 /// The directory that `$TALLY_DEPLOY_DIR` names, or a deploy/ in or above the working directory or this program's.
-fn find() -> Result<Option<PathBuf>, String> {
+fn find_deploy_directory() -> Result<Option<PathBuf>, String> {
     if let Some(configured) = std::env::var_os("TALLY_DEPLOY_DIR").filter(|configured| !configured.is_empty())
     {
         let configured = PathBuf::from(configured);

@@ -3,6 +3,7 @@
 mod answers;
 mod client;
 mod event_stream;
+mod status;
 mod submission;
 
 pub use answers::{Answer, AnswerStream, StreamEvent};
@@ -10,3 +11,4 @@ pub use client::{Client, ClientError, Reply};
 pub use submission::{Submission, serialise};
 
 pub(crate) use answers::ticket;
+pub(crate) use status::Status;

@@ -196,7 +196,7 @@ pub(crate) fn of(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::
     add(Origin::Plan(Arc::clone(plan)), Loop::Open, 1)?;
     let mut next = plan.schedule.len() as u64;
     for load in &plan.closed {
-        let requests = closed(load);
+        let requests = closed_load_payloads(load);
         let first = next;
         next += requests.len() as u64;
         let origin = Origin::Closed {
@@ -217,7 +217,7 @@ pub(crate) fn of(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::
 }
 
 /// The users' requests in round-robin order: the first of each, the second of each, and so on.
-fn closed(load: &ClosedLoad) -> Vec<Payload> {
+fn closed_load_payloads(load: &ClosedLoad) -> Vec<Payload> {
     let mut users: Vec<_> = (0..load.users)
         .map(|user| tally_platform_config::user_requests(load, user))
         .collect();

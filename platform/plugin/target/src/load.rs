@@ -25,7 +25,7 @@ use crate::world::World;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long to wait for answers once the trial is cancelled. Rereading ends after twice this time.
-const GRACE: Duration = Duration::from_secs(2);
+const CANCELLATION_GRACE: Duration = Duration::from_secs(2);
 /// How often missing answers are requested during the drain.
 const REREAD_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -65,13 +65,12 @@ impl<'a> PlatformLoad<'a> {
     /// Acts as an activator without any delay of its own: when the first request is due.
     fn activate(&self, layers: &[Layer]) {
         let trial = self.trial;
-        let first = trial
-            .plan
-            .schedule
-            .iter()
-            .next()
-            .filter(|_| trial.plan.closed.is_empty());
-        let due = first.map_or(0, |request| request.due);
+        let first = trial.plan.schedule.iter().next();
+        // The requests of closed loads are not in the schedule, so with any of those it activates at once.
+        let due = match first {
+            Some(request) if trial.plan.closed.is_empty() => request.due,
+            _ => 0,
+        };
         while trial.now() < due && !trial.is_cancelled() {
             std::thread::sleep(POLL_INTERVAL.min(Duration::from_nanos(due.saturating_sub(trial.now()))));
         }
@@ -121,7 +120,7 @@ impl Load for PlatformLoad<'_> {
                 scope.spawn(move || self.activate(&layers));
             }
 
-            let cx = self.trial.with_grace(2 * GRACE);
+            let cx = self.trial.with_grace(2 * CANCELLATION_GRACE);
             let mut rereader = Rereader::new(self.world.http(), &self.recorder, &cx);
             while !drained.load(Ordering::Acquire) {
                 if self.missed.wait(POLL_INTERVAL) {
@@ -162,7 +161,7 @@ impl Load for PlatformLoad<'_> {
         let platform = trial.experiment.platform();
         let mut deadline = DrainDeadline::new(now(), drain, &platform.timing_of(platform.layer_of(slowest)));
 
-        let cx = trial.with_grace(2 * GRACE);
+        let cx = trial.with_grace(2 * CANCELLATION_GRACE);
         let mut rereader = Rereader::new(self.world.http(), &self.recorder, &cx);
         if !trial.is_cancelled() {
             rereader.resubmit_unresolved(&self.driver.address);
@@ -172,7 +171,7 @@ impl Load for PlatformLoad<'_> {
         let mut next = Instant::now() + REREAD_INTERVAL;
         while !self.recorder.outstanding().is_empty() {
             if trial.is_cancelled() {
-                deadline.shorten(now(), GRACE.min(drain));
+                deadline.shorten(now(), CANCELLATION_GRACE.min(drain));
             }
             end = deadline.check(now(), self.recorder.counts().answered);
             if end.is_some() {

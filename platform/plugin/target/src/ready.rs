@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use serde_json::Value;
 use tally_model::{PlatformConfig, Scaler};
 use tally_supervisor::Poller;
 
-use super::gateway::Client;
+use super::gateway::{Client, Status};
 use super::world::World;
 use tally_core::Context;
 
@@ -32,15 +31,12 @@ pub fn wait_until_ready(
     let mut client = Client::new(world.http(), Duration::from_secs(2));
 
     loop {
-        let status = client
-            .status()
-            .ok()
-            .and_then(|reply| serde_json::from_slice::<Value>(&reply.body).ok());
+        let status = Status::fetch(&mut client);
         let ready: Vec<u64> = status
             .iter()
-            .flat_map(|status| status["layers"].as_array().into_iter().flatten())
+            .flat_map(|status| &status.layers)
             .take(layers)
-            .map(|layer| layer["ready"].as_u64().unwrap_or(0))
+            .map(|layer| u64::from(layer.ready))
             .collect();
 
         if ready.len() == layers && ready.iter().all(|sets| *sets >= wanted) {

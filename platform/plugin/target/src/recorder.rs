@@ -216,15 +216,17 @@ impl Table {
         self.counts.sent += u64::from(sent.sent_ns.is_some());
         self.counts.accepted += u64::from(operation.accepted);
         self.counts.refused += u64::from(outcome == RequestOutcome::Fail && sent.sent_ns.is_some());
-        let Some(id) = id.filter(|_| operation.accepted) else {
-            match outcome {
-                // Sending it again under its key shows whether it was accepted.
-                RequestOutcome::Unknown => drop(self.open.insert(sent.n, operation)),
-                RequestOutcome::Fail | RequestOutcome::Ok => self.complete(operation),
-            }
+        if operation.accepted
+            && let Some(id) = id
+        {
+            self.open(id, operation);
             return;
-        };
-        self.open(id, operation);
+        }
+        match outcome {
+            // Sending it again under its key shows whether it was accepted.
+            RequestOutcome::Unknown => drop(self.open.insert(sent.n, operation)),
+            RequestOutcome::Fail | RequestOutcome::Ok => self.complete(operation),
+        }
     }
 
     /// Records an accepted request, whose answer may have come before.
@@ -259,9 +261,11 @@ impl Table {
         operation.done = Some(at);
         operation.fate = RequestOutcome::Ok;
         operation.folded = folded;
-        operation.reason = message
-            .detail
-            .filter(|_| matches!(message.outcome, Outcome::Error(_)));
+        operation.reason = if matches!(message.outcome, Outcome::Error(_)) {
+            message.detail
+        } else {
+            None
+        };
         operation.outcome = Some(message.outcome);
         operation.tasks = message.tasks;
         self.reread.offer((n, message.id));

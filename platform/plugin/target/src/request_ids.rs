@@ -7,7 +7,7 @@ use tally_model::RequestId;
 /// How many answers are read again at the end, to check that they have not changed.
 const SAMPLE_SIZE: usize = 256;
 /// Marks an empty slot of the table.
-const EMPTY: u32 = u32::MAX;
+const EMPTY_SLOT: u32 = u32::MAX;
 
 /// Maps request ids to request numbers.
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ impl Ids {
         let mut slot = hash(id.0) & mask;
         loop {
             match self.table[slot] {
-                EMPTY => return None,
+                EMPTY_SLOT => return None,
                 n if self.by_number[n as usize] == id.0 => return Some(n),
                 _ => slot = (slot + 1) & mask,
             }
@@ -50,7 +50,7 @@ impl Ids {
     fn insert_slot(&mut self, id: u128, n: u32) {
         let mask = self.table.len() - 1;
         let mut slot = hash(id) & mask;
-        while self.table[slot] != EMPTY {
+        while self.table[slot] != EMPTY_SLOT {
             slot = (slot + 1) & mask;
         }
         self.table[slot] = n;
@@ -58,8 +58,8 @@ impl Ids {
 
     fn grow(&mut self) {
         let old = std::mem::take(&mut self.table);
-        self.table = vec![EMPTY; (old.len() * 2).max(1_024)];
-        for n in old.into_iter().filter(|n| *n != EMPTY) {
+        self.table = vec![EMPTY_SLOT; (old.len() * 2).max(1_024)];
+        for n in old.into_iter().filter(|n| *n != EMPTY_SLOT) {
             self.insert_slot(self.by_number[n as usize], n);
         }
     }

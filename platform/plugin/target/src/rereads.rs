@@ -15,7 +15,7 @@ use super::recorder::Recorder;
 mod tests;
 
 /// Timeout of one read.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// A round ends after this many failed reads in a row.
 const MAX_FAILURES: u32 = 2;
 /// The number of requests read in one round.
@@ -59,7 +59,7 @@ impl<'a> Rereader<'a> {
     /// Every call ends early if `cx` is cancelled or the platform does not respond.
     pub(super) fn new(http: SocketAddr, recorder: &'a Recorder, cx: &'a dyn Context) -> Self {
         Self {
-            client: Client::new(http, TIMEOUT),
+            client: Client::new(http, READ_TIMEOUT),
             recorder,
             cx,
             round: 0,
@@ -110,7 +110,7 @@ impl<'a> Rereader<'a> {
             }
             let (key, stream) = (address.key(n), address.stream(planned.agent));
             let submission = address.submission(&planned.expression, &key, planned.work_key, &stream);
-            let Ok(reply) = self.client.submit(&submission, TIMEOUT) else {
+            let Ok(reply) = self.client.submit(&submission, READ_TIMEOUT) else {
                 self.failures += 1;
                 continue;
             };

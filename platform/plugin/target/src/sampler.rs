@@ -3,21 +3,20 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use serde_json::Value;
 use tally_history::SCHEMA_VERSION;
 use tally_history::Sample;
-use tally_model::{Epoch, Layer, SetId, SetRecord};
+use tally_model::{Epoch, SetId, SetRecord};
 use tally_platform_config::PlatformExperiment;
 use tally_platform_history::LayerSample;
 use tally_platform_history::PlatformWriter as _;
 use tally_platform_history::TrialKeys;
 use tally_trial::{Memory, Trial};
 
-use crate::gateway::Client;
+use crate::gateway::{Client, Status};
 use crate::world::{MemoryUsage, World};
 
 /// Timeout of one request to the gateway.
-const TIMEOUT: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Samples one platform during one trial.
 pub(crate) struct Sampler<'a> {
@@ -25,7 +24,9 @@ pub(crate) struct Sampler<'a> {
     cluster: String,
     client: Client,
     read_memory: Box<dyn FnMut() -> Option<MemoryUsage> + Send>,
-    known: BTreeSet<(SetId, Epoch, String)>,
+    /// Identifies each of `records`: its set, its epoch, and its members' public keys, concatenated.
+    seen_versions: BTreeSet<(SetId, Epoch, String)>,
+    /// Every version of every set record so far, in the order of arrival.
     records: Vec<SetRecord>,
 }
 
@@ -34,9 +35,9 @@ impl<'a> Sampler<'a> {
         Self {
             trial,
             cluster: world.cluster(),
-            client: Client::new(world.http(), TIMEOUT),
+            client: Client::new(world.http(), REQUEST_TIMEOUT),
             read_memory: world.memory(),
-            known: BTreeSet::new(),
+            seen_versions: BTreeSet::new(),
             records: Vec::new(),
         }
     }
@@ -47,41 +48,44 @@ impl<'a> Sampler<'a> {
         self.record_sets();
         let usage = (self.read_memory)();
         if let Some(usage) = usage {
-            (sample.rss[0], sample.rss[1]) = (usage.control_plane, usage.member);
+            let [_, _, harness] = sample.rss;
+            sample.rss = [usage.control_plane, usage.member, harness];
             peaks.observe("control plane", usage.control_plane_peak);
             peaks.observe("largest worker or replica", usage.member_peak);
         }
-        let status: Value = serde_json::from_slice(&self.client.status().ok()?.body).ok()?;
+
+        let status = Status::fetch(&mut self.client)?;
+        // The requests above take time, so the sample is dated when the status has arrived.
         sample.at = self.trial.start().elapsed();
-        sample.pending = status["pending"].as_u64().unwrap_or(0);
-        for layer in status["layers"].as_array().into_iter().flatten() {
-            let Some(operation) = layer["operation"].as_str().and_then(Layer::from_name) else {
-                continue;
-            };
-            let index = LayerSample::position(operation);
-            let number = |key: &str| layer[key].as_u64().unwrap_or(0);
-            sample.visible[index] += number("visible");
-            sample.in_flight[index] += number("in_flight");
-            sample.ready[index] += number("ready") as u32;
-            sample.starting[index] += number("starting") as u32;
+        sample.pending = status.pending;
+        for layer in status.layers {
+            // The layers of all functions share one position, so their counts are added up.
+            let index = LayerSample::position(layer.operation);
+            sample.visible[index] += layer.visible;
+            sample.in_flight[index] += layer.in_flight;
+            sample.ready[index] += layer.ready;
+            sample.starting[index] += layer.starting;
         }
         Some(sample.with_cpu_time(usage.and_then(|usage| usage.cpu_time)))
     }
 
     /// Certificates name their epoch, so every version of every record is needed to check them.
     fn record_sets(&mut self) {
-        let sets = self.client.get("/v1/sets").ok();
-        let Some(sets) = sets.and_then(|r| serde_json::from_slice::<Vec<SetRecord>>(&r.body).ok()) else {
+        let Ok(reply) = self.client.get("/v1/sets") else {
             return;
         };
-        let before = self.records.len();
+        let Ok(sets) = serde_json::from_slice::<Vec<SetRecord>>(&reply.body) else {
+            return;
+        };
+
+        let count_before = self.records.len();
         for set in sets {
             let keys: String = set.members().map(|member| member.public_key.as_str()).collect();
-            if self.known.insert((set.id, set.epoch, keys)) {
+            if self.seen_versions.insert((set.id, set.epoch, keys)) {
                 self.records.push(set);
             }
         }
-        if self.records.len() > before {
+        if self.records.len() > count_before {
             let keys = TrialKeys {
                 schema_version: SCHEMA_VERSION,
                 cluster: self.cluster.clone(),

@@ -74,8 +74,10 @@ impl Arm {
             Self::HpaCpu => Sets::ScaledByCpu(CPU_PERCENT),
             Self::HpaQueue => {
                 let hpa = platform.scaling.hpa;
-                let target = hpa.target.filter(|_| hpa.metric == HpaMetric::Queue);
-                Sets::ScaledByDepth(target.map_or(platform.threshold, |tasks| tasks.ceil() as u32))
+                Sets::ScaledByDepth(match hpa.target {
+                    Some(tasks) if hpa.metric == HpaMetric::Queue => tasks.ceil() as u32,
+                    _ => platform.threshold,
+                })
             }
             Self::Kubelet => Sets::Deployed(match platform.scaler {
                 Scaler::Fixed(sets) => sets.clamp(platform.bounds.min, platform.bounds.max),

@@ -14,7 +14,7 @@ pub(super) fn address(target: &ClusterTarget) -> Result<Option<SocketAddr>, Stri
     }
     // Rootless Docker and Docker Desktop do not route the addresses of nodes.
     if let Some(cluster) = &target.kind {
-        return Ok(published(cluster));
+        return Ok(published_address(cluster));
     }
 
     // Unless the gateway holds that port, somebody else's Service may.
@@ -30,7 +30,7 @@ pub(super) fn address(target: &ClusterTarget) -> Result<Option<SocketAddr>, Stri
 }
 
 /// None if the user made the cluster, without that port mapping.
-fn published(cluster: &str) -> Option<SocketAddr> {
+fn published_address(cluster: &str) -> Option<SocketAddr> {
     let node = format!("{cluster}-control-plane");
     let port = format!("{NODE_PORT}/tcp");
     let bindings = Script::new("docker".into())

@@ -7,7 +7,7 @@ use tally_core::Context;
 use tally_platform_cluster::{Options, Platform, timing_for_pods};
 
 use super::arm::{OVERLAY_ANNOTATION, annotate, annotation};
-use super::{Arm, ClusterTarget, Deploy, current_exe, find, gateway, leftovers};
+use super::{Arm, ClusterTarget, Deploy, current_exe, find_deploy_directory, gateway, leftovers};
 use crate::ready::wait_until_ready;
 use crate::world::Cluster;
 
@@ -26,7 +26,8 @@ pub const INSTALL_WITH_ROLES: &str =
 /// # Errors
 /// If `$TALLY_DEPLOY_DIR` is wrong.
 pub fn can_make_image(target: &ClusterTarget, rebuild: bool) -> Result<bool, String> {
-    let is_checkout = find()?.is_some_and(|deploy| deploy.join("../harness/cli/Cargo.toml").is_file());
+    let is_checkout =
+        find_deploy_directory()?.is_some_and(|deploy| deploy.join("../harness/cli/Cargo.toml").is_file());
     let is_installed = || !rebuild && leftovers(&target.context).is_ok_and(|found| !found.is_empty());
     Ok(target.kind.is_none() || target.bundle.has_roles || is_checkout || is_installed())
 }

@@ -302,7 +302,8 @@ fn restored_at(
     }
     match first(Step::DrainStarted, 0) {
         Some(drained) => Some(healed?.max(drained)),
-        None => healed.filter(|_| first(Step::CallAccepted, own.start).is_none()),
+        None if first(Step::CallAccepted, own.start).is_none() => healed,
+        None => None,
     }
 }
 
@@ -328,7 +329,10 @@ fn explain_control_plane(
         restarted
     };
     // A later fault may have ended it.
-    let end = restored_at.filter(|_| process_survives).unwrap_or(u64::MAX);
+    let end = match restored_at {
+        Some(healed_at) if process_survives => healed_at,
+        _ => u64::MAX,
+    };
     record.detected = restarted.filter(|at| *at <= end).map(|at| Effect {
         at,
         evidence: "it started again".into(),

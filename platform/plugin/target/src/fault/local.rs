@@ -203,7 +203,9 @@ impl Fault for LocalFault<'_> {
             }
         }
         self.victims = victims;
-        if let Some(error) = refused.filter(|_| self.victims.is_empty()) {
+        if let Some(error) = refused
+            && self.victims.is_empty()
+        {
             return Err(error);
         }
         self.injection.extend();

@@ -10,11 +10,11 @@ use std::time::{Duration, SystemTime};
 use tally_core::{Fault, FaultError, Injection};
 use tally_history::Effect;
 use tally_local::{HarmCount, MemberHarm, What};
-use tally_model::{NodeId, Observation, SetRecord, Step};
+use tally_model::{MissedMessage, NodeId, Observation, SetRecord, Step};
 use tally_substrate::Count;
 
 use super::action::MessageFault;
-use super::victims::{Selection, Victim, replaced};
+use super::victims::{Selection, Victim, replacement_evidence};
 
 /// Timeout, from the end of the fault, for messages to flow again or the victim to be replaced.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -99,10 +99,12 @@ impl<'a, M: Members> MemberFault<'a, M> {
     /// The report of a false message from `victim` since the injection. Reports of timeouts do not count, nor do
     /// missed probes: a member that crashed causes those too.
     fn accusation(&self, victim: &Victim) -> Option<String> {
-        let set = victim
-            .node
-            .set()
-            .filter(|_| matches!(self.fault, MessageFault::Lie(_)))?;
+        if !matches!(self.fault, MessageFault::Lie(_)) {
+            return None;
+        }
+        let set = victim.node.set()?;
+
+        // The note of an accusation has the form `type III by ACCUSER: REASON`.
         let accusers = [NodeId::Worker(set), NodeId::Control].map(|node| format!("{node}: "));
         let raised = (self.observations)().into_iter().filter(|event| {
             event.step == Step::FaultRaised
@@ -113,8 +115,10 @@ impl<'a, M: Members> MemberFault<'a, M> {
             let (accuser, (_, reason)) = accusers
                 .iter()
                 .find_map(|accuser| Some((accuser, note.split_once(accuser)?)))?;
-            let is_timeout = reason.contains("quorum timeout") || reason.starts_with("no quorum");
-            (!is_timeout).then(|| format!("{} was accused by {accuser}{reason}", victim.node))
+            if MissedMessage::from_reason(reason).is_some() {
+                return None;
+            }
+            Some(format!("{} was accused by {accuser}{reason}", victim.node))
         });
         if found.is_none() {
             std::thread::sleep(SEARCH_INTERVAL);
@@ -143,7 +147,10 @@ impl<'a, M: Members> MemberFault<'a, M> {
                 }
             }
         }
-        missing.map_or(Ok(()), Err)?;
+        if let Some(error) = missing {
+            return Err(error);
+        }
+
         let (mut total, mut parts) = (Count::default(), Vec::new());
         for proof in self.proofs.values() {
             match proof {
@@ -154,7 +161,9 @@ impl<'a, M: Members> MemberFault<'a, M> {
                 Proof::Accused(text) => parts.push(text.clone()),
             }
         }
-        parts.extend((total.affected > 0).then(|| self.fault.evidence(total)));
+        if total.affected > 0 {
+            parts.push(self.fault.evidence(total));
+        }
         Ok(Some(parts.join("; ")))
     }
 }
@@ -219,7 +228,7 @@ impl<M: Members> Fault for MemberFault<'_, M> {
             // The counts at the end of the fault.
             let mut end: Option<HarmCount> = None;
             let healed = self.injection.poll(RECOVERY_TIMEOUT, || {
-                if let Some(text) = replaced(&self.members.sets()?, &victim) {
+                if let Some(text) = replacement_evidence(&self.members.sets()?, &victim) {
                     evidence.push(text);
                     return Ok(Some(String::new()));
                 }

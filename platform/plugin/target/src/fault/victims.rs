@@ -14,7 +14,7 @@ use tally_platform_config::MemberSelector;
 use crate::gateway::Client;
 
 /// Timeout for reading the sets; long, because a busy host is no reason to skip a fault.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const READ_SETS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// One victim.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub struct Victim {
 
 /// The newest record of every set that the gateway knows.
 pub(super) fn current_sets(gateway: SocketAddr) -> Result<Vec<SetRecord>, FaultError> {
-    let reply = Client::new(gateway, TIMEOUT)
+    let reply = Client::new(gateway, READ_SETS_TIMEOUT)
         .get("/v1/sets")
         .map_err(FaultError::of)?;
     let records: Vec<SetRecord> = serde_json::from_slice(&reply.body).map_err(FaultError::of)?;
@@ -45,7 +45,7 @@ pub(super) fn current_sets(gateway: SocketAddr) -> Result<Vec<SetRecord>, FaultE
 /// Times to recover come from the platform's events, not from this.
 pub(super) fn await_replacement(gateway: SocketAddr, victim: &Victim) -> Result<Option<String>, FaultError> {
     const PAUSE: Duration = Duration::from_millis(100);
-    let evidence = replaced(&current_sets(gateway)?, victim);
+    let evidence = replacement_evidence(&current_sets(gateway)?, victim);
     if evidence.is_none() {
         std::thread::sleep(PAUSE);
     }
@@ -167,7 +167,7 @@ impl Selection {
                     incarnation: member.incarnation,
                     pod: format!("{name}-{}", member.incarnation),
                     address: member.address.clone(),
-                    newest: newest(set.id.layer, sets),
+                    newest: highest_set_number(set.id.layer, sets),
                 });
             }
             if victims.len() == self.count {
@@ -195,14 +195,14 @@ fn is_aimed_at(layer: Layer, wanted: Layer) -> bool {
 }
 
 /// The highest number of a set of that operation.
-fn newest(layer: Layer, sets: &[SetRecord]) -> u32 {
+fn highest_set_number(layer: Layer, sets: &[SetRecord]) -> u32 {
     let own = sets.iter().filter(|set| set.id.layer == layer);
     own.map(|set| set.id.number).max().unwrap_or(0)
 }
 
 /// The replacement of a victim, once its set is ready again, or once another set is ready in place of one that lost too
 /// many members. A set that was scaled away needs none. `sets` also has the last record of removed sets.
-pub(super) fn replaced(sets: &[SetRecord], victim: &Victim) -> Option<String> {
+pub(super) fn replacement_evidence(sets: &[SetRecord], victim: &Victim) -> Option<String> {
     let set = sets.iter().find(|set| Some(set.id) == victim.node.set());
     let Some(set) = set else {
         return Some(format!("the set of {} was removed", victim.node));
@@ -344,16 +344,20 @@ mod tests {
             .choose(&initial)
             .unwrap()
             .remove(0);
-        assert_eq!(replaced(&ready, &victim), None);
-        assert_eq!(replaced(&[set(0, SetState::Draining)], &victim), None);
+        assert_eq!(replacement_evidence(&ready, &victim), None);
+        assert_eq!(replacement_evidence(&[set(0, SetState::Draining)], &victim), None);
         let starting = [set(0, SetState::Draining), set(2, SetState::Starting)];
-        assert_eq!(replaced(&starting, &victim), None);
+        assert_eq!(replacement_evidence(&starting, &victim), None);
         let sibling = [set(0, SetState::Draining), set(1, SetState::Ready)];
-        assert_eq!(replaced(&sibling, &victim), None, "it was there before");
+        assert_eq!(
+            replacement_evidence(&sibling, &victim),
+            None,
+            "it was there before"
+        );
         let rebuilt = [set(0, SetState::Draining), set(2, SetState::Ready)];
-        let text = replaced(&rebuilt, &victim).unwrap();
+        let text = replacement_evidence(&rebuilt, &victim).unwrap();
         assert_eq!(text, "add-2 was made in the place of add-0");
         let fenced = [set(0, SetState::Fenced), set(2, SetState::Ready)];
-        assert_eq!(replaced(&fenced, &victim), None);
+        assert_eq!(replacement_evidence(&fenced, &victim), None);
     }
 }

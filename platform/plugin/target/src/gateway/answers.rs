@@ -191,7 +191,7 @@ impl Listener {
         loop {
             let mut receiver_closed = false;
             let parsed = parser.feed(&bytes, &mut |data| {
-                receiver_closed |= self.events.send(event(data, last)).is_err();
+                receiver_closed |= self.events.send(parse_event(data, last)).is_err();
             });
             if receiver_closed {
                 self.shared.stop.store(true, Ordering::Release);
@@ -226,7 +226,7 @@ impl Listener {
     }
 }
 
-fn event(data: &[u8], at_ns: u64) -> StreamEvent {
+fn parse_event(data: &[u8], at_ns: u64) -> StreamEvent {
     match scan_id(data) {
         Some(id) => StreamEvent::Answer(Answer {
             id,

@@ -24,7 +24,7 @@ pub struct Submission<'a> {
 pub fn serialise(submission: &Submission<'_>, out: &mut Vec<u8>) {
     let mut body = Vec::with_capacity(submission.expression.len() + 18);
     body.extend_from_slice(b"{\"expression\":\"");
-    escape(submission.expression, &mut body);
+    escape_json(submission.expression, &mut body);
     body.extend_from_slice(b"\"}");
     out.extend_from_slice(b"POST /v1/expressions HTTP/1.1\r\nHost: ");
     append(out, format_args!("{}", submission.target));
@@ -54,7 +54,7 @@ fn append(out: &mut Vec<u8>, text: std::fmt::Arguments<'_>) {
 }
 
 /// RFC 8259, section 7.
-fn escape(text: &str, out: &mut Vec<u8>) {
+fn escape_json(text: &str, out: &mut Vec<u8>) {
     for byte in text.bytes() {
         match byte {
             b'"' | b'\\' => out.extend_from_slice(&[b'\\', byte]),

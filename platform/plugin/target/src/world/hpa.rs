@@ -24,10 +24,10 @@ pub(super) fn lines(
 
     let mut specs = BTreeMap::new();
     for (at, fact) in received {
-        let at = since(at, trial_start);
+        let at = since_trial_start(at, trial_start);
         match fact {
             LiveFact::Autoscaler(fact) => {
-                let facts = autoscaler(fact, &mut specs);
+                let facts = autoscaler_facts(fact, &mut specs);
                 lines.extend(facts.into_iter().map(|fact| HpaLine { at, fact }));
             }
             LiveFact::Deployment(fact) => lines.push(HpaLine {
@@ -55,7 +55,7 @@ pub(super) fn lines(
 }
 
 /// The facts about an autoscaler: its spec if that changed, then its status.
-fn autoscaler(fact: AutoscalerSummary, specs: &mut BTreeMap<String, Value>) -> Vec<HpaFact> {
+fn autoscaler_facts(fact: AutoscalerSummary, specs: &mut BTreeMap<String, Value>) -> Vec<HpaFact> {
     let mut facts = Vec::new();
     let operation = fact.operation.as_deref().and_then(Layer::from_name);
     if let Some(operation) = operation
@@ -92,7 +92,7 @@ fn metric_line(observation: &Observation, trial_start: u64) -> Option<HpaLine> {
         return None;
     };
     Some(HpaLine {
-        at: since(observation.at, trial_start),
+        at: since_trial_start(observation.at, trial_start),
         fact: HpaFact::Answer {
             operation,
             metric: metric.clone(),
@@ -101,7 +101,7 @@ fn metric_line(observation: &Observation, trial_start: u64) -> Option<HpaLine> {
     })
 }
 
-fn since(at: Instant, trial_start: u64) -> i64 {
+fn since_trial_start(at: Instant, trial_start: u64) -> i64 {
     at.as_nanos()
         .cast_signed()
         .wrapping_sub(trial_start.cast_signed())
