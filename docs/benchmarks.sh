@@ -17,6 +17,8 @@ topics=(
   'workloads 9 cargo bench workloads'
   'k6 5 tests/zoo/bench.py k6 "$TALLY"'
   'h2load 5 tests/zoo/bench.py h2load "$TALLY"'
+  'rates 1 tests/zoo/rates.py cost "$TALLY"'
+  'scheduling 1 tests/zoo/rates.py scheduling "$TALLY"'
   'stall 1 tests/zoo/stall.py "$TALLY"'
   'wrk 2 tests/zoo/bench.py wrk "$TALLY"'
   'http2 2 tests/zoo/bench.py http2 "$TALLY"'

@@ -4,6 +4,8 @@ use std::time::Instant;
 
 use rustix::time::{ClockId, Timespec, clock_gettime};
 
+use crate::arrival::Moment;
+
 /// The monotonic clock with the start of the run as its zero. Times before the start read as zero.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
@@ -26,6 +28,16 @@ impl Clock {
     /// Nanoseconds since the start.
     pub(crate) fn now(self) -> u64 {
         monotonic().saturating_sub(self.origin)
+    }
+
+    /// Reads this clock and the wall clock. In this order, an interruption in between can only make timestamps seem later.
+    pub(crate) fn moment(self) -> Moment {
+        let wall = nanoseconds(clock_gettime(ClockId::Realtime)) as i64;
+        let at = self.now();
+        Moment {
+            at,
+            wall_origin: wall - at as i64,
+        }
     }
 
     /// The monotonic time of a time of this clock.

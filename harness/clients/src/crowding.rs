@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt as _;
 use crate::clock::{process_cpu, thread_cpu};
 
 /// Above this percentage of all CPUs, the sending thread saves wake-ups by sending requests in batches.
-const BUDGET: u64 = 17;
+const BUDGET: u64 = 15;
 /// The time between batches changes by this many nanoseconds in each interval, up to the longest.
 const BATCH_STEP: u64 = 10_000;
 const LONGEST_BATCH: u64 = 200_000;

@@ -12,13 +12,13 @@ use crate::sent::{Exchange, Sent};
 
 /// A batch is handed over with the first response after it is this old, in nanoseconds, or when it reaches one of the limits below.
 /// That is when the server has just finished, and the checks disturb it least.
-const OLD: u64 = 2_000_000;
+const OLD: u64 = 10_000_000;
 /// If no response comes, it is handed over at this age.
-const OLDEST: u64 = 10_000_000;
-const FULL_BYTES: usize = 64 << 10;
-const FULL_ITEMS: usize = 256;
+const OLDEST: u64 = 15_000_000;
+const FULL_BYTES: usize = 256 << 10;
+const FULL_ITEMS: usize = 1_024;
 /// Capacity of the batch channel.
-const BATCHES: usize = 64;
+const BATCHES: usize = 16;
 /// The most bytes of responses that may wait for room in that channel.
 const MOST_WAITING: usize = 64 << 20;
 
@@ -146,7 +146,7 @@ impl ResponseBuilder {
                 unwanted += u64::from(!check(Exchange { sent, response }));
             }
             batch.bytes.clear();
-            batch.bytes.shrink_to(4 * FULL_BYTES);
+            batch.bytes.shrink_to(2 * FULL_BYTES);
             // If the recycling channel is full, the batch is simply dropped.
             let _ = self.empty.try_send(batch);
         }

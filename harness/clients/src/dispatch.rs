@@ -1,6 +1,6 @@
 //! The dispatcher: one thread that sends on time and reads in between, and one that stands by.
 //!
-//! Between sends the first sleeps in `epoll`, which doubles as its timer; shortly before a due time it spins. Meanwhile it does
+//! Between sends the first sleeps, in `epoll` unless responses can wait; shortly before a due time it may spin. Meanwhile it does
 //! not hold the lock on the state, so the standby thread can send requests that the first is late for.
 
 use std::io;
@@ -21,7 +21,7 @@ use crate::standby::{GENTLE_RELIEF, RELIEF, StandbyReport, Watch, stand_by};
 /// # Errors
 /// When the system gives no second thread.
 pub(crate) fn dispatch(mut sender: Sender<'_>, index: usize) -> io::Result<Counters> {
-    let mut inbox = Inbox::new(Arc::clone(&sender.pool.epoll));
+    let mut inbox = Inbox::new(Arc::clone(&sender.pool.epoll), sender.clock);
     realtime::tighten_timers();
     let options = sender.options;
     sender.counters.report.realtime = options.realtime && realtime::request_fifo();
@@ -122,6 +122,9 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
                 IdleWait::Spin(due) => spin_until(clock, due),
                 IdleWait::Doze(wake) => inbox.poll_coarsely(wake.saturating_sub(began)),
                 IdleWait::Sleep(wake) => inbox.poll(wake.saturating_sub(began)),
+                IdleWait::SleepThrough(wake) => {
+                    thread::sleep(Duration::from_nanos(wake.saturating_sub(began)))
+                }
             }
 
             sender = lock(shared);
@@ -131,6 +134,10 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
                 IdleWait::Sleep(_) | IdleWait::Doze(_) => {
                     sender.woke(inbox, began, rest);
                     sender.read_arrived(inbox);
+                }
+                IdleWait::SleepThrough(_) => {
+                    sender.woke(inbox, began, rest);
+                    sender.read_deferred(inbox);
                 }
             }
         }

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use rustix::event::{PollFd, PollFlags, epoll, poll};
 
-use crate::clock::timespec;
+use crate::arrival::Polls;
+use crate::clock::{Clock, timespec};
 
 const EVENTS: usize = 64;
 
@@ -15,11 +16,13 @@ pub(crate) struct Inbox {
     events: Vec<epoll::Event>,
     count: usize,
     cursor: usize,
+    clock: Clock,
+    pub(crate) polls: Polls,
 }
 
 impl Inbox {
     /// An inbox for the connections that `epoll` watches.
-    pub(crate) fn new(epoll: Arc<OwnedFd>) -> Self {
+    pub(crate) fn new(epoll: Arc<OwnedFd>, clock: Clock) -> Self {
         let empty = epoll::Event {
             flags: epoll::EventFlags::empty(),
             data: epoll::EventData::new_u64(0),
@@ -29,6 +32,8 @@ impl Inbox {
             events: vec![empty; EVENTS],
             count: 0,
             cursor: 0,
+            clock,
+            polls: Polls::default(),
         }
     }
 
@@ -37,7 +42,8 @@ impl Inbox {
     /// `epoll_wait` counts in whole milliseconds, and `epoll_pwait2` came with Linux 5.11 only. An epoll instance is readable
     /// when it has events, and `ppoll` waits for that to the nanosecond on every Linux.
     pub(crate) fn poll(&mut self, nanos: u64) {
-        (self.cursor, self.count) = (0, 0);
+        let began = self.clock.now();
+        self.count = 0;
         // An interrupted wait is an early wake-up, which the loop survives anyway.
         let waited = nanos > 0 && {
             let mut instance = [PollFd::new(&self.epoll, PollFlags::IN)];
@@ -47,12 +53,20 @@ impl Inbox {
             self.count =
                 epoll::wait(&self.epoll, self.events.as_mut_slice(), Some(&timespec(0))).unwrap_or(0);
         }
+        self.end_poll(began);
     }
 
     /// Like `poll`, but in one system call, and up to a millisecond longer.
     pub(crate) fn poll_coarsely(&mut self, nanos: u64) {
+        let began = self.clock.now();
         let timeout = timespec(nanos.next_multiple_of(1_000_000));
         self.count = epoll::wait(&self.epoll, self.events.as_mut_slice(), Some(&timeout)).unwrap_or(0);
+        self.end_poll(began);
+    }
+
+    fn end_poll(&mut self, began: u64) {
+        let now = self.clock.moment();
+        self.polls.push(now, now.at - began);
         self.cursor = 0;
     }
 

@@ -6,6 +6,7 @@
 //! stall; lag is published beside it, so a stalled generator cannot blame the server. A wire protocol is a [`Codec`]. [`fetch`] and
 //! [`Client`] are for untimed requests. Requests that depend on responses come from a [`Script`].
 
+mod arrival;
 mod cancel;
 mod clock;
 mod codec;
@@ -42,6 +43,7 @@ mod spin;
 mod standby;
 mod supply;
 mod tls;
+mod urgency;
 mod validity;
 
 pub use codec::commands::{CommandError, Login, end_command, push_argument};

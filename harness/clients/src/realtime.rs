@@ -1,6 +1,8 @@
 //! What a thread may ask of the scheduler so that it wakes on time.
 
+use std::fs::File;
 use std::num::NonZeroU64;
+use std::os::unix::fs::FileExt as _;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use rustix::process::{getpriority_process, setpriority_process};
@@ -88,10 +90,16 @@ pub fn realtime_allowed() -> bool {
 
 /// Nanoseconds this thread was ready to run but had no CPU, from `/proc/thread-self/schedstat`; zero if unknown.
 pub(crate) fn run_delay() -> u64 {
-    std::fs::read_to_string("/proc/thread-self/schedstat")
-        .ok()
-        .and_then(|text| text.split_ascii_whitespace().nth(1)?.parse().ok())
-        .unwrap_or(0)
+    thread_local! {
+        static SCHEDSTAT: Option<File> = File::open("/proc/thread-self/schedstat").ok();
+    }
+    let delay = SCHEDSTAT.with(|file| {
+        let mut bytes = [0; 64];
+        let length = file.as_ref()?.read_at(&mut bytes, 0).ok()?;
+        let text = std::str::from_utf8(&bytes[..length]).ok()?;
+        text.split_ascii_whitespace().nth(1)?.parse().ok()
+    });
+    delay.unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
+use crate::arrival::Arrivals;
 use crate::cancel::Cancellations;
 use crate::clock::Clock;
 use crate::codec::Decoded;
@@ -21,7 +22,7 @@ use crate::control::{CONTROL, Control};
 use crate::crowding::Crowding;
 use crate::delivery::Delivery;
 use crate::inbox::Inbox;
-use crate::options::Options;
+use crate::options::{Loop, Options};
 use crate::pool::Pool;
 use crate::realtime;
 use crate::report::Counters;
@@ -29,6 +30,7 @@ use crate::retry::Retries;
 use crate::spin::Window;
 use crate::supply::Supply;
 use crate::tls::handshake::{HANDSHAKE_DONE, Handshakes};
+use crate::urgency::Urgency;
 
 /// The most consecutive sends before responses are read, when the thread is behind.
 const BURST: u64 = 16;
@@ -44,6 +46,8 @@ const SPARE_HOLDOFF: u64 = 50_000_000;
 const SWEEP: u64 = 20_000_000;
 /// How much longer than asked a coarse sleep may take.
 const COARSE: u64 = 2_000_000;
+/// The longest sleep during which responses stay unread.
+const LONGEST_DEFERRAL: u64 = 1_000_000;
 /// This many requests can wait for a retry before the sending thread has to allocate.
 const RETRIES: usize = 1 << 16;
 
@@ -60,6 +64,8 @@ pub(crate) enum IdleWait {
     Sleep(u64),
     /// The same when no request is due around that time, so that waking late does no harm.
     Doze(u64),
+    /// Sleeping until the time given, whatever arrives. That saves a wake-up for each response.
+    SleepThrough(u64),
 }
 
 /// The sending thread's channels to its auxiliary threads.
@@ -111,6 +117,8 @@ pub(crate) struct Sender<'a> {
     /// Whether the thread has given up its real-time priority for now.
     demoted: bool,
     window: Window,
+    arrivals: Arrivals,
+    urgency: Urgency,
     next_sweep: u64,
     results: Vec<u128>,
 }
@@ -151,6 +159,8 @@ impl<'a> Sender<'a> {
             crowding: options.shares_machine.then(Crowding::new),
             demoted: false,
             window: Window::new(options.spin),
+            arrivals: Arrivals::default(),
+            urgency: Urgency::new(),
             next_sweep: SWEEP,
             results: Vec::with_capacity(64),
         })
@@ -231,7 +241,11 @@ impl<'a> Sender<'a> {
 
         let gap = due.map_or(0, |due| due.saturating_sub(self.last_start));
         let window = self.window.nanos();
-        let spin = if window * SPIN_SHARE <= gap { window } else { 0 };
+        let spin = if self.urgency.is_service_fast() && window * SPIN_SHARE <= gap {
+            window
+        } else {
+            0
+        };
         if upcoming.is_some_and(|due| due <= now.saturating_add(spin)) {
             return IdleWait::Poll;
         }
@@ -252,6 +266,9 @@ impl<'a> Sender<'a> {
             self.supply.earliest_expiry(),
         ];
         let next_send = sends.into_iter().flatten().min().unwrap_or(u64::MAX);
+        if (now + 1..=now + LONGEST_DEFERRAL).contains(&next_send) && self.may_defer_reads() {
+            return IdleWait::SleepThrough(next_send);
+        }
         if now < next_chore && next_chore + COARSE < next_send {
             return IdleWait::Doze(next_chore);
         }
@@ -264,11 +281,28 @@ impl<'a> Sender<'a> {
         IdleWait::No
     }
 
+    /// Whether nothing waits for a socket's next event: no user, no connection, and no request that is only half done.
+    fn may_defer_reads(&self) -> bool {
+        self.urgency.may_defer_reads()
+            && self.options.mode == Loop::Open
+            && !self.supply.is_scripted()
+            && self.pool.connecting == 0
+            && self.can_send()
+    }
+
+    /// Reads what arrived during [`IdleWait::SleepThrough`]. This comes before the send, which would otherwise take a connection
+    /// for busy and use another.
+    pub(crate) fn read_deferred(&mut self, inbox: &mut Inbox) {
+        inbox.poll(0);
+        // As when behind schedule, so that a flood of responses cannot delay the send much.
+        self.handle_events(inbox, Some(0));
+    }
+
     /// Called after a sleep that began at `slept_at`.
     pub(crate) fn woke(&mut self, inbox: &Inbox, slept_at: u64, sleep: IdleWait) {
         let now = self.clock.now();
         let overshoot = match sleep {
-            IdleWait::Sleep(wake) if inbox.is_empty() => now.checked_sub(wake),
+            IdleWait::Sleep(wake) | IdleWait::SleepThrough(wake) if inbox.is_empty() => now.checked_sub(wake),
             _ => None,
         };
         self.window.woke(now - slept_at, overshoot);
@@ -296,6 +330,7 @@ impl<'a> Sender<'a> {
 
     /// Handles events until none is left or a send is near; what is left is handled in the next turn.
     pub(crate) fn handle_events(&mut self, inbox: &mut Inbox, due: Option<u64>) {
+        self.arrivals.polls = inbox.polls;
         let mut handled = 0;
         while !inbox.is_empty() {
             if let Some(due) = due {
@@ -335,6 +370,7 @@ impl<'a> Sender<'a> {
             self.next_sweep = now + SWEEP;
             self.sweep(now);
             self.share_cpu(now);
+            self.arrivals.run_delay = realtime::run_delay();
         }
         if let Some(expiry) = self.supply.earliest_expiry()
             && expiry <= now

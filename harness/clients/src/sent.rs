@@ -62,6 +62,9 @@ pub struct Sent {
     pub first_byte_ns: u64,
     /// Last byte of the response that resolved it, or when it was given up.
     pub last_byte_ns: u64,
+    /// How long that response waited to be read.
+    #[serde(skip)]
+    pub read_delay_ns: u64,
     /// The HTTP status; zero without a response, and in other protocols.
     pub status: u16,
     /// The ticket that its response gave; see [`crate::Options::ticket`].
@@ -117,6 +120,11 @@ impl Sent {
             .saturating_sub(self.sent_ns.unwrap_or(self.last_byte_ns))
     }
 
+    /// When the generator learned how it ended.
+    pub const fn resolved_ns(&self) -> u64 {
+        self.last_byte_ns + self.read_delay_ns
+    }
+
     /// How late the generator was, in nanoseconds; `None` if never attempted.
     pub fn lag_ns(&self) -> Option<u64> {
         self.sent_ns.map(|sent| sent.saturating_sub(self.intended_ns))
@@ -130,6 +138,7 @@ impl Sent {
             sent_ns: None,
             first_byte_ns: 0,
             last_byte_ns: 0,
+            read_delay_ns: 0,
             status: 0,
             id: None,
             attempts: 0,

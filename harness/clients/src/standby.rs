@@ -18,7 +18,11 @@ pub(crate) const RELIEF: u64 = 20_000;
 /// The same beside a server on this machine. It is longer than a fast server takes, so that the check does not interrupt it.
 pub(crate) const GENTLE_RELIEF: u64 = 200_000;
 /// The least time between two checks that find nothing to do, so that the cost of standing by does not grow with the rate.
-const SPACING: u64 = 800_000;
+/// It keeps the lag below [what invalidates a trial](crate::LAG_FLOOR).
+const SPACING: u64 = 3_500_000;
+/// The same for [`ALERT_PERIOD`] after the first thread was late, because stalls come in series.
+const ALERT_SPACING: u64 = 800_000;
+const ALERT_PERIOD: u64 = 100_000_000;
 /// While the first thread is busy, the standby thread backs off between checks, up to this interval.
 const LONGEST: u64 = 1_000_000;
 /// No request is to be sent.
@@ -101,6 +105,7 @@ pub(crate) fn stand_by(
     let mut seen = NOTHING;
     let mut backoff = RELIEF;
     let mut next_try = 0;
+    let mut alert_until = 0;
     loop {
         let due = watch.due.load(Ordering::Acquire);
         if due == OVER {
@@ -121,11 +126,17 @@ pub(crate) fn stand_by(
             thread::park_timeout(Duration::from_nanos(until - now));
             let woke = clock.now();
             if watch.due.load(Ordering::Acquire).saturating_add(relief) > woke {
-                next_try = woke + SPACING;
+                next_try = woke
+                    + if woke < alert_until {
+                        ALERT_SPACING
+                    } else {
+                        SPACING
+                    };
             }
             continue;
         }
 
+        alert_until = now + ALERT_PERIOD;
         // Never block on the lock: if the first thread holds it, that thread is running.
         match shared.try_lock() {
             Ok(mut sender) if !sender.control.stopped() => {

@@ -525,6 +525,8 @@ impl Script for Users<'_> {
 
     fn on_resolved(&mut self, id: u32, request: &[u8], exchange: Exchange) {
         let ((user, lane), now) = (self.split(id), exchange.sent.last_byte_ns);
+        // Were a request due from the arrival of the response before it, the delay in reading that would be in its latency.
+        let at_once = exchange.sent.resolved_ns();
         let User {
             turn: Some(mut turn),
             began,
@@ -549,12 +551,13 @@ impl Script for Users<'_> {
         self.reschedule();
         match next {
             Next::Wait => {}
-            Next::Beside => self.due.push(Reverse((now, id))),
+            Next::Beside => self.due.push(Reverse((at_once, id))),
             Next::Step(think) | Next::End(think) => {
-                let (due, goes_on) = (
-                    now.saturating_add(self.pause(user, think)),
-                    matches!(next, Next::Step(_)),
-                );
+                let due = match self.pause(user, think) {
+                    0 => at_once,
+                    pause => now.saturating_add(pause),
+                };
+                let goes_on = matches!(next, Next::Step(_));
                 if goes_on && due < self.end {
                     self.due.push(Reverse((due, user << self.lane_bits)));
                 } else {

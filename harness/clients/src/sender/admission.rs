@@ -164,6 +164,7 @@ impl Sender<'_> {
         };
 
         self.retries.pop();
+        self.urgency.require_prompt_reads();
         if self.follow_ups_held_until > due {
             // The wait is in the request's latency, and it is not the server's doing.
             self.counters.mark_throttled(id);

@@ -88,7 +88,7 @@ impl Sender<'_> {
                 request.id,
                 *message,
                 bytes,
-                request.first_byte.unwrap_or(now),
+                request.first_byte.unwrap_or(now)..now,
                 now,
             );
         }

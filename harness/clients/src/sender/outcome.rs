@@ -1,5 +1,7 @@
 //! Decides after each attempt whether the request is resolved, retried or given up.
 
+use std::ops::Range;
+
 use super::Sender;
 use crate::codec::Message;
 use crate::options::Loop;
@@ -13,7 +15,15 @@ const MAX_ABANDONED: u32 = 1_000_000;
 
 impl Sender<'_> {
     /// A complete response came; it resolves the request unless it is a redirect to follow, or asks for a retry that the policy allows.
-    pub(super) fn on_response(&mut self, id: u32, message: Message, bytes: &[u8], first_byte: u64, now: u64) {
+    /// It `arrived` from its first byte to its last.
+    pub(super) fn on_response(
+        &mut self,
+        id: u32,
+        message: Message,
+        bytes: &[u8],
+        arrived: Range<u64>,
+        now: u64,
+    ) {
         let received = &mut self.supply.slot_mut(id).sent.bytes_received;
         let size = message.end - message.start + message.discarded;
         *received = received.saturating_add(size.try_into().unwrap_or(u32::MAX));
@@ -26,8 +36,10 @@ impl Sender<'_> {
         }
 
         let record = &mut self.supply.slot_mut(id).sent;
-        record.first_byte_ns = first_byte;
-        record.last_byte_ns = now;
+        record.first_byte_ns = arrived.start;
+        record.last_byte_ns = arrived.end;
+        record.read_delay_ns = now.saturating_sub(arrived.end);
+        self.urgency.on_response(record.service_ns());
         record.status = message.status;
         record.retry_after = message.retry_after;
         record.events = message.events;
@@ -101,6 +113,7 @@ impl Sender<'_> {
         let record = &mut slot.sent;
         record.status = 0;
         record.last_byte_ns = now;
+        record.read_delay_ns = 0;
         record.failure = Some(failure);
         record.error = Some(match (record.attempts, exposed) {
             (0, _) => SendError::NeverSent,

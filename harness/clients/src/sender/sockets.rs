@@ -5,14 +5,15 @@ use std::io::ErrorKind;
 
 use rustix::event::epoll::EventFlags;
 use rustix::io::Errno;
-use rustix::net::{RecvFlags, recv};
 
 use super::Sender;
 use super::redirects::Redirected;
+use crate::arrival::read_timestamped;
 use crate::codec::{DecodeError, Event};
 use crate::connection::{InFlight, Phase, UNSCHEDULED};
 use crate::endpoint::is_self_connected;
 use crate::options::Options;
+use crate::realtime::run_delay;
 use crate::sent::Failure;
 use crate::supply::Supply;
 use crate::tls;
@@ -22,6 +23,8 @@ use crate::tls::handshake::Handshakes;
 const RACE: u64 = 100_000_000;
 /// Keep-alive timeouts are a second or more; the client sees a little less.
 const KEEP_ALIVE: u64 = 900_000_000;
+/// A response of up to this many bytes fits TCP's first receive window, so its server does not wait for it to be read.
+const SMALL_RESPONSE: usize = 16 << 10;
 
 impl Sender<'_> {
     /// Opens a connection for `id`, as `Pool::choose` allowed.
@@ -111,7 +114,7 @@ impl Sender<'_> {
         self.encode(slot, now);
         self.flush_held();
         // The handshake thread may have read past the handshake: some servers speak first.
-        self.receive(slot, 0, false);
+        self.receive(slot, 0, None, false);
     }
 
     /// The bytes of a request that is not resolved.
@@ -179,6 +182,7 @@ impl Sender<'_> {
     pub(super) fn flush_held(&mut self) {
         let Some(slot) = self.unflushed.take() else { return };
         if let Err(error) = self.pool.slots[slot as usize].flush() {
+            self.urgency.require_prompt_reads();
             if error.kind() != ErrorKind::WouldBlock {
                 // The server may have responded without reading on.
                 self.read(slot, EventFlags::HUP);
@@ -218,10 +222,10 @@ impl Sender<'_> {
             let Some(stream) = &self.pool.slots[slot as usize].stream else {
                 return;
             };
-            match recv(stream, &mut self.scratch[..], RecvFlags::empty()) {
+            match read_timestamped(stream, &mut self.scratch) {
                 Ok((0, _)) => return self.on_eof(slot),
-                Ok((count, _)) => {
-                    self.receive(slot, count, is_ending);
+                Ok((count, timestamp)) => {
+                    self.receive(slot, count, timestamp, is_ending);
                     has_more = is_ending || count == self.scratch.len();
                 }
                 Err(Errno::INTR) => {}
@@ -235,9 +239,13 @@ impl Sender<'_> {
     }
 
     /// Decodes the first `count` bytes of `scratch`; `is_ending` says that the server is closing the connection.
-    fn receive(&mut self, slot: u32, count: usize, is_ending: bool) {
-        let now = self.clock.now();
+    fn receive(&mut self, slot: u32, count: usize, timestamp: Option<i64>, is_ending: bool) {
+        let moment = self.clock.moment();
+        let now = moment.at;
         let connection = &mut self.pool.slots[slot as usize];
+        let arrived = timestamp.map_or(now, |timestamp| self.arrivals.time(timestamp, moment, run_delay));
+        // Timestamps are out of order if segments were.
+        let arrived = arrived.max(connection.last_read);
         let input = match connection.decrypt(&self.scratch[..count], &mut self.plain) {
             Ok(input) => input,
             Err(error) => {
@@ -251,16 +259,25 @@ impl Sender<'_> {
         if let Some(codec) = &mut connection.codec
             && !input.is_empty()
         {
-            connection.last_read = now;
-            self.decoded.now = now;
+            connection.last_read = arrived;
+            self.decoded.now = arrived;
             result = codec.decode(input, &mut self.decoded, &mut connection.out);
             if connection.in_flight.is_empty() && codec.capacity() == 0 {
                 // A server that rejects logins must not be flooded with spare connections.
                 self.last_refused = now;
             }
+
+            // A read has one timestamp, which cannot time several responses, or the parts of one.
+            let is_one_response = connection.in_flight.len() == 1
+                && matches!(self.decoded.events[..], [(_, Event::Response(_))]);
+            if !is_one_response || count > SMALL_RESPONSE {
+                self.urgency.require_prompt_reads();
+            } else if timestamp.is_some() {
+                self.urgency.on_deferrable_read();
+            }
         }
 
-        self.on_decoded(slot, now);
+        self.on_decoded(slot, arrived, now);
         if let Err(reason) = result {
             let failure = self.reject(reason);
             return self.disconnect(slot, false, failure);
@@ -271,8 +288,8 @@ impl Sender<'_> {
         self.pool.update(slot, now);
     }
 
-    /// Acts on what a codec has reported.
-    fn on_decoded(&mut self, slot: u32, now: u64) {
+    /// Acts on what a codec has reported of the bytes that `arrived` then.
+    fn on_decoded(&mut self, slot: u32, arrived: u64, now: u64) {
         let mut decoded = std::mem::take(&mut self.decoded);
         for &(id, event) in &decoded.events {
             let is_old = self.pool.is_old(slot, now);
@@ -280,7 +297,9 @@ impl Sender<'_> {
             let Some(index) = connection.in_flight.iter().position(|request| request.id == id) else {
                 continue;
             };
-            let first_byte = *connection.in_flight[index].first_byte.get_or_insert(now);
+            // A server may speak before it is asked.
+            let arrived = arrived.max(connection.in_flight[index].started);
+            let first_byte = *connection.in_flight[index].first_byte.get_or_insert(arrived);
             if event == Event::Partial {
                 connection.in_flight[index].heard = now;
                 continue;
@@ -298,7 +317,9 @@ impl Sender<'_> {
             };
             match event {
                 _ if id == UNSCHEDULED => {}
-                Event::Response(message) => self.on_response(id, message, &decoded.bytes, first_byte, now),
+                Event::Response(message) => {
+                    self.on_response(id, message, &decoded.bytes, first_byte..arrived, now)
+                }
                 Event::Unprocessed => self.resend(id),
                 _ => {
                     self.supply.slot_mut(id).exposed = true;
@@ -321,7 +342,7 @@ impl Sender<'_> {
             connection.tls.is_none() || connection.tls_closed,
         ) {
             codec.eof(&mut self.decoded);
-            self.on_decoded(slot, now);
+            self.on_decoded(slot, now, now);
         }
         let connection = &self.pool.slots[slot as usize];
         let last = connection

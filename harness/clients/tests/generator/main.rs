@@ -4,6 +4,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a set-up that fails must fail the test")]
 
+mod arrivals;
 mod checking;
 mod closed;
 mod http2;

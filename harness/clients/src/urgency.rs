@@ -1,0 +1,89 @@
+//! Learns from the responses so far how promptly the sending thread must act. Most of its CPU time goes into waking up and spinning.
+
+/// Reads are deferred only after this many in a row that could have waited.
+const FIRST_PROMPT_READS: u32 = 64;
+/// The same after one that could not. So deferring delays at most one request in a thousand, which moves no p99.
+const PROMPT_READS: u32 = 1_000;
+/// A response time, in nanoseconds, below which some tens of microseconds of lag would show.
+const FAST_RESPONSE: u64 = 1_000_000;
+/// A service counts as slow after this many responses in a row that took longer.
+const SLOW_RESPONSES: u32 = 64;
+
+#[derive(Debug)]
+pub(crate) struct Urgency {
+    prompt_reads_left: u32,
+    slow_responses: u32,
+}
+
+impl Urgency {
+    pub(crate) const fn new() -> Self {
+        Self {
+            prompt_reads_left: FIRST_PROMPT_READS,
+            slow_responses: 0,
+        }
+    }
+
+    /// A read would have given the same times had it come later.
+    pub(crate) const fn on_deferrable_read(&mut self) {
+        self.prompt_reads_left = self.prompt_reads_left.saturating_sub(1);
+    }
+
+    /// A request depended on the thread reacting to its socket at once.
+    pub(crate) const fn require_prompt_reads(&mut self) {
+        self.prompt_reads_left = PROMPT_READS;
+    }
+
+    /// Whether responses may stay unread until the thread wakes for its next send.
+    pub(crate) const fn may_defer_reads(&self) -> bool {
+        self.prompt_reads_left == 0
+    }
+
+    /// A response came this many nanoseconds after its request was sent.
+    pub(crate) const fn on_response(&mut self, service_time: u64) {
+        self.slow_responses = if service_time < FAST_RESPONSE {
+            0
+        } else {
+            self.slow_responses.saturating_add(1)
+        };
+    }
+
+    /// Whether sending to the microsecond is worth its cost.
+    pub(crate) const fn is_service_fast(&self) -> bool {
+        self.slow_responses < SLOW_RESPONSES
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn at_most_one_read_in_a_thousand_is_deferred_to_its_harm() {
+        for period in [1, 50, 65, 100, 999, 1_001, 5_000] {
+            let mut urgency = Urgency::new();
+            let mut harmed = 0;
+            for read in 1..=100_000 {
+                if read % period == 0 {
+                    harmed += u32::from(urgency.may_defer_reads());
+                    urgency.require_prompt_reads();
+                } else {
+                    urgency.on_deferrable_read();
+                }
+            }
+            assert!(harmed <= 100, "{harmed} with every {period}th");
+            assert_eq!(harmed > 0, period > FIRST_PROMPT_READS);
+        }
+    }
+
+    #[test]
+    fn one_fast_response_makes_a_service_fast() {
+        let mut urgency = Urgency::new();
+        for _ in 0..SLOW_RESPONSES {
+            assert!(urgency.is_service_fast());
+            urgency.on_response(FAST_RESPONSE);
+        }
+        assert!(!urgency.is_service_fast());
+        urgency.on_response(FAST_RESPONSE - 1);
+        assert!(urgency.is_service_fast());
+    }
+}
