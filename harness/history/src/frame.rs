@@ -36,6 +36,7 @@ pub struct FrameWriter {
     file: Appender,
     /// The number of lines in the open frame.
     count: u32,
+    has_frame: bool,
     lines: Vec<u8>,
     packed: Vec<u8>,
     opened: Option<Instant>,
@@ -63,6 +64,7 @@ impl FrameWriter {
             path: path.to_owned(),
             file: Appender::create(path)?,
             count: 0,
+            has_frame: false,
             lines: Vec::new(),
             packed: Vec::new(),
             opened: None,
@@ -139,6 +141,11 @@ impl FrameWriter {
         if self.lines.is_empty() {
             return Ok(());
         }
+        self.write_frame()
+    }
+
+    fn write_frame(&mut self) -> Result<()> {
+        self.has_frame = true;
         self.packed.clear();
         self.packed.reserve(zstd::compress_bound(self.lines.len()));
         self.compressor
@@ -152,6 +159,10 @@ impl FrameWriter {
     /// Closes the last frame and makes the file durable.
     pub fn finish(mut self) -> Result<()> {
         self.flush()?;
+        if !self.has_frame {
+            // `zstdcat` rejects a file without a frame.
+            self.write_frame()?;
+        }
         self.file
             .finish()
             .map_err(HistoryError::io("write to", &self.path))

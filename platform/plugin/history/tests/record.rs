@@ -19,6 +19,17 @@ use tally_platform_history::{
 };
 
 #[test]
+fn a_file_without_lines_is_still_a_zstd_file() {
+    let root = tempfile::tempdir().unwrap();
+    let path = root.path().join("empty.zst");
+    FrameWriter::create(&path).unwrap().finish().unwrap();
+
+    assert!(fs::read(&path).unwrap().starts_with(&[0x28, 0xb5, 0x2f, 0xfd]));
+    let tail = tally_history::read_history(&path, &[], |line| panic!("{line:?}"));
+    assert_eq!(tail.unwrap(), Tail::Clean);
+}
+
+#[test]
 fn every_kind_of_line_is_read_back() {
     let root = tempfile::tempdir().unwrap();
     let (mut trial, reader) = trial(root.path());
