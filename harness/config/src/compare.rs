@@ -73,7 +73,7 @@ pub(crate) fn read(
     if let Some(Value::Table(tables)) = table.keys.arms.as_ref().map(|node| &node.value) {
         for arm in tables {
             scope.check_spellings(&arm.node, diagnostics);
-            changes.push(changed(arm, scaler_table, diagnostics));
+            changes.push(arm_overrides(arm, scaler_table, diagnostics));
             arms.push(arm.key.clone());
         }
     } else {
@@ -124,7 +124,7 @@ fn read_gates(table: &Table<CompareKeys>, diagnostics: &mut Diagnostics) -> Vec<
 }
 
 /// What one arm changes, as for `--set`.
-fn changed(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics) -> Vec<(String, String)> {
+fn arm_overrides(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics) -> Vec<(String, String)> {
     let fits = |b: u8| b.is_ascii_alphanumeric() || b"-_".contains(&b);
     if !(1..=40).contains(&arm.key.len()) || !arm.key.bytes().all(fits) {
         diagnostics
@@ -159,13 +159,13 @@ fn changed(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics) -> Ve
             first if OF_TARGET.contains(&first) => format!("target.{key}"),
             _ => key,
         };
-        (key, plain(&leaf.node).to_string())
+        (key, to_toml_value(&leaf.node).to_string())
     };
     leaves(entries).into_iter().map(change).collect()
 }
 
 /// Converts a node to a TOML value without source positions.
-fn plain(node: &Node) -> toml::Value {
+fn to_toml_value(node: &Node) -> toml::Value {
     match &node.value {
         Value::Text { text, .. } | Value::Beyond(text) => toml::Value::String(text.clone()),
         Value::Integer(number) => toml::Value::Integer(*number),
@@ -173,11 +173,11 @@ fn plain(node: &Node) -> toml::Value {
         Value::Boolean(flag) => toml::Value::Boolean(*flag),
         // No key takes a date; that error is reported when the arm is read.
         Value::Datetime => toml::Value::String("a date".to_owned()),
-        Value::Array(items) => toml::Value::Array(items.iter().map(plain).collect()),
+        Value::Array(items) => toml::Value::Array(items.iter().map(to_toml_value).collect()),
         Value::Table(entries) => {
             let entries = entries
                 .iter()
-                .map(|entry| (entry.key.clone(), plain(&entry.node)));
+                .map(|entry| (entry.key.clone(), to_toml_value(&entry.node)));
             toml::Value::Table(entries.collect())
         }
     }

@@ -159,7 +159,7 @@ impl Document {
             diagnostics.push(
                 Diagnostic::new("F0101", message)
                     .at(span)
-                    .help(remedy(source, span)),
+                    .help(syntax_help(source, span)),
             );
         }
         Self {
@@ -169,7 +169,7 @@ impl Document {
 }
 
 /// The help for a line that is not TOML, such as typographic quotes copied from a web page.
-fn remedy(source: &str, span: Span) -> &'static str {
+fn syntax_help(source: &str, span: Span) -> &'static str {
     let start = source.get(..span.start).unwrap_or_default();
     let start = start.rfind('\n').map_or(0, |end| end + 1);
     let line = source
@@ -247,7 +247,7 @@ fn node(spanned: &Spanned<DeValue<'_>>, source: &str) -> Node {
     let place = place(spanned);
     let value = match spanned.get_ref() {
         DeValue::String(text) => {
-            let start = place.span.and_then(|span| verbatim(source, span, text));
+            let start = place.span.and_then(|span| verbatim_start(source, span, text));
             Value::Text {
                 text: text.to_string(),
                 start,
@@ -267,7 +267,7 @@ fn node(spanned: &Spanned<DeValue<'_>>, source: &str) -> Node {
 }
 
 /// Where the content of a quoted string begins; none if it has escapes.
-fn verbatim(source: &str, span: Span, text: &str) -> Option<usize> {
+fn verbatim_start(source: &str, span: Span, text: &str) -> Option<usize> {
     let written = source.get(span.start..span.end)?;
     [1, 3]
         .into_iter()

@@ -123,7 +123,7 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
     }
     write_arms(experiment, out)?;
     write!(out, "\n{}", target.target)?;
-    timeline(experiment, plan, format, out)?;
+    write_timeline(experiment, plan, format, out)?;
     write_requests(experiment, plan, &target, out)?;
 
     writeln!(out, "\nExpected")?;
@@ -160,7 +160,12 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
     Ok(())
 }
 
-fn timeline(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String) -> std::fmt::Result {
+fn write_timeline(
+    experiment: &Experiment,
+    plan: &Plan,
+    format: &Format,
+    out: &mut String,
+) -> std::fmt::Result {
     let Phases {
         warmup,
         measure,

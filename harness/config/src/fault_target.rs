@@ -183,12 +183,12 @@ impl FaultTarget for Service {
             .filter(|name| known.contains(name));
         let mut default = loaded
             .or(self.nodes().next_back().map(|node| node.group()))
-            .unwrap_or(self.asked());
+            .unwrap_or(self.first_target_name());
         if kind.is_some_and(|kind| network.contains(&kind.needs)) {
-            if !known.contains(&self.asked()) {
-                known.push(self.asked());
+            if !known.contains(&self.first_target_name()) {
+                known.push(self.first_target_name());
                 if !self.has_containers() {
-                    default = self.asked();
+                    default = self.first_target_name();
                 }
             }
             known.extend(self.topology.dependencies.0.iter().map(|port| port.name.as_str()));

@@ -99,10 +99,14 @@ pub fn parse_variant(
         // A variant would repeat the file's own diagnostics.
         if diagnostics.count() == 0 {
             let changed = top::read(&document, format, &mut diagnostics);
-            experiment = changed.filter(|_| variant == Some(&name)).or(experiment);
+            // Every variant is read for its mistakes, but only the chosen one is kept.
+            if variant == Some(&name) {
+                experiment = changed.or(experiment);
+            }
         }
     }
-    experiment
-        .filter(|_| diagnostics.count() == 0)
-        .ok_or_else(|| diagnostics.into_sorted())
+    match experiment {
+        Some(experiment) if diagnostics.count() == 0 => Ok(experiment),
+        _ => Err(diagnostics.into_sorted()),
+    }
 }

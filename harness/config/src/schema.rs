@@ -19,7 +19,7 @@ fn table(section: &Section, format: &Format) -> Value {
     let mut required = Vec::new();
     let mut rules = Vec::new();
     for key in section.all_keys(&format.additions) {
-        let mut property = of(&key.kind, format);
+        let mut property = schema_of_kind(&key.kind, format);
         let aliases = key.aliases();
         for alias in &aliases {
             property["description"] = json!(format!("An alias of `{}`.", key.name));
@@ -65,9 +65,9 @@ fn description(key: &Key, format: &Format) -> String {
     std::iter::once(key.help.to_owned()).chain(words).collect()
 }
 
-fn of(kind: &Kind, format: &Format) -> Value {
+fn schema_of_kind(kind: &Kind, format: &Format) -> Value {
     let text = |pattern: &str| json!({ "type": "string", "pattern": pattern });
-    let of = |kind| of(&kind, format);
+    let nested = |kind| schema_of_kind(&kind, format);
     let scalar = json!({ "type": ["string", "number", "boolean"] });
 
     match kind {
@@ -89,15 +89,15 @@ fn of(kind: &Kind, format: &Format) -> Value {
         }
         Kind::OneOf(numbers) => json!({ "enum": numbers }),
         Kind::Counts => {
-            json!({ "type": "array", "minItems": 1, "items": of(Kind::integer(0, MAX_COUNT.into())) })
+            json!({ "type": "array", "minItems": 1, "items": nested(Kind::integer(0, MAX_COUNT.into())) })
         }
         Kind::Names => {
-            json!({ "oneOf": [of(Kind::Name), { "type": "array", "minItems": 1, "items": of(Kind::Name) }] })
+            json!({ "oneOf": [nested(Kind::Name), { "type": "array", "minItems": 1, "items": nested(Kind::Name) }] })
         }
         Kind::Texts => json!({ "type": "array", "items": scalar }),
         Kind::Pairs => json!({ "type": "object", "additionalProperties": scalar }),
         Kind::Headers => {
-            json!({ "type": "object", "additionalProperties": { "oneOf": [scalar, of(Kind::Texts)] } })
+            json!({ "type": "object", "additionalProperties": { "oneOf": [scalar, nested(Kind::Texts)] } })
         }
         Kind::Changes => {
             let keys = FileKeys::SECTION
@@ -108,8 +108,8 @@ fn of(kind: &Kind, format: &Format) -> Value {
             json!({ "type": "object", "propertyNames": { "enum": keys }, "additionalProperties": {} })
         }
         Kind::Arms => json!({ "oneOf": [
-            of(Kind::Texts),
-            { "type": "object", "propertyNames": text("^[A-Za-z0-9_-]{1,40}$"), "additionalProperties": of(Kind::Changes) },
+            nested(Kind::Texts),
+            { "type": "object", "propertyNames": text("^[A-Za-z0-9_-]{1,40}$"), "additionalProperties": nested(Kind::Changes) },
         ] }),
         Kind::Table(section) | Kind::Flat(section) => table(section, format),
         Kind::Tables(section) => json!({ "type": "array", "items": table(section, format) }),

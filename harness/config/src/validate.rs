@@ -39,34 +39,34 @@ pub(crate) fn check(
     places: &Places,
     diagnostics: &mut Diagnostics,
 ) {
-    unique(
+    check_unique(
         "load",
         experiment.loads.iter().map(|load| &load.name),
         places.loads.iter().map(|table| table.place_of("name")),
         diagnostics,
     );
-    unique(
+    check_unique(
         "fault",
         experiment.faults.iter().map(|fault| &fault.name),
         places.faults.iter().map(|table| table.place_of("name")),
         diagnostics,
     );
-    bursts(experiment, places, diagnostics);
-    stages(experiment, places, diagnostics);
+    check_bursts(experiment, places, diagnostics);
+    check_stages(experiment, places, diagnostics);
     if let Some(target) = format.fault_target(experiment.service()) {
         faults::check(experiment, target, &places.faults, diagnostics);
     }
-    amount(experiment, places, diagnostics);
+    check_amount(experiment, places, diagnostics);
     if let Some(service) = experiment.service() {
         checks::check(experiment, service, places, diagnostics);
         service::check(experiment, service, places, diagnostics);
     }
     metrics::check(experiment, places, diagnostics);
     selection::check(experiment, places, diagnostics);
-    statistics(experiment, places, diagnostics);
+    check_statistics(experiment, places, diagnostics);
 }
 
-fn unique<'a>(
+fn check_unique<'a>(
     what: &str,
     names: impl Iterator<Item = &'a String>,
     places: impl Iterator<Item = Place>,
@@ -81,7 +81,7 @@ fn unique<'a>(
     }
 }
 
-fn bursts(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+fn check_bursts(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
     let measure = experiment.phases.measure;
     for (load, place) in experiment.loads.iter().zip(&places.loads) {
         let Pattern::Burst { at, length, .. } = load.pattern else {
@@ -104,7 +104,7 @@ fn bursts(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostic
     }
 }
 
-fn stages(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+fn check_stages(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
     let phases = experiment.phases;
     for (load, place) in experiment.loads.iter().zip(&places.loads) {
         let length: Duration = match &load.pattern {
@@ -129,7 +129,7 @@ fn stages(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostic
     }
 }
 
-fn amount(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+fn check_amount(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
     let phases = experiment.phases;
     let of = |pattern: &Pattern| pattern.expected_requests(phases.warmup, phases.measure);
     let total = experiment
@@ -166,7 +166,7 @@ fn as_requests(experiment: &Experiment, index: usize, arrivals: u64) -> u64 {
     })
 }
 
-fn statistics(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
+fn check_statistics(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
     // A number of trials from `--set` is meant for this run only.
     let is_of_file = places.trials.set.is_none();
     if experiment.compare.is_some() && experiment.trials < FEWEST_TRIALS && is_of_file {

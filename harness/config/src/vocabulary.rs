@@ -73,7 +73,7 @@ const FUNCTIONS: &[Word] = &[
 /// Every name, topic by topic, each once per topic.
 pub fn vocabulary(format: &Format) -> Vec<Meaning> {
     let mut all: Vec<Meaning> = Vec::new();
-    for meaning in everything(format) {
+    for meaning in all_meanings(format) {
         let known = |other: &Meaning| other.topic == meaning.topic && other.name == meaning.name;
         if !all.iter().any(known) {
             all.push(meaning);
@@ -95,7 +95,7 @@ pub fn meanings(name: &str, format: &Format) -> Vec<Meaning> {
         .filter(|(_, number)| number.parse::<u32>().is_ok());
     let numbered = numbered.map(|(stem, _)| format!("{stem}-N"));
     let all = if name.contains('.') {
-        everything(format)
+        all_meanings(format)
     } else {
         vocabulary(format)
     };
@@ -103,10 +103,12 @@ pub fn meanings(name: &str, format: &Format) -> Vec<Meaning> {
     let other = other_names(&metrics).filter(|(other, _)| *other == name);
     all.into_iter()
         .filter(|meaning| {
-            let table = meaning
-                .place
-                .strip_suffix(meaning.name)
-                .filter(|_| meaning.is_key());
+            // A key may be asked for with its table in front.
+            let table = if meaning.is_key() {
+                meaning.place.strip_suffix(meaning.name)
+            } else {
+                None
+            };
             let own = table.and_then(|table| name.strip_prefix(table)).unwrap_or(name);
             let mut spellings = meaning.aliases.iter().map(String::as_str).chain([meaning.name]);
             spellings.any(|spelling| spelling.eq_ignore_ascii_case(own))
@@ -143,11 +145,11 @@ impl Meaning {
 /// How topics of keys begin.
 const KEYS: &str = "Keys of ";
 
-fn everything(format: &Format) -> Vec<Meaning> {
+fn all_meanings(format: &Format) -> Vec<Meaning> {
     let mut values = Vec::new();
     let mut keys = Vec::new();
     let topics = [TOPICS, format.plugin.map_or(&[], |plugin| plugin.topics())].concat();
-    walk(FileKeys::SECTION, "", format, &topics, &mut values, &mut keys);
+    collect_meanings(FileKeys::SECTION, "", format, &topics, &mut values, &mut keys);
     // The most frequently used topics come first, the rest in the order of the file.
     values.sort_by_key(|value| {
         let known = topics.iter().position(|(place, _)| *place == value.place);
@@ -181,7 +183,7 @@ fn everything(format: &Format) -> Vec<Meaning> {
 }
 
 /// Collects the keys of a table and of the tables in it, and the names of their values.
-fn walk(
+fn collect_meanings(
     section: &Section,
     path: &str,
     format: &Format,
@@ -221,7 +223,7 @@ fn walk(
 
     for key in &own {
         for inner in key.kind.tables() {
-            walk(
+            collect_meanings(
                 inner,
                 &format!("{path}{}.", key.name),
                 format,
@@ -241,7 +243,10 @@ mod tests {
     #[test]
     fn no_key_is_declared_twice() {
         let mut seen = std::collections::BTreeSet::new();
-        for key in everything(&Format::default()).into_iter().filter(Meaning::is_key) {
+        for key in all_meanings(&Format::default())
+            .into_iter()
+            .filter(Meaning::is_key)
+        {
             assert!(seen.insert((key.topic, key.place.clone())), "{}", key.place);
         }
     }

@@ -77,7 +77,7 @@ fn windows(plan: &Plan, when: &When) -> Vec<Window> {
                 }
             })
             .collect(),
-        When::Steady => steady(plan, measure),
+        When::Steady => fault_free_windows(plan, measure),
     };
 
     windows.retain(|window| window.start < window.end);
@@ -86,7 +86,7 @@ fn windows(plan: &Plan, when: &When) -> Vec<Window> {
 }
 
 /// `measure` without the time of any fault.
-fn steady(plan: &Plan, measure: Window) -> Vec<Window> {
+fn fault_free_windows(plan: &Plan, measure: Window) -> Vec<Window> {
     let mut free = vec![measure];
     for fault in &plan.faults {
         free = free

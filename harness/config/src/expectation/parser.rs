@@ -80,7 +80,7 @@ fn comparison(expr: &Expr<'_>, negated: bool, metrics: &[Metric]) -> Parsed<Comp
         comparator,
         right,
     };
-    decided(&comparison, expr.span, expr.head)?;
+    refuse_foregone_comparison(&comparison, expr.span, expr.head)?;
     Ok(comparison)
 }
 
@@ -122,7 +122,9 @@ fn constant(text: &str, span: Span) -> Parsed<Term> {
 /// `function(metric)` or `function(metric / metric)`.
 fn call(name: &str, span: Span, argument: &Expr<'_>, metrics: &[Metric]) -> Parsed<Term> {
     let sample = match &argument.kind {
-        Kind::Arithmetic(over, '/', under) => Sample::Ratio(named(over, metrics)?, named(under, metrics)?),
+        Kind::Arithmetic(over, '/', under) => {
+            Sample::Ratio(named_metric(over, metrics)?, named_metric(under, metrics)?)
+        }
         Kind::Compare(..) => {
             return Err(
                 Diagnostic::new("F0506", "a function takes a metric, not a condition")
@@ -130,7 +132,7 @@ fn call(name: &str, span: Span, argument: &Expr<'_>, metrics: &[Metric]) -> Pars
                     .help("compare its result, as in `time_to_recover < 5s`"),
             );
         }
-        _ => Sample::One(named(argument, metrics)?),
+        _ => Sample::One(named_metric(argument, metrics)?),
     };
     let metric = MetricRef {
         function: function(name, span)?,
@@ -139,7 +141,7 @@ fn call(name: &str, span: Span, argument: &Expr<'_>, metrics: &[Metric]) -> Pars
     fits(metric, argument.span).map(|()| Term::Metric(metric))
 }
 
-fn named(expr: &Expr<'_>, metrics: &[Metric]) -> Parsed<Metric> {
+fn named_metric(expr: &Expr<'_>, metrics: &[Metric]) -> Parsed<Metric> {
     match expr.kind {
         Kind::Name(name) => metric(name, expr.span, metrics),
         _ => Err(expected("the name of a metric", expr.span)),
@@ -201,7 +203,7 @@ fn mismatch(left: &Term, right: &Term, span: Span) -> Diagnostic {
 }
 
 /// Refuses comparisons that no run can change.
-fn decided(comparison: &Comparison, whole: Span, sign: Span) -> Parsed<()> {
+fn refuse_foregone_comparison(comparison: &Comparison, whole: Span, sign: Span) -> Parsed<()> {
     let mut metrics = Vec::new();
     comparison.left.collect(&mut metrics);
     comparison.right.collect(&mut metrics);

@@ -10,9 +10,9 @@ use crate::{Explanation, MAX_CLOSED_SERVICE, NodeCall, Program, RequestSpec, Row
 
 /// The default stabilization window of a HorizontalPodAutoscaler, plus the reconciles that it needs after
 /// that.
-const REST: Duration = Duration::from_mins(6);
+const STABILIZATION_TIME: Duration = Duration::from_mins(6);
 /// How long a recreated autoscaler takes to reconcile twice.
-const RECREATE: Duration = Duration::from_secs(80);
+const RECREATE_TIME: Duration = Duration::from_secs(80);
 
 /// Explains a service. `trials` counts the trials of all arms, and `phases` is their total length.
 pub(super) fn explain(
@@ -58,7 +58,7 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
     if let Some(workload) = &service.workload {
         let contexts = workload.contexts.join(" or ");
         writeln!(out, "  it is {} on {contexts}", workload.object)?;
-        let recreating = format_duration(RECREATE.saturating_mul(trials).saturating_add(phases));
+        let recreating = format_duration(RECREATE_TIME.saturating_mul(trials).saturating_add(phases));
         if workload.recreate_autoscaler {
             writeln!(
                 out,
@@ -69,7 +69,11 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
                 out,
                 "  between trials its autoscaler's stabilization window must pass, so the run takes about {}: less with a shorter \
                  scaleDown.stabilizationWindowSeconds, and {recreating} with `recreate_autoscaler = true` in [safety]",
-                format_duration(REST.saturating_mul(trials - 1).saturating_add(phases))
+                format_duration(
+                    STABILIZATION_TIME
+                        .saturating_mul(trials - 1)
+                        .saturating_add(phases)
+                )
             )?;
         }
         if let Some(patch) = &workload.patch {
@@ -109,20 +113,22 @@ fn write(service: &Service, trials: u32, phases: Duration, out: &mut String) -> 
 
 /// Says where the requests go.
 fn write_destination(service: &Service, out: &mut String) -> std::fmt::Result {
-    match (
-        service.url.as_ref().filter(|_| service.running.len() < 2),
-        service.workload.as_ref().filter(|_| service.is_balanced()),
-    ) {
-        (Some(url), _) => writeln!(out, "  requests go to {url}")?,
-        (None, Some(workload)) if workload.port_forward => {
+    let balanced_workload = if service.is_balanced() {
+        service.workload.as_ref()
+    } else {
+        None
+    };
+    match (service.url.as_ref(), balanced_workload) {
+        (Some(url), _) if service.running.len() < 2 => writeln!(out, "  requests go to {url}")?,
+        (_, Some(workload)) if workload.port_forward => {
             writeln!(out, "  requests go through a port-forward to its pods")?;
         }
-        (None, Some(_)) if service.has_containers() => writeln!(out, "  requests go to its Service")?,
-        (None, Some(_)) => writeln!(out, "  requests go to the node port of its Service")?,
-        (None, None) if service.managed.is_some() => {
+        (_, Some(_)) if service.has_containers() => writeln!(out, "  requests go to its Service")?,
+        (_, Some(_)) => writeln!(out, "  requests go to the node port of its Service")?,
+        (_, None) if service.managed.is_some() => {
             writeln!(out, "  its address is looked up when a trial begins")?;
         }
-        (None, None) if service.nodes().count() > 1 => {
+        (_, None) if service.nodes().count() > 1 => {
             let nodes: Vec<&str> = service.targets().iter().map(|node| node.name.as_str()).collect();
             let role = service
                 .client
@@ -136,7 +142,7 @@ fn write_destination(service: &Service, out: &mut String) -> std::fmt::Result {
                 nodes.join(", ")
             )?;
         }
-        (None, None) => writeln!(out, "  requests go to the port that Tally assigns to it")?,
+        (_, None) => writeln!(out, "  requests go to the port that Tally assigns to it")?,
     }
     Ok(())
 }

@@ -102,9 +102,12 @@ impl<'a> Field<'a> {
                 "units are B, kB, MB, KiB and MiB: `64KiB`",
                 diagnostics,
             )?;
-            let size = i64::try_from(size).ok().filter(|_| (min..=max).contains(&size));
-            return size
-                .or_else(|| self.out_of_bounds(&format!("a size from {min}B to {max}B"), diagnostics));
+            if (min..=max).contains(&size)
+                && let Ok(size) = i64::try_from(size)
+            {
+                return Some(size);
+            }
+            return self.out_of_bounds(&format!("a size from {min}B to {max}B"), diagnostics);
         }
         let number = match &self.node.value {
             Value::Integer(number) => Some(*number),

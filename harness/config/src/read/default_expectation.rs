@@ -9,7 +9,10 @@ use crate::{DEFAULT_EXPECTATION, Expectation, Experiment, Metric, When, parse_co
 /// The expectations of a service's experiment that has none: its requests succeed outside the faults. Models and registers are left
 /// to their checkers, because aborts and absent keys are normal for them, and the arms of a comparison to its gates.
 pub(super) fn defaults(experiment: &Experiment) -> Vec<Expectation> {
-    let service = experiment.service().filter(|_| experiment.compare.is_none());
+    if experiment.compare.is_some() {
+        return Vec::new();
+    }
+    let service = experiment.service();
     let Some((service, condition)) =
         service.zip(parse_condition(DEFAULT_EXPECTATION, &[Metric::SuccessRate]).ok())
     else {

@@ -11,7 +11,7 @@ use crate::{Fault, FaultEntry, FaultTable, FaultTarget, Format, SelectorKeys, Se
 /// What the fault log calls the victim of a fault that hits the whole host.
 const HOST: &str = "this machine";
 /// The default `for` of a one-way change.
-const SETTLING: Duration = Duration::from_secs(1);
+const DEFAULT_SETTLING_TIME: Duration = Duration::from_secs(1);
 
 keys! {
     pub(crate) struct FaultKeys in "[[fault]]" {
@@ -49,7 +49,7 @@ pub(super) fn read(
     let keys = FaultKeys::read(table, diagnostics)?;
     let found = supported_kind(table, target, service.is_some(), format, diagnostics);
     let info = found.map(|(_, kind)| kind);
-    let selector = select(table, keys.victims.0, info, target, format, diagnostics);
+    let selector = read_victims(table, keys.victims.0, info, target, format, diagnostics);
     let (family, kind) = found?;
 
     let fault = FaultTable {
@@ -79,7 +79,9 @@ pub(super) fn read(
             .help("write how long it lasts, `for = \"5s\"`: every fault ends by itself");
     }
     Some(Fault {
-        length: keys.length.or(kind.is_one_way().then_some(SETTLING))?,
+        length: keys
+            .length
+            .or(kind.is_one_way().then_some(DEFAULT_SETTLING_TIME))?,
         kind,
         name: keys.name?,
         selector: selector?,
@@ -137,7 +139,7 @@ fn supported_kind<'a>(
 }
 
 /// Reads the victims, and refuses the keys by which other targets select theirs.
-fn select(
+fn read_victims(
     table: &Reader,
     keys: SelectorKeys,
     kind: Option<KindInfo>,

@@ -23,7 +23,8 @@ pub(super) fn scheme_of(file: &Reader, schemes: &[Scheme]) -> Result<Option<Sche
     if node("driver").is_some() {
         return Ok(find(Scheme::DRIVER));
     }
-    let find = |name: &str| find(name).filter(|_| name != Scheme::DRIVER);
+    // Only the key `driver` selects a driver; no protocol or URL of that name does.
+    let find = |name: &str| if name == Scheme::DRIVER { None } else { find(name) };
     let named = node("protocol").and_then(Node::text).and_then(find);
     let Some((url, written)) = node("url")
         .map(first_url)

@@ -164,7 +164,7 @@ pub(super) fn read(
     ]
     .concat();
     let expectations = read_expectations(&keys.expect, &keys.fault, &metrics, &mut places, diagnostics);
-    let plugin = format.plugin.filter(|_| service.is_none());
+    let plugin = if service.is_none() { format.plugin } else { None };
     let compare = keys.compare.map(|table| {
         places.gates = table.place_of("fail_if");
         let scope = Scope::new(FileKeys::SECTION, &format.additions);

@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use tally_workloads::Arrivals;
 
 /// Requests per block.
-const BLOCK: usize = 4_096;
+const REQUESTS_PER_BLOCK: usize = 4_096;
 /// Blocks that stay in memory: enough for the requests that are prepared ahead, and those in flight.
-const CACHED: usize = 64;
+const CACHED_BLOCKS: usize = 64;
 
 /// An open-loop request or iteration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,7 +88,7 @@ impl Generated {
         };
 
         let mut states = vec![merge.clone()];
-        while merge.by_ref().take(BLOCK).count() > 0 {
+        while merge.by_ref().take(REQUESTS_PER_BLOCK).count() > 0 {
             states.push(merge.clone());
         }
         Self {
@@ -136,12 +136,12 @@ impl Generated {
 
         let number = self.starts.partition_point(|start| *start <= index) - 1;
         let start = self.starts[number];
-        let block = self.states[number].clone().take(BLOCK);
+        let block = self.states[number].clone().take(REQUESTS_PER_BLOCK);
         let block: Vec<Arrival> = block
             .filter(|arrival| self.loads.contains(&arrival.load))
             .collect();
         let arrival = block[(index - start) as usize];
-        cache.truncate(CACHED - 1);
+        cache.truncate(CACHED_BLOCKS - 1);
         cache.push_front((start, block));
         Some(arrival)
     }
@@ -188,7 +188,7 @@ mod tests {
         for (n, arrival) in (0..).zip(&mut sorted) {
             arrival.n = n;
         }
-        assert!(sorted.len() > 5 * BLOCK);
+        assert!(sorted.len() > 5 * REQUESTS_PER_BLOCK);
 
         let plan = Plan::expand(&experiment, &Format::default());
         for loads in [&[0, 1, 2, 3][..], &[1], &[2], &[2, 3]] {

@@ -148,16 +148,15 @@ pub(crate) fn read_checks(
         if checks.iter().any(|check| check.name == name) {
             diagnostics.same_name(&table.place_of("name"), "check", &name);
         }
-        let after = request
-            .filter(|_| keys.when == Moment::After)
-            .map(|request| ReadBack {
-                request,
-                count: keys.count.clone(),
-                within: keys.within,
-                read_your_writes: keys.read_your_writes,
-                atomic: keys.atomic,
-                on_all_nodes: keys.nodes == Nodes::All,
-            });
+        let read_back_request = if keys.when == Moment::After { request } else { None };
+        let after = read_back_request.map(|request| ReadBack {
+            request,
+            count: keys.count.clone(),
+            within: keys.within,
+            read_your_writes: keys.read_your_writes,
+            atomic: keys.atomic,
+            on_all_nodes: keys.nodes == Nodes::All,
+        });
         checks.push(ServiceCheck {
             name,
             that,

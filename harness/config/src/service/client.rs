@@ -170,7 +170,7 @@ impl ClientKeys {
             || ["url", "command", "container", "compose", "workload"]
                 .iter()
                 .any(|key| target.has(key));
-        self.driver.as_ref().filter(|_| !has_server)
+        if has_server { None } else { self.driver.as_ref() }
     }
 
     pub(super) fn to_client(

@@ -283,10 +283,11 @@ fn compose_nodes(
     for service in others.into_iter().chain(loaded) {
         let name = node_name(&service.name);
         let is_scaled = service.replicas > 1;
-        let cluster = cluster
-            .as_deref()
-            .filter(|_| is_loaded(&service))
-            .or(is_scaled.then_some(name.as_str()));
+        let cluster = match cluster.as_deref() {
+            Some(cluster) if is_loaded(&service) => Some(cluster),
+            _ if is_scaled => Some(name.as_str()),
+            _ => None,
+        };
         for number in 1..=service.replicas {
             let name = if is_scaled {
                 format!("{name}-{number}")

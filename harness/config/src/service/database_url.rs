@@ -124,7 +124,10 @@ pub(crate) fn first_url(urls: &Node) -> &Node {
 impl DatabaseUrl {
     /// Reads `url` of `target`; none if it is not a database's, or is for a driver.
     pub(crate) fn of(target: &Reader) -> Option<Result<Self, Problem>> {
-        let scheme = target.scheme.filter(|_| !target.has("driver"))?;
+        let scheme = target.scheme?;
+        if target.has("driver") {
+            return None;
+        }
         let text = expand(first_url(target.node("url")?).text()?, &|name| {
             target.environment?(name)
         });

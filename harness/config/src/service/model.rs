@@ -79,8 +79,12 @@ impl ModelSpec {
 
     /// The names under which results are reported.
     pub fn step_names(&self) -> Vec<String> {
-        let steps = self.functions().filter(|_| !self.model.kind().has_transactions);
-        steps.map(|function| function.name.to_owned()).collect()
+        if self.model.kind().has_transactions {
+            return Vec::new();
+        }
+        self.functions()
+            .map(|function| function.name.to_owned())
+            .collect()
     }
 }
 

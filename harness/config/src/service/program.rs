@@ -333,7 +333,11 @@ fn read_node(
     let keys = ProgramKeys::read(table, diagnostics)?;
     layout.name.as_ref()?;
     let node = Program {
-        cluster: layout.name.clone().filter(|_| layout.count > 1),
+        cluster: if layout.count > 1 {
+            layout.name.clone()
+        } else {
+            None
+        },
         ports: layout.ports_of(index),
         is_awaited: keys.wait.unwrap_or(keys.ready.is_some() || keys.setup.is_some()),
         ready: keys.ready,

@@ -286,12 +286,10 @@ impl RequestKeys {
         load: &Reader,
         diagnostics: &mut Diagnostics,
     ) -> Option<ServiceCheck> {
-        let conditions = self
-            .response
-            .0
-            .check
-            .as_ref()
-            .filter(|_| spec.scenario.is_none() || load.has("steps"))?;
+        let conditions = self.response.0.check.as_ref()?;
+        if spec.scenario.is_some() && !load.has("steps") {
+            return None;
+        }
         Some(ServiceCheck {
             name: name.to_owned(),
             that: conditions.to_check(load, spec.requests.iter().any(Request::is_call), diagnostics)?,

@@ -77,7 +77,7 @@ impl Service {
     }
 
     /// The name of the first node that receives the load.
-    pub fn asked(&self) -> &str {
+    pub fn first_target_name(&self) -> &str {
         match self.targets().first() {
             Some(first) if self.is_addressed(first) => &first.name,
             _ => SERVICE,
@@ -164,7 +164,7 @@ impl Service {
             ));
         }
         if !links.iter().any(|link| link.can_redirect) {
-            links.insert(0, link(LOAD, self.asked(), &Port::default(), true));
+            links.insert(0, link(LOAD, self.first_target_name(), &Port::default(), true));
         }
 
         for from in self.nodes().filter(|node| node.url.is_none()) {
@@ -201,7 +201,11 @@ impl Service {
             link.from != LOAD && (link.port.fixed.is_some() || is_member(&link.from) && is_member(&link.to))
         };
         let used = direct.iter().find(|link| is_used(link));
-        used.or(direct.first().filter(|_| proxied.is_empty())).cloned()
+        if proxied.is_empty() {
+            used.or(direct.first()).cloned()
+        } else {
+            used.cloned()
+        }
     }
 
     /// Reports the keys of [`Topology`] that refer to nothing or have no effect.

@@ -13,9 +13,11 @@ use crate::keys::{CustomKind, Field, FromValue, Kind, Reader};
 use crate::{Feature, TargetKind, keys};
 
 /// What the nodes of a list of URLs are called together.
-const CLUSTER: &str = "node";
-const KEYS: [&str; 2] = ["roles", "setup"];
+const CLUSTER_NAME: &str = "node";
+/// The keys of `[target]` that apply to each node.
+const NODE_KEYS: [&str; 2] = ["roles", "setup"];
 
+// These only declare the keys. `read_roles` reads them once for each node, because their placeholders differ by node.
 keys! {
     pub(crate) struct RunningKeys in "[target]" {
         /// The roles of nodes that Tally does not start, written like those of `[[program]]`.
@@ -47,6 +49,7 @@ impl FromValue for Urls {
         let login = |table: &Reader| Some(DatabaseUrl::of(table)?.ok()?.without_server());
         let mut urls: Vec<Url> = Vec::new();
         for node in items {
+            // A database's URL is read from its table, so each item gets a copy of the table in which it is the only URL.
             let parent = &field.parent.map_entries(|entry| {
                 if entry.key == field.name {
                     entry.node = node.clone();
@@ -94,7 +97,7 @@ impl Service {
             .is_some_and(|url| matches!(url.value, Value::Array(_)));
         if self.managed.is_some() {
             self.running = vec![Program {
-                name: self.asked().to_owned(),
+                name: self.first_target_name().to_owned(),
                 ..Program::default()
             }];
         }
@@ -110,12 +113,13 @@ impl Service {
                     .label("a list")
                     .help("a list is for nodes that already run: write one URL, or leave it out");
             }
-        } else if is_list || KEYS.iter().any(|key| target.has(key)) {
-            let cluster = (urls.len() > 1).then(|| CLUSTER.to_owned());
+        } else if is_list || NODE_KEYS.iter().any(|key| target.has(key)) {
+            let cluster = (urls.len() > 1).then(|| CLUSTER_NAME.to_owned());
             let node = |(index, url): (usize, &Url)| Program {
-                name: cluster
-                    .as_ref()
-                    .map_or_else(|| self.asked().to_owned(), |name| format!("{name}-{index}")),
+                name: cluster.as_ref().map_or_else(
+                    || self.first_target_name().to_owned(),
+                    |name| format!("{name}-{index}"),
+                ),
                 cluster: cluster.clone(),
                 url: Some(url.clone()),
                 ..Program::default()
@@ -127,18 +131,20 @@ impl Service {
     /// Gives each of the running nodes the `roles` and the `setup` of `target`.
     pub(super) fn read_roles(&mut self, target: &Reader, diagnostics: &mut Diagnostics) {
         if !self.kind().has(Feature::Nodes) {
-            return self.refuse_node_keys(target, &KEYS, diagnostics);
+            return self.refuse_node_keys(target, &NODE_KEYS, diagnostics);
         }
         if !self.programs.is_empty() {
             target.refuse(
-                &KEYS,
+                &NODE_KEYS,
                 "for nodes that Tally starts, write it in their [[program]]",
                 diagnostics,
             );
         }
-        let before = diagnostics.count();
-        for index in self.running.len().saturating_sub(self.targets().len())..self.running.len() {
-            let table = for_node(target, &KEYS, &self.running[index], self);
+        let earlier_mistakes = diagnostics.count();
+        // The nodes that receive the load are listed last.
+        let first_target = self.running.len().saturating_sub(self.targets().len());
+        for index in first_target..self.running.len() {
+            let table = for_node(target, &NODE_KEYS, &self.running[index], self);
             let node = &mut self.running[index];
             node.roles = table
                 .get("roles", diagnostics)
@@ -148,7 +154,7 @@ impl Service {
                 .map_or_else(Vec::new, |List::<NodeAction>(steps)| steps);
             action::check(node, self.workload.is_some(), &table, diagnostics);
             action::split_labels(&mut node.roles);
-            if diagnostics.count() > before {
+            if diagnostics.count() > earlier_mistakes {
                 break; // the other nodes would repeat the mistake
             }
         }

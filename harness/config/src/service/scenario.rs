@@ -214,8 +214,11 @@ impl Scenario {
 
     /// The variable that `name` stands for, if any.
     pub(crate) fn variable<'a>(&self, name: &'a Name) -> Option<&'a str> {
+        // `id` is the built-in value, unless the scenario declares its own.
+        if *name == Name::Id && !self.declares_id {
+            return None;
+        }
         name.as_variable()
-            .filter(|_| self.declares_id || *name != Name::Id)
     }
 
     /// The samples of custom metrics that it takes.

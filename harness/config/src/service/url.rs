@@ -120,7 +120,12 @@ impl Url {
 impl FromValue for Url {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         let text = field.text(diagnostics)?;
-        let text = match DatabaseUrl::of(field.parent).filter(|_| field.name == "url") {
+        let database_url = if field.name == "url" {
+            DatabaseUrl::of(field.parent)
+        } else {
+            None
+        };
+        let text = match database_url {
             Some(url) => url.map(|url| url.address),
             None if text.contains("{{") => expand(text, &|name| field.parent.environment?(name)),
             None => Ok(text.to_owned()),

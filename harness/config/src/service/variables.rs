@@ -48,7 +48,10 @@ pub(super) fn declares_id(load: &Reader) -> bool {
 /// What has a value from the start in `load`: the built-in `id`, if only other loads replace it.
 pub(super) fn built_in(load: &Reader) -> Vec<String> {
     let id = load.variables.iter().find(|name| *name == "id");
-    Vec::from_iter(id.filter(|_| !declares_id(load)).cloned())
+    match id {
+        Some(id) if !declares_id(load) => vec![id.clone()],
+        _ => Vec::new(),
+    }
 }
 
 /// The variables that these keys declare, and the counters that they use.
@@ -203,7 +206,10 @@ fn report_unset(
     names: &dyn Fn(&str) -> Result<Vec<(Name, usize)>, ParseError>,
     diagnostics: &mut Diagnostics,
 ) {
-    while let Some(node) = open.pop().filter(|_| !table.variables.is_empty()) {
+    if table.variables.is_empty() {
+        return;
+    }
+    while let Some(node) = open.pop() {
         match &node.value {
             Value::Array(items) => open.extend(items),
             Value::Table(entries) => open.extend(entries.iter().map(|entry| &entry.node)),

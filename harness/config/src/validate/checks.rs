@@ -25,24 +25,22 @@ pub(super) fn check(
 
         let mut names = Vec::new();
         for (load, spec) in loads() {
-            let steps = spec
-                .scenario
-                .iter()
-                .flat_map(Scenario::measured)
-                .filter(|_| check.after.is_none());
-            names.extend(
-                steps
-                    .map(|step| format!("{load}.{}", step.name))
-                    .chain([load.clone()]),
-            );
+            // A read-back can name a load, but not one of its steps.
+            if check.after.is_none() {
+                let steps = spec.scenario.iter().flat_map(Scenario::measured);
+                names.extend(steps.map(|step| format!("{load}.{}", step.name)));
+            }
+            names.push(load.clone());
             let applies = check
                 .load
                 .as_ref()
                 .is_none_or(|own| own.split('.').next() == Some(load));
-            match (
-                spec.scenario.as_ref().filter(|_| applies && is_complete),
-                &check.after,
-            ) {
+            let scenario = if applies && is_complete {
+                spec.scenario.as_ref()
+            } else {
+                None
+            };
+            match (scenario, &check.after) {
                 (Some(scenario), Some(after)) => read_back(check, after, load, scenario, table, diagnostics),
                 (Some(scenario), None)
                     if check

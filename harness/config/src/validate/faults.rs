@@ -21,8 +21,8 @@ pub(super) fn check(
     let measure = experiment.phases.measure;
     for (index, (fault, table)) in all.iter().zip(tables).enumerate() {
         within_limits(fault, experiment, table, diagnostics);
-        repetition(fault, measure, table, diagnostics);
-        schedule(fault, all, measure, table, diagnostics);
+        check_repetition(fault, measure, table, diagnostics);
+        check_schedule(fault, all, measure, table, diagnostics);
 
         let overlap = all[..index]
             .iter()
@@ -96,7 +96,7 @@ fn within_limits(fault: &Fault, experiment: &Experiment, table: &Reader, diagnos
 }
 
 /// Refuses a fault that is repeated before it ends, or too often.
-fn repetition(fault: &Fault, measure: Duration, table: &Reader, diagnostics: &mut Diagnostics) {
+fn check_repetition(fault: &Fault, measure: Duration, table: &Reader, diagnostics: &mut Diagnostics) {
     let (name, Some(every)) = (&fault.name, fault.every) else {
         return;
     };
@@ -125,7 +125,13 @@ fn repetition(fault: &Fault, measure: Duration, table: &Reader, diagnostics: &mu
 }
 
 /// Refuses a schedule that has nothing to draw from, or no time for each member.
-fn schedule(fault: &Fault, all: &[Fault], measure: Duration, table: &Reader, diagnostics: &mut Diagnostics) {
+fn check_schedule(
+    fault: &Fault,
+    all: &[Fault],
+    measure: Duration,
+    table: &Reader,
+    diagnostics: &mut Diagnostics,
+) {
     let Some(name) = &fault.schedule else { return };
     let (members, slots) = fault.slots(all, measure);
     let first = members[0];

@@ -54,10 +54,8 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
 
         let is_of_failover =
             |metric: &Metric| [Metric::TimeToNewLeader, Metric::TimeToFirstWrite].contains(metric);
-        if let Some(metric) = metrics
-            .clone()
-            .find(is_of_failover)
-            .filter(|_| lacks_roles || subject == Subject::Plugin)
+        if let Some(metric) = metrics.clone().find(is_of_failover)
+            && (lacks_roles || subject == Subject::Plugin)
         {
             let keys = TargetKind::keys_where(|kind| kind.has(Feature::Nodes));
             diagnostics

@@ -56,7 +56,7 @@ impl<'a> LocalService<'a> {
         let listed = listed::addresses(service)?;
         let routes = ProxiedRoutes::open(service, trial.plan, &addresses, &listed, &scope)?;
         let addresses = routes
-            .entry(service.asked())
+            .entry(service.first_target_name())
             .map_or(addresses, |entry| vec![entry]);
         let mut client = ServiceClient::new(trial, service, url, &addresses, scope)?;
 
@@ -121,12 +121,13 @@ impl<'a> LocalService<'a> {
         timeout: Duration,
         wait: impl FnOnce() -> Option<(String, String, Option<PathBuf>)>,
     ) -> Option<Crash> {
-        let fault = culprit(faults, self.client.service.nodes().count() <= 1)?;
+        let fault = fault_to_blame(faults, self.client.service.nodes().count() <= 1)?;
         if faults.iter().any(|fault| self.may_still_be_active(fault)) {
             return None;
         }
-        let (who, reason, log) = wait().filter(|_| !self.client.trial.is_cancelled())?;
-        if self.client.is_driver_at_fault() {
+        let (who, reason, log) = wait()?;
+        // Neither an interrupted wait nor a broken driver is the service's fault.
+        if self.client.trial.is_cancelled() || self.client.is_driver_at_fault() {
             return None;
         }
         let log = log.and_then(|log| {
@@ -159,7 +160,7 @@ impl<'a> LocalService<'a> {
 }
 
 /// The fault to name if the service is down at the end. `is_single` says that it has one node.
-fn culprit(faults: &[FaultRecord], is_single: bool) -> Option<&FaultRecord> {
+fn fault_to_blame(faults: &[FaultRecord], is_single: bool) -> Option<&FaultRecord> {
     let effective = || faults.iter().filter(|fault| fault.effective.is_some());
 
     // A single node that was ready after a later fault did come back.
@@ -171,7 +172,10 @@ fn culprit(faults: &[FaultRecord], is_single: bool) -> Option<&FaultRecord> {
     let is_cause = |earlier: &&FaultRecord| {
         earlier.planned < fault.planned && earlier.recovered.is_none() && !earlier.failing_by_load.is_empty()
     };
-    Some(effective().find(is_cause).filter(|_| is_single).unwrap_or(fault))
+    if is_single && let Some(cause) = effective().find(is_cause) {
+        return Some(cause);
+    }
+    Some(fault)
 }
 
 pub(crate) fn stayed_down(who: &str, fault: &FaultRecord, detail: &str) -> Crash {
@@ -202,11 +206,11 @@ mod tests {
                 .extend((at > 1).then(|| ("write".to_owned(), 9)));
             fault
         });
-        assert_eq!(culprit(&faults, true).unwrap().name, "disk-fail");
-        assert_eq!(culprit(&faults, false).unwrap().name, "pause");
+        assert_eq!(fault_to_blame(&faults, true).unwrap().name, "disk-fail");
+        assert_eq!(fault_to_blame(&faults, false).unwrap().name, "pause");
 
         let mut interrupted = faults;
         interrupted[0].healed = None;
-        assert_eq!(culprit(&interrupted, true).unwrap().name, "disk-fail");
+        assert_eq!(fault_to_blame(&interrupted, true).unwrap().name, "disk-fail");
     }
 }

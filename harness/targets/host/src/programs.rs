@@ -137,10 +137,8 @@ impl Deployment for RunningPrograms<'_> {
     }
 
     fn check_recovery(&self, faults: &[FaultRecord]) -> Option<Crash> {
-        if let Some(why) = self
-            .failed_start
-            .as_ref()
-            .filter(|_| self.cluster.programs.crashed().is_empty())
+        if let Some(why) = self.failed_start.as_ref()
+            && self.cluster.programs.crashed().is_empty()
         {
             let name = startup_fault(self.service.client.trial.experiment)?;
             return Some(stayed_down(
@@ -229,7 +227,7 @@ fn must_be_free(service: &Service, addresses: &[SocketAddr]) -> Result<(), Trial
         let mut words = service
             .programs
             .iter()
-            .filter(|program| program.name == service.asked())
+            .filter(|program| program.name == service.first_target_name())
             .flat_map(Program::words);
         let is_given = words.any(|word| {
             word.text()

@@ -121,10 +121,10 @@ impl ProxiedRoutes {
             {
                 to = namespace.addresses(port).into();
             }
-            let port = local_port
-                .filter(|_| is_isolated)
-                .map_or_else(reserve_port, Ok)
-                .map_err(failed)?;
+            let port = match local_port {
+                Some(port) if is_isolated => port,
+                _ => reserve_port().map_err(failed)?,
+            };
             let route = Route {
                 port,
                 listen_in: network(&link.from),

@@ -265,7 +265,10 @@ pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &
             Some(node_address(index).map(|octet| octet.to_string()).join("."))
         }
     };
-    let inside = |port: &Port| Some(port.fixed.filter(|_| service.has_containers())?.to_string());
+    let inside = |port: &Port| match port.fixed {
+        Some(number) if service.has_containers() => Some(number.to_string()),
+        _ => None,
+    };
     let port = |node: &Program| match &node.url {
         Some(url) => Some(url.port.to_string()),
         None => inside(node.ports.first()?),

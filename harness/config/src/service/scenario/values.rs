@@ -96,7 +96,7 @@ impl FromValue for Addressed {
         let start = ["http://", "https://"]
             .iter()
             .find_map(|scheme| text.find(scheme).filter(is_method));
-        let Some(start) = start.filter(|_| field.parent.scheme.is_none()) else {
+        let (Some(start), None) = (start, field.parent.scheme) else {
             return Some(Self {
                 origin: None,
                 request: Request::from_value(field, diagnostics)?,
@@ -117,10 +117,11 @@ impl FromValue for Addressed {
                 "the host and port must be the same for all requests".to_owned(),
                 "their only placeholders are `env.VARIABLE` and `port.NAME`".to_owned(),
             ))
+        } else if origin.names().next().is_none() {
+            Url::parse(origin.text()).err()
         } else {
-            Url::parse(origin.text())
-                .err()
-                .filter(|_| origin.names().next().is_none())
+            // It cannot be parsed until its placeholders have values.
+            None
         };
         if let Some((message, help)) = problem {
             diagnostics

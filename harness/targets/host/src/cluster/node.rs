@@ -51,11 +51,10 @@ impl Node {
             .map_or_else(|| service.folder.clone(), |own| service.folder.join(own));
 
         // Like environment variables, the user has to exist only for a run.
-        let user = spec
-            .user
-            .as_deref()
-            .filter(|_| !scope.any_environment)
-            .map_or(Ok(None), User::if_root);
+        let user = match spec.user.as_deref() {
+            Some(user) if !scope.any_environment => User::if_root(user),
+            _ => Ok(None),
+        };
         let user = user.map_err(|error| {
             TrialError::input(
                 format!("{}: {error}", place("`user`")),
@@ -85,7 +84,11 @@ impl Node {
         tally_load::driver::host(&mut program)?;
 
         let is_target = service.targets().iter().any(|target| target.name == *name);
-        let loaded = service.topology.port.as_deref().filter(|_| is_target);
+        let loaded = if is_target {
+            service.topology.port.as_deref()
+        } else {
+            None
+        };
         let address = |port: Option<&str>| routes.unaffected(spec.port_key(port.or(loaded)), &scope);
         let init = spec
             .init

@@ -23,9 +23,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How long the kernel may take to refuse, and a connection to be made.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a test connection may take to reach the program before another is made.
-const RETRY: Duration = Duration::from_millis(250);
+const PROBE_RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the service may take to respond again.
-const READY: Duration = Duration::from_mins(1);
+const RECOVERY_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// A network fault. It lasts until it is healed here, or until this process and its proxy end.
 pub(super) struct LinkFault<'a> {
@@ -201,7 +201,9 @@ impl<'a> LinkFault<'a> {
             .proxy
             .connect(index, CONNECT_TIMEOUT)
             .map_err(|error| error.to_string())?;
-        let reached = self.proxy.until(index, RETRY, |status| status.reached > before);
+        let reached = self
+            .proxy
+            .until(index, PROBE_RETRY_INTERVAL, |status| status.reached > before);
         drop(connected);
         if reached.is_none() {
             return Err(format!("nothing gets from {}", describe(link)));
@@ -379,7 +381,7 @@ impl Fault for LinkFault<'_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let deadline = Instant::now() + READY;
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
         let give_up = || Instant::now() >= deadline || self.injection.cx.is_cancelled();
 
         // An unused port may have no listener, so the used ones are probed.
@@ -390,7 +392,8 @@ impl Fault for LinkFault<'_> {
 
         let mut proof = "it was removed from its links, which another fault still affects";
         if let Some(packets) = &self.packets {
-            let shown = poll_until(POLL_INTERVAL, give_up, || packets.passes(RETRY)).map_err(FaultError)?;
+            let shown = poll_until(POLL_INTERVAL, give_up, || packets.passes(PROBE_RETRY_INTERVAL))
+                .map_err(FaultError)?;
             proof = shown.unwrap_or(proof);
         }
 

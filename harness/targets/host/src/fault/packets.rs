@@ -13,7 +13,7 @@ use crate::peers::{PeerFault, PeerNetwork};
 use crate::switched;
 
 /// The most links that one sentence of evidence lists.
-const LISTED: usize = 24;
+const MAX_LISTED_LINKS: usize = 24;
 
 pub(super) struct PacketFault<'a> {
     network: &'a dyn PeerNetwork,
@@ -221,7 +221,7 @@ impl<'a> PacketFault<'a> {
 }
 
 fn list(items: Vec<String>) -> String {
-    match items.split_at_checked(LISTED) {
+    match items.split_at_checked(MAX_LISTED_LINKS) {
         Some((listed, rest)) if !rest.is_empty() => format!("{}, and {} more", listed.join(", "), rest.len()),
         _ => items.join(", "),
     }
