@@ -105,10 +105,10 @@ impl RateSearch<'_> {
         );
 
         let exit = finished.exit;
-        let report = finished
-            .report
-            .filter(|_| matches!(exit, Exit::Pass | Exit::Fail | Exit::Inconclusive))
-            .ok_or(exit)?;
+        if !matches!(exit, Exit::Pass | Exit::Fail | Exit::Inconclusive) {
+            return Err(exit);
+        }
+        let report = finished.report.ok_or(exit)?;
         let trial = report.trials.first().ok_or(exit)?;
         let window = trial.summary.window("").ok_or(Exit::Bug)?;
 

@@ -11,12 +11,13 @@ use tally_supervisor::Process;
 
 /// Linux counts CPU time in ticks of 10 ms, so a shorter interval would be mostly rounding.
 const INTERVAL: Duration = Duration::from_millis(500);
-const TICK: u64 = 10_000_000;
-/// An interval is contended if the CPUs are idle for less than this percentage, and other processes use at least [`OTHERS`].
-const IDLE: u64 = 15;
-const OTHERS: u64 = 20;
+const TICK_NANOS: u64 = 10_000_000;
+/// An interval is contended if the CPUs are idle for less than this percentage, and other processes use at least
+/// [`CONTENDED_OTHERS_PERCENT`].
+const CONTENDED_IDLE_PERCENT: u64 = 15;
+const CONTENDED_OTHERS_PERCENT: u64 = 20;
 /// An interval is throttled from this percentage of steal time.
-const STEAL: u64 = 10;
+const THROTTLED_STEAL_PERCENT: u64 = 10;
 
 /// Nanoseconds since boot, summed over some CPUs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -41,8 +42,9 @@ impl CpuTimes {
             if !cpu.is_some_and(&is_ours) {
                 continue;
             }
-            let [user, nice, system, idle, iowait, irq, softirq, steal] =
-                std::array::from_fn(|_| TICK * words.next().and_then(|n| n.parse().ok()).unwrap_or(0u64));
+            let [user, nice, system, idle, iowait, irq, softirq, steal] = std::array::from_fn(|_| {
+                TICK_NANOS * words.next().and_then(|n| n.parse().ok()).unwrap_or(0u64)
+            });
             sum.cpus += 1;
             sum.processes += user + nice + system;
             sum.interrupts += irq + softirq;
@@ -112,9 +114,11 @@ impl Reading {
         load.length += length;
         load.other_cpu += others;
         load.steal += steal;
-        if steal * 100 >= STEAL * capacity {
+        if steal * 100 >= THROTTLED_STEAL_PERCENT * capacity {
             load.throttled += length;
-        } else if idle * 100 < IDLE * capacity && others * 100 >= OTHERS * capacity {
+        } else if idle * 100 < CONTENDED_IDLE_PERCENT * capacity
+            && others * 100 >= CONTENDED_OTHERS_PERCENT * capacity
+        {
             load.contended += length;
         }
     }
@@ -184,7 +188,8 @@ mod tests {
     fn only_the_cpus_that_tally_may_use_count() {
         let stat = "cpu  9 9 9 9 9 9 9 9 0 0\ncpu0 1 2 3 4 5 6 7 8 0 0\ncpu1 9 9 9 9 9 9 9 9 0 0\nintr 5\n";
         let times = CpuTimes::parse(stat, |cpu| cpu == 0).unwrap();
-        let ticks = [times.processes, times.interrupts, times.idle, times.steal].map(|nanos| nanos / TICK);
+        let ticks =
+            [times.processes, times.interrupts, times.idle, times.steal].map(|nanos| nanos / TICK_NANOS);
         assert_eq!((times.cpus, ticks), (1, [6, 13, 9, 8]));
         assert_eq!(CpuTimes::parse("cpu  1 2 3 4\n", |_| true), None);
     }
@@ -202,22 +207,25 @@ mod tests {
         ] {
             let earlier = Reading {
                 machine: CpuTimes::default(),
-                own: BTreeMap::from([((1, 0), 500 * TICK)]),
+                own: BTreeMap::from([((1, 0), 500 * TICK_NANOS)]),
             };
             let now = Reading {
                 machine: CpuTimes {
                     cpus: 2,
-                    processes: (own + others) * TICK,
+                    processes: (own + others) * TICK_NANOS,
                     interrupts: 0,
-                    idle: (200 - own - others - steal) * TICK,
-                    steal: steal * TICK,
+                    idle: (200 - own - others - steal) * TICK_NANOS,
+                    steal: steal * TICK_NANOS,
                 },
                 // The second process started in the interval.
-                own: BTreeMap::from([((1, 0), (500 + own / 2) * TICK), ((2, 7), own / 2 * TICK)]),
+                own: BTreeMap::from([
+                    ((1, 0), (500 + own / 2) * TICK_NANOS),
+                    ((2, 7), own / 2 * TICK_NANOS),
+                ]),
             };
             let mut load = HostLoad::default();
             now.add_to(&mut load, &earlier);
-            let ticks = [load.other_cpu, load.contended, load.throttled].map(|nanos| nanos / TICK);
+            let ticks = [load.other_cpu, load.contended, load.throttled].map(|nanos| nanos / TICK_NANOS);
             assert_eq!(ticks, [others, contended, throttled], "{own} of our own");
         }
     }

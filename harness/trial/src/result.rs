@@ -48,7 +48,7 @@ pub struct TrialResult {
     /// None unless the load went through a tunnel.
     pub tunnel: Option<TunnelDelay>,
     /// Agents whose record is incomplete, each with the reason.
-    pub lost: Vec<String>,
+    pub lost_agents: Vec<String>,
     /// The load's own warnings, each with its remedy.
     pub warnings: Vec<(String, String)>,
     /// See [`Crash`].

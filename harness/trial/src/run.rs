@@ -41,6 +41,7 @@ impl<T: Target> System for T {
     fn run(&self, trial: &Trial<'_>) -> Ended {
         let mut deployment = None;
         let mut agents = None;
+        // What was started is kept outside the closure, so that it is stopped even after a panic.
         let result = catch_unwind(AssertUnwindSafe(|| {
             let deployment = deployment.insert(self.start(trial)?);
             deployment.wait_until_ready()?;
@@ -165,12 +166,13 @@ impl Running<'_> {
             let sampling = scope.spawn(|| self.sample(&finished));
 
             let mut faults = Vec::new();
+            // Nothing is sent on this channel: dropping the sender ends the observer.
             let (end_observation, observed) = sync_channel::<()>(0);
             let observing = scope.spawn(move || host::observe(self.deployment.is_descendant(), &observed));
             let lanes = self.send_and_drain(&mut faults);
-            let lost = self.agents.map_or_else(Vec::new, AgentGroup::lost);
+            let lost_agents = self.agents.map_or_else(Vec::new, AgentGroup::lost);
             // A lost agent may have used numbers and rows that it did not report.
-            let overtime = if lanes.is_ok() && lost.is_empty() && !faults.is_empty() {
+            let overtime = if lanes.is_ok() && lost_agents.is_empty() && !faults.is_empty() {
                 self.phase("recovery", || self.load.keep_trying(&faults))
                     .flatten()
             } else {
@@ -178,9 +180,10 @@ impl Running<'_> {
             };
             drop(end_observation);
 
-            if !lost.is_empty() {
+            if !lost_agents.is_empty() {
                 self.load.on_agent_lost();
-                self.trial.write(|writer| writer.document(LOST_AGENTS, &lost));
+                self.trial
+                    .write(|writer| writer.document(LOST_AGENTS, &lost_agents));
             }
 
             self.load.complete(&mut faults);
@@ -188,9 +191,10 @@ impl Running<'_> {
                 self.trial.write(|writer| writer.fault(fault));
             }
 
-            self.check_addresses()?;
+            self.ensure_target_is_tracked()?;
             let wait = host::Wait::begin();
             let mut stayed_down = self.deployment.check_recovery(&faults);
+            // A service that was starved of CPU during the wait is not blamed for staying down.
             let starved = if wait.is_some_and(|wait| wait.has_starved()) {
                 stayed_down.take()
             } else {
@@ -200,7 +204,7 @@ impl Running<'_> {
             drop(finish);
             let memory = join(sampling, "the sampling thread")?;
 
-            self.check_addresses()?;
+            self.ensure_target_is_tracked()?;
             self.deployment.check_path()?;
             let mut crashes = self.deployment.crashes(&faults);
             crashes.extend(stayed_down);
@@ -215,7 +219,7 @@ impl Running<'_> {
                 tunnel: self.deployment.tunnel_delay(),
                 dropped_packets: self.deployment.dropped_packets(),
                 is_client_stuck: self.load.is_client_stuck(),
-                lost,
+                lost_agents,
                 warnings: [self.load.warnings(), self.deployment.warnings()].concat(),
                 crashes,
                 starved,
@@ -223,8 +227,9 @@ impl Running<'_> {
         })
     }
 
-    fn check_addresses(&self) -> Result<(), TrialError> {
-        match self.trial.lost.get() {
+    /// Fails if Tally has lost track of the target.
+    fn ensure_target_is_tracked(&self) -> Result<(), TrialError> {
+        match self.trial.lost_target_reason.get() {
             Some(why) => Err(TrialError::Environment(format!(
                 "Tally lost track of the target, so this trial says nothing about the service: {why}"
             ))),
@@ -240,6 +245,7 @@ impl Running<'_> {
         std::thread::scope(|scope| {
             let end_load = SetOnDrop(sent);
             let end_drain = SetOnDrop(drained);
+            // There is room for every fault, so that a slow read-back never delays the next one.
             let (on_fault, ended_faults) = sync_channel(trial.plan.faults.len().max(1));
             let (end_watch, watched) = sync_channel::<()>(0);
             let listening = scope.spawn(|| load.listen(drained));
@@ -281,6 +287,7 @@ impl Running<'_> {
         let (working, done) = sync_channel::<()>(0);
         std::thread::scope(|scope| {
             let thread = scope.spawn(move || {
+                // Dropped when the work returns or panics, which ends the polling below.
                 let _working = working;
                 work()
             });
@@ -351,6 +358,7 @@ impl Running<'_> {
         })
     }
 
+    /// Lets the load read back after each fault, with all the faults that have ended so far.
     fn follow_faults(&self, faults: &Receiver<FaultRecord>, sent: &AtomicBool) -> Result<(), TrialError> {
         let mut ended = Vec::new();
         faults.iter().try_for_each(|fault| {
@@ -366,7 +374,7 @@ impl Running<'_> {
         loop {
             let is_last = finished.load(Ordering::Acquire);
             if let Some(why) = self.deployment.lost() {
-                self.trial.lost.get_or_init(|| why);
+                self.trial.lost_target_reason.get_or_init(|| why);
             }
 
             let own = tally_supervisor::own_resident_bytes();

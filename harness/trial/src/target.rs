@@ -14,7 +14,7 @@ use crate::result::{Crash, Memory, TunnelDelay};
 use crate::trial::Trial;
 
 /// The delay between the end of preparation and the first request.
-const LEAD: Duration = Duration::from_millis(100);
+const FIRST_REQUEST_DELAY: Duration = Duration::from_millis(100);
 
 /// A kind of system under test. It sends load only where the user allows it; for services,
 /// `harness/load/src/address.rs` enforces that.
@@ -153,7 +153,7 @@ pub trait Load: Sync {
 
     /// Gets ready to send from this process, and chooses time zero. Not called if agents send.
     fn connect(&mut self) -> Result<TrialStart, TrialError> {
-        Ok(TrialStart::after(LEAD))
+        Ok(TrialStart::after(FIRST_REQUEST_DELAY))
     }
 
     /// Sends every request when it is due, and returns when the last is finished. Not called if agents send.

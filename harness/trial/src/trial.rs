@@ -61,7 +61,7 @@ pub struct Trial<'a> {
     pub(crate) start: OnceLock<TrialStart>,
     pub(crate) writer: OnceLock<SharedWriter>,
     /// Why the addresses of the target can no longer be trusted. That cancels the trial.
-    pub(crate) lost: OnceLock<String>,
+    pub(crate) lost_target_reason: OnceLock<String>,
     cancelled_at: OnceLock<Instant>,
 }
 
@@ -95,7 +95,7 @@ impl<'a> Trial<'a> {
             runner,
             start: OnceLock::new(),
             writer: OnceLock::new(),
-            lost: OnceLock::new(),
+            lost_target_reason: OnceLock::new(),
             cancelled_at: OnceLock::new(),
         }
     }
@@ -178,7 +178,7 @@ impl Context for Trial<'_> {
     }
 
     fn is_cancelled(&self) -> bool {
-        self.runner.is_cancelled() || self.lost.get().is_some()
+        self.runner.is_cancelled() || self.lost_target_reason.get().is_some()
     }
 
     fn step(&self, text: &str) {

@@ -201,7 +201,7 @@ fn of_arm(arm: &Arm, settings: &Settings, runs_dir: PathBuf) -> Settings {
     Settings {
         runs_dir,
         changes: [settings.changes.clone(), sets(&arm.changes)].concat(),
-        agents: settings.agents.filter(|_| !arm.is_simulated),
+        agents: if arm.is_simulated { None } else { settings.agents },
         plugin: own.or_else(|| plugin.cloned()),
         ..settings.clone()
     }

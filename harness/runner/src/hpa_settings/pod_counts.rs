@@ -10,7 +10,7 @@ use super::record::{Record, RecordedSync, Size, UNMEASURED};
 use super::{Row, metrics, pressure, scale};
 
 /// The controller's reconcile period (`--horizontal-pod-autoscaler-sync-period`).
-const PERIOD: u64 = 15_000_000_000;
+const RECONCILE_PERIOD: u64 = 15_000_000_000;
 
 /// One change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +68,10 @@ impl PodCounts {
     ) -> Result<Self, String> {
         let (moments, earlier) = match period {
             // A value appeared between the reconcile that read it and the one before: on average halfway.
-            Some(period) => ((0..=record.end).step_by(period as usize).collect(), PERIOD / 2),
+            Some(period) => (
+                (0..=record.end).step_by(period as usize).collect(),
+                RECONCILE_PERIOD / 2,
+            ),
             None => (moments(record), 0),
         };
 
@@ -162,9 +165,13 @@ fn moments(record: &Record) -> Vec<u64> {
     let mut moments = Vec::new();
     for (index, sync) in record.syncs.iter().enumerate() {
         let next = record.syncs.get(index + 1).map_or(record.end, |next| next.at);
-        let until = next.saturating_sub(PERIOD / 2);
+        let until = next.saturating_sub(RECONCILE_PERIOD / 2);
         moments.push(sync.at);
-        moments.extend((1..).map(|n| sync.at + n * PERIOD).take_while(|at| *at < until));
+        moments.extend(
+            (1..)
+                .map(|n| sync.at + n * RECONCILE_PERIOD)
+                .take_while(|at| *at < until),
+        );
     }
     moments
 }
@@ -187,7 +194,7 @@ fn above(record: &Record, recorded: &AverageObject, from: u64, until: u64, ready
 
 const STEP: Duration = Duration::from_secs(1);
 /// Tasks that a pod at its target does in a step.
-const TASKS: u32 = 100;
+const TASKS_PER_STEP: u32 = 100;
 
 /// The pod counts that `scaler` would produce, within the bounds of the recorded autoscaler.
 ///
@@ -201,7 +208,7 @@ pub(super) fn with_policy(
         min: recorded.spec.min.max(1) as u32,
         max: recorded.spec.max as u32,
     };
-    let mut rules = Rules::new(bounds, TASKS, Rules::SCALE_DOWN_AFTER, STEP);
+    let mut rules = Rules::new(bounds, TASKS_PER_STEP, Rules::SCALE_DOWN_AFTER, STEP);
     (rules.interval, rules.objective) = (STEP, STEP);
     let mut policy = policy(scaler, rules, &LoadForecast::default());
     policy.start(Some(record.syncs[0].pods.wanted));
@@ -211,8 +218,8 @@ pub(super) fn with_policy(
         Some(STEP.as_nanos() as u64),
         |now, sync, pods| {
             let needed = pressure(recorded, sync, 1);
-            let tasks = (needed * f64::from(TASKS)).round() as u32;
-            let (each, count) = (STEP / TASKS, u64::from(tasks));
+            let tasks = (needed * f64::from(TASKS_PER_STEP)).round() as u32;
+            let (each, count) = (STEP / TASKS_PER_STEP, u64::from(tasks));
             let interval = Interval {
                 length: STEP,
                 arrivals: count,

@@ -9,9 +9,9 @@ use tally_scaling::hpa::{PodTarget, averages};
 use super::REQUEST;
 
 /// Lines of one decision are dated this far apart at most, in nanoseconds: the size changes before the autoscaler updates its status.
-const TOGETHER: u64 = 1_000_000_000;
+const MAX_DECISION_SPREAD: u64 = 1_000_000_000;
 /// How long a pod takes to start if none did in the trial.
-const START: u64 = 5_000_000_000;
+const DEFAULT_POD_START_TIME: u64 = 5_000_000_000;
 
 /// For about so long after a pod is ready, the autoscaler has no sample of it that counts: one must cover a whole window of 10 to 15 s
 /// since then, and is some seconds old when it is read.
@@ -70,9 +70,10 @@ impl<'l> Pods<'l> {
         let is_first = state.ready && !pod.was_ready;
         pod.ready = state.ready;
         pod.was_ready |= state.ready;
-        now.zip(pod.made)
-            .filter(|_| is_first)
-            .map(|(now, made)| now - made)
+        if !is_first {
+            return None;
+        }
+        now.zip(pod.made).map(|(now, made)| now - made)
     }
 
     fn size(&self, wanted: u32) -> Size {
@@ -170,7 +171,7 @@ impl Record {
                     .saturating_sub(1)]
                 .1
             };
-            let mut pods = before(TOGETHER);
+            let mut pods = before(MAX_DECISION_SPREAD);
             pods.unmeasured = pods.serving.saturating_sub(before(UNMEASURED).serving);
             let read = averages(metrics).into_iter();
             RecordedSync {
@@ -198,7 +199,10 @@ impl Record {
             version,
             spec,
             syncs,
-            start: starts.get(starts.len() / 2).copied().unwrap_or(START),
+            start: starts
+                .get(starts.len() / 2)
+                .copied()
+                .unwrap_or(DEFAULT_POD_START_TIME),
             end: lines
                 .iter()
                 .map(|line| line.at.max(0).unsigned_abs())

@@ -88,7 +88,7 @@ pub(super) fn judge(
     if !result.was_killed {
         reader.keep_promises(&experiment.promises(plan))?;
     }
-    let (analysis, check) = read(checkers, &reader, plan, &result, stop.as_ref(), interrupted)?;
+    let (analysis, check) = read_history(checkers, &reader, plan, &result, stop.as_ref(), interrupted)?;
     let summary = analysis.summary(measure(plan));
 
     let ended_early = interrupted || stop.is_some();
@@ -164,7 +164,7 @@ pub(super) fn judge(
 }
 
 /// The one pass over the history.
-fn read(
+fn read_history(
     checkers: &Registry,
     reader: &TrialReader,
     plan: &Plan,
@@ -197,7 +197,7 @@ fn read(
 /// Whether the trial's timings are those of the planned load.
 fn validity(generator: &Generator, result: &TrialResult, analysis: &Analysis) -> TrialValidity {
     let is_dry = result.ran_dry || ran_dry(&result.lanes);
-    let is_incomplete = result.was_killed || !result.lost.is_empty() || analysis.is_torn();
+    let is_incomplete = result.was_killed || !result.lost_agents.is_empty() || analysis.is_torn();
     let is_changed = analysis.workload().is_some_and(|workload| workload.changed);
     let reasons = [
         (!generator.facts.valid).then_some(InvalidReason::GeneratorLate),
@@ -239,7 +239,12 @@ impl Measured<'_> {
     fn claims(&self, expectations: &[ExpectationLine]) -> Vec<Claim> {
         let mut claims: Vec<Claim> = self.result.crashes.iter().map(claims::of_crash).collect();
         claims.extend(self.result.starved.iter().map(claims::of_starved));
-        claims.extend(self.result.lost.iter().map(|agent| claims::of_lost_agent(agent)));
+        claims.extend(
+            self.result
+                .lost_agents
+                .iter()
+                .map(|agent| claims::of_lost_agent(agent)),
+        );
         claims.extend(self.checker_claims());
 
         // A system that was unhealthy before the first fault was not tested.

@@ -85,9 +85,8 @@ fn of_violations(check: &CheckReport, extent: Extent, slow_excuse: Option<Reason
         (Safety::Unsafe, _) => Violated(Reason::Unsafe),
         (Safety::Broken, _) if check.has_proven_violation() => Violated(Reason::Broken),
         (Safety::Broken, Extent::Cut) => Unknown(Reason::RecordIncomplete),
-        (Safety::Broken, _) => slow_excuse
-            .filter(|_| !is_untimed)
-            .map_or(Violated(Reason::Broken), Unknown),
+        (Safety::Broken, _) if is_untimed => Violated(Reason::Broken),
+        (Safety::Broken, _) => slow_excuse.map_or(Violated(Reason::Broken), Unknown),
     };
     Some(Claim::new(Checker, state, violation_counts([check])))
 }

@@ -66,11 +66,11 @@ impl Evaluator<'_> {
             .iter()
             .find(|one| slow > 0.0 && slow <= one.share(measured) * check.requests as f64);
 
-        let invalid = self
-            .validity
-            .reasons()
-            .last()
-            .filter(|_| !self.knows(Metric::Goodput));
+        let invalid = if self.knows(Metric::Goodput) {
+            None
+        } else {
+            self.validity.reasons().last()
+        };
         invalid
             .map(|reason| (*reason).into())
             .or(enough.map(|one| one.reason().0))
@@ -149,9 +149,9 @@ impl Evaluator<'_> {
         // If the first fault comes at the start of the measure phase, only the warm-up is before it.
         let first = plan.faults.iter().map(|fault| fault.start).min();
         let is_warmup = *when == When::Before && first.is_some_and(|first| first <= plan.measure_start());
-        match self.summary.window(&name).filter(|_| !is_warmup) {
-            Some(window) => window.clone(),
-            None => {
+        match self.summary.window(&name) {
+            Some(window) if !is_warmup => window.clone(),
+            _ => {
                 let spans = plan.windows(when);
                 let spans = spans
                     .into_iter()
@@ -192,13 +192,15 @@ impl Evaluator<'_> {
             // An incomplete record lacks some requests, so their responses would look unexpected.
             let missed = what.name() == "unexpected"
                 && self.validity.reasons().contains(&InvalidReason::RecordIncomplete);
-            let vacuous = vacuous || missed;
+            if vacuous || missed {
+                return None;
+            }
             let offered = if expectation.selection.is_all() {
                 window.counts.offered
             } else {
                 self.due(window)
             };
-            return share_or_count(function, count, offered).filter(|_| !vacuous);
+            return share_or_count(function, count, offered);
         }
 
         let vacuous = window.counts.offered == 0 && what.is_of_requests() && what != Metric::Offered;

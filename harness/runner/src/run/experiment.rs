@@ -52,7 +52,7 @@ pub fn execute(
         experiment.name,
         experiment.seed,
         plan.fingerprint,
-        amount(experiment, &plan),
+        describe_load_size(experiment, &plan),
         plan.faults.len()
     ));
     let run = match create(source, experiment, &plan, settings) {
@@ -168,7 +168,7 @@ fn create(
 }
 
 /// How much load a plan has: `200 request(s), 8 user(s)`.
-fn amount(experiment: &Experiment, plan: &Plan) -> String {
+fn describe_load_size(experiment: &Experiment, plan: &Plan) -> String {
     let specs = experiment
         .service()
         .into_iter()

@@ -28,7 +28,7 @@ impl Generator {
     /// From the reports of all lanes; lags are compared with `latency_p99`. If the trial `ended` early, unsent requests do
     /// not count against the generator.
     pub(super) fn of(reports: &[LaneReport], latency_p99: u64, ended: bool) -> Self {
-        Self::with_lag(&added(reports), reports, latency_p99, ended)
+        Self::with_lag(&merged_lags(reports), reports, latency_p99, ended)
     }
 
     /// The same, with the lags from another source than the reports.
@@ -62,7 +62,7 @@ impl Generator {
             crowded,
             relieved: reports.iter().map(|lane| lane.report.relieved).sum(),
             cpu_seconds: reports.iter().map(|lane| lane.report.cpu_seconds).sum(),
-            agents: agents(reports),
+            agents: agent_facts(reports),
         };
         Self {
             facts,
@@ -78,11 +78,11 @@ impl Generator {
 }
 
 /// The lags of every agent, in their order.
-fn agents(reports: &[LaneReport]) -> Vec<AgentFacts> {
+fn agent_facts(reports: &[LaneReport]) -> Vec<AgentFacts> {
     let numbers: BTreeSet<u32> = reports.iter().filter_map(|sent| sent.agent).collect();
     let facts = |agent: u32| {
         let own = || reports.iter().filter(move |sent| sent.agent == Some(agent));
-        let lag = added(own());
+        let lag = merged_lags(own());
         AgentFacts {
             agent,
             sent: own().map(|sent| sent.report.sent).sum(),
@@ -96,7 +96,7 @@ fn agents(reports: &[LaneReport]) -> Vec<AgentFacts> {
 }
 
 /// The lags of all lanes.
-fn added<'a>(reports: impl IntoIterator<Item = &'a LaneReport>) -> Histogram<u64> {
+fn merged_lags<'a>(reports: impl IntoIterator<Item = &'a LaneReport>) -> Histogram<u64> {
     let mut all = tally_clients::nanos_histogram();
     for LaneReport { report, .. } in reports {
         // The histograms have equal bounds, so adding cannot fail.

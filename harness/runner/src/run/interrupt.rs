@@ -30,7 +30,7 @@ static SHARED: Shared = Shared {
     owned: Mutex::new(Vec::new()),
 };
 /// Time limit for ending processes and removing files.
-const REMOVE: Duration = Duration::from_secs(1);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval for polling whether they are gone.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Signals this close together are one request: `timeout` signals its child, and then its whole process group.
@@ -77,7 +77,7 @@ impl Interrupt {
                         continue;
                     }
                     if SHARED.stop.swap(true, Ordering::AcqRel) {
-                        leave(code);
+                        clean_up_and_exit(code);
                     }
                     SHARED.code.store(code, Ordering::Release);
                 }
@@ -137,7 +137,7 @@ fn ignores_hangup() -> bool {
 }
 
 /// The platform is ended before its folder is removed: a process that is still starting would create it again.
-fn leave(code: u8) -> ! {
+fn clean_up_and_exit(code: u8) -> ! {
     if SHARED.code.load(Ordering::Acquire) != 0 {
         let message = "interrupted twice: stopped at once, without a verdict; `tally check latest` checks what was recorded, \
                     and `tally down EXPERIMENT` puts a workload back";
@@ -146,7 +146,7 @@ fn leave(code: u8) -> ! {
     }
 
     SHARED.leaving.store(true, Ordering::Release);
-    let deadline = Instant::now() + REMOVE;
+    let deadline = Instant::now() + CLEANUP_TIMEOUT;
     // The supervisors of programs go on: once this process is gone, each unmounts its disk, leaves the data in place and exits.
     let is_supervisor =
         |process: &Pid| tally_supervisor::is_supervisor(process.as_raw_nonzero().get() as u32);

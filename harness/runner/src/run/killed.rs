@@ -26,7 +26,7 @@ pub fn report_killed(run: &RunReader) -> Result<RunReport> {
     for trial in run.trials()? {
         let plan = plan_of(run, &trial)?;
         let result = TrialResult {
-            faults: faults(&trial, &experiment, &plan)?,
+            faults: recorded_faults(&trial, &experiment, &plan)?,
             was_killed: true,
             ..TrialResult::default()
         };
@@ -61,7 +61,7 @@ pub fn report_killed(run: &RunReader) -> Result<RunReport> {
 }
 
 /// The fault log, or else the faults that had ended, with the recoveries that the history shows.
-fn faults(trial: &TrialReader, experiment: &Experiment, plan: &Plan) -> Result<Vec<FaultRecord>> {
+fn recorded_faults(trial: &TrialReader, experiment: &Experiment, plan: &Plan) -> Result<Vec<FaultRecord>> {
     let logged = trial.faults()?.0;
     let mut ended = trial.ended_faults()?;
     if logged.len() >= ended.len() {

@@ -7,14 +7,14 @@ use tally_reports::{Reason, Warning, WarningCode};
 /// Linux's minimum delay of an ACK (`TCP_DELACK_MIN` in `include/net/tcp.h`), with a margin for the rest of the round trip.
 const DELAY: std::ops::Range<u64> = 38_000_000..50_000_000;
 /// Fewer responses than this give no warning.
-const ENOUGH: u64 = 20;
+const MIN_RESPONSES: u64 = 20;
 
 /// A warning if half of the responses start at once but end only after a delayed ACK.
 pub(super) fn held_back(window: &WindowSummary) -> Option<Warning> {
     let begun = window.first_byte.p50;
     let ended = window.service.p50;
     let rest = ended.saturating_sub(begun);
-    let is_held = window.service.count >= ENOUGH && begun < DELAY.start && DELAY.contains(&rest);
+    let is_held = window.service.count >= MIN_RESPONSES && begun < DELAY.start && DELAY.contains(&rest);
     is_held.then(|| Warning {
         code: WarningCode::HeldBack,
         kind: Reason::Note,

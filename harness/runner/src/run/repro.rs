@@ -29,7 +29,7 @@ pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &S
         flags.push("--no-compare".to_owned());
     }
     if let Some(service) = experiment.service() {
-        flags.extend(sets(&places(service)));
+        flags.extend(sets(&absolute_path_overrides(service)));
     }
     flags.extend(settings.agents.into_iter().flat_map(Agents::flags));
 
@@ -47,13 +47,13 @@ pub(super) fn script(id: &str, plan: &str, experiment: &Experiment, settings: &S
          [ -x \"$tally\" ] || tally=tally\n\
          TALLY_RUNS_DIR=${{TALLY_RUNS_DIR:-${{run%/*/*}}}} exec \"$tally\" run \"$run/experiment.toml\" {} \"$@\"\n",
         experiment.seed,
-        shell_line(&[program()]),
+        shell_line(&[own_program_path()]),
         shell_line(&flags)
     )
 }
 
 /// The programs' working directories and the files that are not copied, which the file gives relative to its own folder.
-fn places(service: &Service) -> Vec<(String, String)> {
+fn absolute_path_overrides(service: &Service) -> Vec<(String, String)> {
     let here = std::env::current_dir().unwrap_or_default().join(&service.folder);
     let groups = service.programs.chunk_by(|one, next| one.group() == next.group());
     let programs = groups
@@ -84,7 +84,7 @@ pub(super) fn command(directory: &Path) -> String {
 }
 
 /// The path of this program, if it is `tally`; benchmarks run experiments too.
-fn program() -> String {
+fn own_program_path() -> String {
     let own = std::env::current_exe().ok();
     let own = own.filter(|path| path.file_name().is_some_and(|name| name == "tally"));
     own.map_or_else(|| "tally".to_owned(), |path| path.display().to_string())

@@ -18,22 +18,26 @@ const NOTICEABLE_GAP: u64 = 1_000_000_000;
 /// A few sentences about a run. `problem` says why a trial has no result.
 pub(super) fn sentence(exit: Exit, trials: &[Judgement], problem: Option<&str>) -> String {
     let parts = [
-        cause(exit, trials, problem),
-        failed_endpoints(trials).filter(|_| sum(trials, |check| check.accepted) > 0),
-        requests(exit, trials),
-        redirects(trials),
-        faults(trials),
-        unrecovered(exit, trials),
+        why_not_passed(exit, trials, problem),
+        if sum(trials, |check| check.accepted) > 0 {
+            failed_endpoints(trials)
+        } else {
+            None
+        },
+        describe_requests(exit, trials),
+        describe_redirects(trials),
+        describe_faults(trials),
+        describe_unrecovered_fault(exit, trials),
         error_budget(trials),
-        failover(trials),
+        describe_failover(trials),
         split_brain(trials),
-        times(trials),
+        describe_latency(trials),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(" ")
 }
 
 /// Why the run did not pass; none if it did.
-fn cause(exit: Exit, trials: &[Judgement], problem: Option<&str>) -> Option<String> {
+fn why_not_passed(exit: Exit, trials: &[Judgement], problem: Option<&str>) -> Option<String> {
     let claims = trials.iter().flat_map(|trial| &trial.claims);
     let claim = match (exit, problem) {
         (Exit::Interrupted | Exit::Terminated, _) => return Some("The run was stopped early.".to_owned()),
@@ -114,7 +118,7 @@ fn windows<'a>(trials: &'a [Judgement], name: &'a str) -> impl Iterator<Item = &
 }
 
 /// What became of the requests.
-fn requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
+fn describe_requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
     let is_asynchronous = trials.first()?.check.is_asynchronous;
     let accepted = sum(trials, |check| check.accepted);
     if accepted == 0 {
@@ -128,7 +132,7 @@ fn requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
             .filter_map(|trial| trial.report.correctness.as_ref());
         let example = found.flat_map(|found| &found.examples).next();
         let example = example.map_or(String::new(), |example| format!(" ({example})"));
-        let causes = causes(trials);
+        let causes = frequent_causes(trials);
         let why = if causes.is_empty() { example } else { causes };
         return Some(format!("No request {none}{why}."));
     }
@@ -182,7 +186,7 @@ fn requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
     );
     let errors = match offered.saturating_sub(answered) {
         0 => String::new(),
-        count => format!(", {count} did not{}", causes(trials)),
+        count => format!(", {count} did not{}", frequent_causes(trials)),
     };
 
     let all_errors = sum(trials, |check| check.refused + check.unknown);
@@ -200,7 +204,7 @@ fn requests(exit: Exit, trials: &[Judgement]) -> Option<String> {
 }
 
 /// The most frequent causes of failure, to follow a number of failures: ` (timeout: 12, status 503: 3)`.
-fn causes(trials: &[Judgement]) -> String {
+fn frequent_causes(trials: &[Judgement]) -> String {
     let mut counts = BTreeMap::<String, u64>::new();
     for failure in windows(trials, "always").flat_map(|window| &window.failures) {
         *counts.entry(failure.label()).or_default() += failure.count;
@@ -268,7 +272,7 @@ fn describe_failed_group(group: &Group) -> String {
 }
 
 /// Redirects count as successes, but the page that was meant to be measured may never have been reached.
-fn redirects(trials: &[Judgement]) -> Option<String> {
+fn describe_redirects(trials: &[Judgement]) -> Option<String> {
     let count: u64 = windows(trials, "always")
         .map(|window| window.counts.redirected)
         .sum();
@@ -276,7 +280,7 @@ fn redirects(trials: &[Judgement]) -> Option<String> {
 }
 
 /// The slowest change of leader.
-fn failover(trials: &[Judgement]) -> Option<String> {
+fn describe_failover(trials: &[Judgement]) -> Option<String> {
     let valid = trials.iter().filter(|trial| trial.report.validity().counts());
     let failovers = valid
         .flat_map(|trial| &trial.report.summary.cluster)
@@ -286,7 +290,7 @@ fn failover(trials: &[Judgement]) -> Option<String> {
     })?;
 
     let old = &slowest.old_leader;
-    let time = |nanos: u64| readable(nanos as f64);
+    let time = |nanos: u64| readable_time(nanos as f64);
     let writes = slowest.time_to_first_write.map(|nanos| {
         format!(
             "; the first write without {old} was acknowledged after {}",
@@ -320,7 +324,7 @@ fn split_brain(trials: &[Judgement]) -> Option<String> {
 }
 
 /// How many faults there were, and what became of the requests that were due while one was in effect.
-fn faults(trials: &[Judgement]) -> Option<String> {
+fn describe_faults(trials: &[Judgement]) -> Option<String> {
     let count: usize = trials.iter().map(|trial| trial.report.faults.len()).sum();
     let unproven = trials
         .iter()
@@ -385,7 +389,7 @@ fn longest_outage(trials: &[Judgement]) -> Option<String> {
         }
     }
     let (recovery, gap) = outages.into_iter().max()?;
-    let time = |nanos: u64| readable(nanos as f64);
+    let time = |nanos: u64| readable_time(nanos as f64);
     // The service counts as down only for the time in which it served nothing.
     Some(match gap {
         Some(gap) if gap >= recovery / 10 * 9 => format!("the service was down for {}", time(recovery)),
@@ -403,7 +407,7 @@ fn longest_outage(trials: &[Judgement]) -> Option<String> {
 }
 
 /// Names the first fault without a recovery, which no verdict shows if only slowness or allowed errors remained.
-fn unrecovered(exit: Exit, trials: &[Judgement]) -> Option<String> {
+fn describe_unrecovered_fault(exit: Exit, trials: &[Judgement]) -> Option<String> {
     let of_services = trials
         .iter()
         .filter(|trial| !trial.report.summary.recovery.is_empty());
@@ -425,7 +429,7 @@ fn unrecovered(exit: Exit, trials: &[Judgement]) -> Option<String> {
 }
 
 /// The latency of the slowest requests over all valid trials; empty if there is none.
-fn times(trials: &[Judgement]) -> Option<String> {
+fn describe_latency(trials: &[Judgement]) -> Option<String> {
     let counting = || {
         trials
             .iter()
@@ -434,7 +438,7 @@ fn times(trials: &[Judgement]) -> Option<String> {
     };
     let most = |function| {
         let times = counting().filter_map(|trial| trial.summary.decided(function, Metric::Latency));
-        times.reduce(f64::max).map(readable)
+        times.reduce(f64::max).map(readable_time)
     };
     match (most(Function::P99), most(Function::Max)) {
         (Some(p99), _) => Some(format!("Latency p99: {p99}.")),
@@ -444,7 +448,7 @@ fn times(trials: &[Judgement]) -> Option<String> {
 }
 
 /// A time in the unit that people would say it in.
-fn readable(nanos: f64) -> String {
+fn readable_time(nanos: f64) -> String {
     let millis = nanos / 1e6;
     if millis < 1_000.0 {
         format!("{millis:.1} ms")

@@ -46,7 +46,9 @@ pub(super) fn of_trial(claims: &[Claim], check: &CheckReport, result: &TrialResu
             .iter()
             .any(|claim| claim.state == ClaimState::Unknown(reason))
     };
-    if let Some(tunnel) = result.tunnel.filter(|_| matters(Reason::Tunnel)) {
+    if let Some(tunnel) = result.tunnel
+        && matters(Reason::Tunnel)
+    {
         warnings.push(warning(
             Reason::Tunnel,
             format!(
@@ -56,7 +58,9 @@ pub(super) fn of_trial(claims: &[Claim], check: &CheckReport, result: &TrialResu
             "send the load to a `url`, or to pods with --in-cluster",
         ));
     }
-    if let Some(host) = result.host.filter(|_| matters(Reason::BusyMachine)) {
+    if let Some(host) = result.host
+        && matters(Reason::BusyMachine)
+    {
         warnings.push(warning(
             Reason::BusyMachine,
             format!(

@@ -19,11 +19,11 @@ use tally_reports::ExpectationLine;
 use super::expectations::{Evaluator, measure};
 
 /// Interval between two checks of whether the trial must be stopped.
-const PERIOD: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// After each check there is a pause this many times as long, so that checks use at most a twentieth of one CPU.
-const REST: u32 = 20;
+const PAUSE_FACTOR: u32 = 20;
 /// The state before the first fault is judged this long before the fault is due, so that the fault is not late.
-const AHEAD: Duration = Duration::from_millis(200);
+const LEAD_BEFORE_FAULT: Duration = Duration::from_millis(200);
 /// Interval for polling whether a wait was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -141,10 +141,10 @@ impl<'a> Watch<'a> {
     /// When the first fault is due, if the service's health is checked before it; nanoseconds since the start of the
     /// trial.
     pub fn first_fault(&self) -> Option<u64> {
-        let expectations = &self.experiment.expectations;
-        let wanted = expectations.iter().any(is_before);
-        let first = self.plan.faults.iter().map(|fault| fault.start).min();
-        first.filter(|_| wanted)
+        if !self.experiment.expectations.iter().any(is_before) {
+            return None;
+        }
+        self.plan.faults.iter().map(|fault| fault.start).min()
     }
 
     /// Checks the expectations for the time before the first fault, and stops the trial if one fails.
@@ -207,7 +207,7 @@ impl<'a> Watch<'a> {
             let options = Options {
                 threads: 1,
                 audit: AuditLimit::Sample(0),
-                time_limit: PERIOD,
+                time_limit: CHECK_INTERVAL,
                 expected: self.plan.expected(),
                 ..Options::default()
             };
@@ -259,7 +259,7 @@ impl<'a> Watch<'a> {
     /// Returns at once if there is nothing to check, or when the trial has `ended`.
     pub(super) fn wait_for_faults(&self, flush: &dyn Fn(), now: &dyn Fn() -> u64, ended: &dyn Fn() -> bool) {
         let Some(first) = self.first_fault() else { return };
-        let due = first.saturating_sub(AHEAD.as_nanos() as u64);
+        let due = first.saturating_sub(LEAD_BEFORE_FAULT.as_nanos() as u64);
         while now() < due {
             if ended() {
                 return;
@@ -275,12 +275,12 @@ impl<'a> Watch<'a> {
         if !self.may_abort() {
             return;
         }
-        let mut pause = PERIOD;
+        let mut pause = CHECK_INTERVAL;
         while self.stop().is_none() && load.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
             let began = Instant::now();
             flush();
             report(self.check(now()));
-            pause = PERIOD.max(began.elapsed() * REST);
+            pause = CHECK_INTERVAL.max(began.elapsed() * PAUSE_FACTOR);
         }
     }
 }

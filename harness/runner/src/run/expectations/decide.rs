@@ -49,7 +49,11 @@ impl Case<'_> {
             .iter()
             .flat_map(|span| span.without(excused.clone()))
             .collect();
-        let Some(last) = self.window.spans.last().filter(|_| binding != self.window.spans) else {
+        // No fault excuses any part of the window.
+        if binding == self.window.spans {
+            return whole;
+        }
+        let Some(last) = self.window.spans.last() else {
             return whole;
         };
 
@@ -312,11 +316,8 @@ impl Case<'_> {
                 Reason::Unchecked
             };
             (reason, "cannot tell: not tested, see the warnings".to_owned())
-        } else if let Some(invalid) = trial
-            .validity
-            .reasons()
-            .last()
-            .filter(|_| counted.any(|metric| !trial.knows(metric)))
+        } else if let Some(invalid) = trial.validity.reasons().last()
+            && counted.any(|metric| !trial.knows(metric))
         {
             ((*invalid).into(), format!("cannot tell: {}", invalid.reason()))
         } else if let undecided @ 1.. = self.window.counts.undecided {

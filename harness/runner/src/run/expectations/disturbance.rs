@@ -8,7 +8,7 @@ use tally_trial::{TrialResult, TunnelDelay};
 use crate::run::generator::Generator;
 
 /// A stall also delays the requests behind its backlog: at a utilisation of 75 %, four times as many as were due during it.
-const BACKLOG: f64 = 4.0;
+const BACKLOG_FACTOR: f64 = 4.0;
 
 /// What happened to a trial that was not the service's doing.
 #[derive(Clone, Copy, Debug)]
@@ -81,7 +81,7 @@ impl Disturbance {
             Self::Busy { nanos, .. } => nanos as f64 / window.length.max(1) as f64,
             Self::Driver | Self::Crowded | Self::Tunnel { .. } => 1.0,
         };
-        (BACKLOG * stalled).min(1.0)
+        (BACKLOG_FACTOR * stalled).min(1.0)
     }
 
     /// The most seconds that it can have added to a time.
