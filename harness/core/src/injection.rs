@@ -144,6 +144,7 @@ impl<'a> Injection<'a> {
     /// Like [`run`](Self::run), and calls `wait` between setting up and injecting.
     pub(crate) fn run_after(&self, fault: &mut dyn Fault, wait: impl FnOnce()) -> FaultRecord {
         let mut record = self.record();
+        // A closure, so that a failed step skips the later ones but not the clean-up.
         let steps = || {
             record.target = fault.set_up()?;
             wait();

@@ -21,7 +21,12 @@ pub trait RoleSource: Send + Sync {
     fn step(&self, fault: &str, node: &str, cx: &dyn Context) -> Result<String, FaultError>;
 }
 
-fn holders<'a>(selector: &'a Selector, role: &String, nodes: &[Victim]) -> (Vec<&'a str>, Vec<&'a str>) {
+/// The candidates that have `role`, and those that do not.
+fn partition_by_role<'a>(
+    selector: &'a Selector,
+    role: &String,
+    nodes: &[Victim],
+) -> (Vec<&'a str>, Vec<&'a str>) {
     let has_role = |name: &&str| {
         nodes
             .iter()
@@ -35,7 +40,7 @@ pub(crate) fn resolve(selector: &Selector, nodes: &[Victim], seed: u64) -> Resul
     let Some(role) = &selector.node_role else {
         return Ok(selector.clone());
     };
-    let (mut holders, mut others) = holders(selector, role, nodes);
+    let (mut holders, mut others) = partition_by_role(selector, role, nodes);
     if holders.is_empty() {
         return Err(FaultError(format!(
             "no node of `{}` had the role `{role}` when the fault was due",
@@ -46,6 +51,7 @@ pub(crate) fn resolve(selector: &Selector, nodes: &[Victim], seed: u64) -> Resul
         Pick::All => holders.len(),
         pick => pick.of(selector.among.len()),
     };
+    // The seed decides who comes first in each group, so the same roles give the same victims.
     for names in [&mut holders, &mut others] {
         let first = seed % names.len().max(1) as u64;
         names.rotate_left(first as usize);
@@ -66,7 +72,7 @@ pub(crate) fn annotate(record: &mut FaultRecord, selector: &Selector, nodes: &[V
     }
     let Some(role) = &selector.node_role else { return };
     record.role = role.clone();
-    let (holders, _) = holders(selector, role, nodes);
+    let (holders, _) = partition_by_role(selector, role, nodes);
     if let (Some(effect), [_, _, ..]) = (&mut record.effective, &holders[..]) {
         effect.evidence += &format!(
             "; {} nodes had the role `{role}`: {}",

@@ -117,9 +117,9 @@ pub fn run_faults(
             for &(index, spec) in moment {
                 let active = begun.iter().filter(|(_, thread)| !thread.is_finished());
                 let allowed = spec.may_begin(active.map(|(index, _)| &faults[*index]));
-                let others = Rendezvous(Arc::clone(&barrier));
+                let rendezvous = Rendezvous(Arc::clone(&barrier));
                 let run = move || {
-                    let record = run_one(spec, on, cx, allowed, others, &|| {
+                    let record = run_one(spec, on, cx, allowed, rendezvous, &|| {
                         let mut all = faults.iter().zip(is_over);
                         all.all(|(other, is_over)| {
                             other.start >= spec.start || is_over.load(Ordering::Acquire)
@@ -138,20 +138,22 @@ pub fn run_faults(
     })
 }
 
+/// Chooses the victims of one fault and runs it. A fault that cannot begin still gets a record, which says why.
 fn run_one(
     spec: &FaultSpec,
     on: &Capabilities<'_>,
     cx: &dyn Context,
     mut allowed: Result<(), FaultError>,
-    others: Rendezvous,
+    rendezvous: Rendezvous,
     are_earlier_over: &dyn Fn() -> bool,
 ) -> FaultRecord {
     let mut injection = spec.injection(cx);
-    let mut others = Some(others);
+    let mut rendezvous = Some(rendezvous);
     let mut nodes = Vec::new();
     match &on.nodes {
         Some(source) if spec.selector.successor_within.is_some() => {
-            drop(others.take());
+            // Passes the barrier now, so that simultaneous faults do not wait for the successor too.
+            drop(rendezvous.take());
             allowed = allowed.and_then(|()| {
                 nodes = successor::wait(injection, &**source, are_earlier_over)?;
                 injection.planned = cx.now();
@@ -168,7 +170,7 @@ fn run_one(
         Ok(())
     });
     let mut record = match allowed.and_then(|()| spec.kind.build(on, injection)) {
-        Ok(mut fault) => injection.run_after(&mut *fault, || drop(others)),
+        Ok(mut fault) => injection.run_after(&mut *fault, || drop(rendezvous)),
         Err(FaultError(why)) => FaultRecord {
             problem: Some(why),
             ..injection.record()

@@ -70,9 +70,9 @@ impl FaultAction for CpuStress {
 }
 
 /// The CPU time that proves that a thread is running.
-const SEEN: Duration = Duration::from_millis(10);
+const MIN_CPU_TIME: Duration = Duration::from_millis(10);
 /// How long to wait for that proof on a host that is already busy.
-const EFFECT: Duration = Duration::from_secs(10);
+const EFFECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The threads that keep CPUs busy.
 struct CpuLoad<'a> {
@@ -109,7 +109,7 @@ impl<'a> CpuLoad<'a> {
 }
 
 /// Spins until `until` or `stop`, and stores the CPU time consumed in `used`.
-fn burn(stop: &AtomicBool, until: Instant, used: &AtomicU64) {
+fn burn_cpu(stop: &AtomicBool, until: Instant, used: &AtomicU64) {
     let mut number = 1_u64;
     while !stop.load(Ordering::Acquire) && Instant::now() < until {
         for _ in 0..100_000 {
@@ -136,7 +136,7 @@ impl Fault for CpuLoad<'_> {
             let counter = Arc::clone(&used);
             let thread = std::thread::Builder::new()
                 .name("cpu-stress".to_owned())
-                .spawn(move || burn(&stop, until, &counter))
+                .spawn(move || burn_cpu(&stop, until, &counter))
                 .map_err(|error| FaultError(format!("a thread cannot be started: {error}")))?;
             self.threads.push((thread, used));
         }
@@ -145,8 +145,8 @@ impl Fault for CpuLoad<'_> {
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let duration = self.injection.duration;
-        let seen = self.injection.poll(duration.min(EFFECT), || {
-            if self.used().min().unwrap_or_default() < SEEN.min(duration / 4) {
+        let seen = self.injection.poll(duration.min(EFFECT_TIMEOUT), || {
+            if self.used().min().unwrap_or_default() < MIN_CPU_TIME.min(duration / 4) {
                 return Err(FaultError::from("a stress thread got no CPU time"));
             }
             let (count, used) = (self.threads.len(), self.used().sum::<Duration>().as_millis());

@@ -146,7 +146,7 @@ impl FaultFamily for Network {
         let failure = match fault.kind {
             SLOW | HTTP if diagnostics.count() > before => return None,
             HTTP => NetworkFailure::Http(http::read(&keys, fault, diagnostics)?),
-            SLOW => slow(&keys, fault, diagnostics)?,
+            SLOW => read_slowdown(&keys, fault, diagnostics)?,
             BLACKHOLE => NetworkFailure::Blackhole,
             PARTITION => NetworkFailure::Partition,
             REFUSE => NetworkFailure::Refuse,
@@ -209,7 +209,11 @@ impl FaultFamily for Network {
     }
 }
 
-fn slow(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<NetworkFailure> {
+fn read_slowdown(
+    keys: &Keys,
+    fault: &FaultTable<'_>,
+    diagnostics: &mut Diagnostics,
+) -> Option<NetworkFailure> {
     if !OF_SLOW.iter().any(|key| fault.has(key)) {
         fault.lacks(
             "nothing is slow here",

@@ -65,11 +65,10 @@ impl Fault for Removal<'_> {
     }
 
     fn aftermath(&mut self) -> Aftermath {
-        let retired = self
-            .victims
-            .split(", ")
-            .filter(|_| self.is_dead)
-            .map(str::to_owned);
+        if !self.is_dead {
+            return Aftermath::default();
+        }
+        let retired = self.victims.split(", ").map(str::to_owned);
         Aftermath {
             retired: retired.collect(),
             ..Aftermath::default()
