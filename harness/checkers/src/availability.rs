@@ -112,7 +112,9 @@ impl Last {
     fn note_request(&mut self, RequestRecord { done, .. }: &RequestRecord) {
         let outage = done.outage();
         let end = done.timing.done.or(outage.and(done.timing.gave_up));
-        if let Some((sent, end)) = done.timing.sent.zip(end).filter(|_| !done.elsewhere) {
+        if let Some((sent, end)) = done.timing.sent.zip(end)
+            && !done.elsewhere
+        {
             self.note(outage, sent, end);
         }
     }
@@ -131,7 +133,7 @@ struct Found {
     request: Option<u64>,
 }
 
-fn seconds(nanos: u64) -> String {
+fn format_seconds(nanos: u64) -> String {
     format!("{:.1} s", nanos as f64 / 1e9)
 }
 
@@ -167,8 +169,8 @@ impl Availability {
             remedy: CHECK_PATH,
             text: format!(
                 "nothing was served from {} into the trial on, though Tally tried for {} without a fault",
-                seconds(served),
-                seconds(tried)
+                format_seconds(served),
+                format_seconds(tried)
             ),
             has_ended: false,
             lasted: tried,
@@ -187,9 +189,9 @@ impl Availability {
             lapse: Lapse::Proven,
             text: format!(
                 "read-backs still got server errors {} after `{}` had ended, beyond the deadline of {}: {} -> {}",
-                seconds(lasted),
+                format_seconds(lasted),
                 fault.name,
-                seconds(self.deadline?),
+                format_seconds(self.deadline?),
                 transcript.request,
                 transcript.response
             ),
@@ -247,7 +249,7 @@ impl Availability {
         };
         let outage = format!(
             "{lane} {symptom} in the {} after `{fault}` had ended",
-            seconds(lasted)
+            format_seconds(lasted)
         );
 
         let (text, remedy) = match lapse {
@@ -271,7 +273,7 @@ impl Availability {
                     Lapse::Proven => CHECK_PATH,
                     _ => STATE_BUDGET,
                 };
-                let deadline = seconds(self.deadline?);
+                let deadline = format_seconds(self.deadline?);
                 (format!("{outage}, beyond the deadline of {deadline}"), remedy)
             }
         };

@@ -86,7 +86,7 @@ impl Verdict {
             let from = reads.partition_point(|read| (usize::from(read.check), read.node) < (check, node));
             let to = reads.partition_point(|read| (usize::from(read.check), read.node) <= (check, node));
             let is_strict = checks.get(check).is_some_and(|check| check.read_your_writes);
-            let judged = judge(&reads[from..to], is_strict);
+            let judged = judge_reads(&reads[from..to], is_strict);
             if let Some(check) = checks.get(check) {
                 on_check(&check.name, judged.0);
             }
@@ -112,7 +112,7 @@ impl Verdict {
 }
 
 /// Judges the reads of one write by one check, which are in the order of time.
-fn judge(reads: &[Read], read_your_writes: bool) -> (State, Option<Read>) {
+fn judge_reads(reads: &[Read], read_your_writes: bool) -> (State, Option<Read>) {
     let found = reads.iter().rposition(|read| read.found == Found::Kept);
     let since = &reads[found.map_or(0, |found| found + 1)..];
     if let Some(proof) = since
@@ -219,7 +219,7 @@ impl Checker for Durability {
                 loss.to = loss.to.max(at);
             }
         }
-        attribute(losses.into_values().collect(), report);
+        attribute_losses(losses.into_values().collect(), report);
 
         let cited = groups.values().flat_map(|group| &group.first);
         let lines = trial.fetch(
@@ -285,7 +285,7 @@ fn count_check(all: &mut Vec<CheckCounts>, name: &str, state: State) {
 }
 
 /// Reports the losses in the order of time, and charges them to their faults.
-fn attribute(mut losses: Vec<Loss>, report: &mut CheckReport) {
+fn attribute_losses(mut losses: Vec<Loss>, report: &mut CheckReport) {
     losses.sort_by_key(|loss| loss.from);
     for loss in &losses {
         let counts = if loss.faults.len() == 1 {
@@ -438,8 +438,11 @@ fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
             |line: &&ReadBack| (line.check, line.at, line.found) == (read.check, read.at, read.found);
         lines.read_backs.iter().find(is_same_read)
     });
-    let found = shown.filter(|_| matches!(verdict.state, State::Late | State::Stale));
-    let found = found.and_then(|miss| {
+    let miss = match verdict.state {
+        State::Late | State::Stale => shown,
+        _ => None,
+    };
+    let found = miss.and_then(|miss| {
         let is_later =
             |line: &&ReadBack| (line.check, line.node) == (miss.check, miss.node) && line.at >= miss.at;
         let mut later = lines.read_backs.iter().filter(is_later);
@@ -541,7 +544,7 @@ mod tests {
                 suspects: None,
             });
         }
-        judge(&reads, read_your_writes).0
+        judge_reads(&reads, read_your_writes).0
     }
 
     #[test]

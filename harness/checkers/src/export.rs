@@ -40,7 +40,11 @@ pub fn exports(reader: &TrialReader, registry: &Registry) -> Result<Vec<Exported
     let mut exports = Vec::new();
     for (load, history, is_misread) in models {
         let own = model_result(&load, &check_history(&history, &options, &|| {}), None).doubt;
-        let own = own.filter(|_| !is_misread).map(|own| own.cause);
+        let own = if is_misread {
+            None
+        } else {
+            own.map(|own| own.cause)
+        };
         let doubt = result(&format!("{load}: {}", history.model()))
             .and_then(|result| reservation(result, own.as_deref(), is_misread));
         exports.push(Exported { load, history, doubt });

@@ -145,7 +145,10 @@ fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Re
 
     count(&found, examples, report);
     report.reads += found.examined;
-    let doubt = recorded.doubt.clone().or_else(|| untested(recorded, trial));
+    let doubt = recorded
+        .doubt
+        .clone()
+        .or_else(|| doubt_if_untested(recorded, trial));
     let name = format!("{}: {}", recorded.load, history.model());
     let mut result = model_result(&name, &found, doubt.or_else(|| coverage::stall(recorded, trial)));
     if found.counts.is_empty() {
@@ -200,7 +203,7 @@ fn examples(history: &History, found: &Report) -> (Vec<(Anomaly, Example)>, BTre
 }
 
 /// The doubt if there was nothing to lose before a fault, or nothing to show a loss after it.
-fn untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
+fn doubt_if_untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     let ops = recorded.history.operations();
     let load = &recorded.load;
     let written = || ops.iter().filter(|op| op.is_acknowledged_write());

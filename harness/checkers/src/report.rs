@@ -233,7 +233,11 @@ impl CheckReport {
             .checkers
             .iter()
             .filter(|result| result.metrics.contains(&metric));
-        let of_loss = self.loss_doubt.as_ref().filter(|_| metric == Metric::Lost);
+        let of_loss = if metric == Metric::Lost {
+            self.loss_doubt.as_ref()
+        } else {
+            None
+        };
         counting.find_map(|result| result.doubt.as_ref()).or(of_loss)
     }
 

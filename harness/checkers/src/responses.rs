@@ -78,7 +78,10 @@ impl Responses {
 
     fn count_step(&mut self, op: &Op, done: &Completion) {
         let is_decided = !matches!(done.cause, Some(Cause::Stopped | Cause::Undecided));
-        let Some(step) = op.step.filter(|_| done.timing.sent.is_some() && is_decided) else {
+        if done.timing.sent.is_none() || !is_decided {
+            return;
+        }
+        let Some(step) = op.step else {
             return;
         };
         let is_ok = done.outcome == Outcome::Ok;

@@ -8,7 +8,7 @@ use crate::checker::Trial;
 
 const SECOND: i64 = 1_000_000_000;
 /// A fault that takes effect this soon after the first acknowledgement leaves no time to prepare for it.
-const EARLY: i64 = SECOND / 4;
+const MIN_TIME_BEFORE_FAULT: i64 = SECOND / 4;
 /// This many writes in a row must have been in vain before a service counts as having stopped accepting them.
 const STALLED_WRITES: usize = 3;
 
@@ -58,7 +58,7 @@ fn across_faults(recorded: &Recorded, exposure: &Exposure, trial: &Trial<'_>) ->
         let begin = fault.effective.as_ref()?.at as i64;
         let healed = fault.healed.as_ref().map_or(i64::MAX, |healed| healed.at as i64);
         // What a fault at the very start can lose was acknowledged while it lasted.
-        let before = if begin < first + EARLY {
+        let before = if begin < first + MIN_TIME_BEFORE_FAULT {
             healed
                 .min(begin.saturating_add_unsigned(fault.duration))
                 .max(begin)

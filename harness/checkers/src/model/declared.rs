@@ -14,11 +14,11 @@ use crate::checker::{Checker, Trial, step};
 use crate::report::CheckReport;
 
 /// Two clocks drift apart by at most one part in this many: 100 ppm, twice the tolerance of a common quartz.
-const DRIFT: u64 = 10_000;
+const CLOCK_DRIFT_DIVISOR: u64 = 10_000;
 
 /// How far from the truth a `time` may be that agents took with this `uncertainty`.
 pub(crate) const fn margin(uncertainty: u64, time: i64) -> i64 {
-    (uncertainty + time as u64 / DRIFT) as i64
+    (uncertainty + time as u64 / CLOCK_DRIFT_DIVISOR) as i64
 }
 
 pub(super) fn empty() -> History {

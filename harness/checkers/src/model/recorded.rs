@@ -108,7 +108,11 @@ impl Recordings {
     }
 
     pub(super) fn close(mut self, is_torn: bool) -> Vec<Recorded> {
-        let final_reads = self.final_reads.take().filter(|_| !is_torn);
+        // A torn record may lack some of the final reads, so none of them counts.
+        if is_torn {
+            self.final_reads = None;
+        }
+        let final_reads = self.final_reads.take();
         let is_finished = final_reads.is_some();
         for record in final_reads.into_iter().flatten() {
             self.add(&record);
