@@ -18,7 +18,7 @@ use crate::supervisor;
 /// Interval for polling whether the trial was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Capacity of the channel for the supervisor's messages; it never sends that many.
-const WAITING: usize = 16;
+const MESSAGE_CAPACITY: usize = 16;
 
 /// The commands that start, undo and verify a fault. Each is a program with its arguments, run without a shell.
 #[derive(Clone, PartialEq, Eq)]
@@ -154,7 +154,7 @@ impl Supervisor {
         let trouble = |error: std::io::Error| FaultError(format!("no supervisor for its commands: {error}"));
         let mut child = supervisor::start(&Assignment::Fault(job), log).map_err(trouble)?;
         let line = child.stdin.take();
-        let (sender, notices) = sync_channel(WAITING);
+        let (sender, notices) = sync_channel(MESSAGE_CAPACITY);
         let listener = std::thread::spawn(move || {
             for event in child::messages(&mut child) {
                 // Once the receiver is gone, only the supervisor's exit is awaited.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 /// Characters of a line at most; the rest is cut off.
-const LINE: usize = 300;
+const MAX_LINE_CHARS: usize = 300;
 
 /// A program that exited unexpectedly.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +40,9 @@ impl fmt::Display for Crash {
 /// Makes text safe for a terminal: masks secrets, escapes control and invisible characters, and truncates long lines.
 pub(crate) fn sanitize(line: &str) -> String {
     let rules = tally_base::Sanitizer::replacing(&[('\0', "\\0"), ('\t', " "), ('\n', "\\n"), ('\r', "\\r")]);
-    rules.truncating(LINE, " ...").apply(&tally_secrets::mask(line))
+    rules
+        .truncating(MAX_LINE_CHARS, " ...")
+        .apply(&tally_secrets::mask(line))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ pub const DRIVER_COMMAND: &str = "TALLY_DRIVER_COMMAND";
 /// What the host prints when the driver has exited. The exit status and a line break follow.
 pub const DRIVER_EXITED: &str = "[tally] the driver has exited: ";
 /// How many bytes at the end of a line are searched.
-const TAIL: usize = 128;
+const SEARCHED_TAIL_BYTES: usize = 128;
 
 /// How often the driver of one instance has exited.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -61,7 +61,8 @@ impl ExitScanner {
     pub(crate) fn scan(&mut self, output: &[u8]) {
         for part in output.split_inclusive(|byte| *byte == b'\n') {
             self.line.extend_from_slice(part);
-            self.line.drain(..self.line.len().saturating_sub(TAIL));
+            self.line
+                .drain(..self.line.len().saturating_sub(SEARCHED_TAIL_BYTES));
             if part.ends_with(b"\n") {
                 if let Some((_, status)) = String::from_utf8_lossy(&self.line).split_once(DRIVER_EXITED) {
                     self.exits.push(status.trim_end().to_owned());

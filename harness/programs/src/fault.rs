@@ -18,9 +18,9 @@ use crate::programs::{NotReady, Phase, Programs, State, View};
 use tally_supervisor::Process;
 
 /// How long an effect may take to be seen.
-const EFFECT: Duration = Duration::from_secs(5);
+const EFFECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a program may take to be ready again after a restart or a pause, unless the caller says otherwise.
-const READY: Duration = Duration::from_mins(1);
+const DEFAULT_READY_TIMEOUT: Duration = Duration::from_mins(1);
 /// Interval for polling whether the trial was cancelled.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -116,7 +116,7 @@ impl<'a> ProgramFault<'a> {
             injection,
             kind: kind.into(),
             ready,
-            ready_limit: READY,
+            ready_limit: DEFAULT_READY_TIMEOUT,
             hit: Vec::new(),
             waiting: Vec::new(),
             instructed: 0,
@@ -215,8 +215,12 @@ impl<'a> ProgramFault<'a> {
     }
 
     fn until_back(&self) -> Result<(), FaultError> {
-        self.all("brought back", self.injection.duration + EFFECT, self.is_back())
-            .map(drop)
+        self.all(
+            "brought back",
+            self.injection.duration + EFFECT_TIMEOUT,
+            self.is_back(),
+        )
+        .map(drop)
     }
 
     /// Whether the fault was planned with the program's first start, and so has already happened.
@@ -235,7 +239,7 @@ impl<'a> ProgramFault<'a> {
 
     /// How much memory each victim used when it was killed for exceeding the limit.
     fn exceeded(&self, most: u64) -> Result<Vec<String>, FaultError> {
-        let limit = self.injection.duration + EFFECT;
+        let limit = self.injection.duration + EFFECT_TIMEOUT;
         let seen = self.all("killed for its memory", limit, |before, now| {
             now.exceeded == before.limits + 1 && now.kills > before.kills
         });
@@ -369,7 +373,7 @@ impl Fault for ProgramFault<'_> {
         let evidence: Vec<String> = match self.kind.clone() {
             Action::Disk(fault) => {
                 // The disk reports its counts only when it is healed.
-                let limit = self.injection.duration + EFFECT;
+                let limit = self.injection.duration + EFFECT_TIMEOUT;
                 let views = self.all("healed", limit, |before, now| now.disk_heals > before.disk_heals)?;
                 let hit = self.hit.iter().zip(&views);
                 hit.map(|(victim, view)| disk_hits(&fault, &victim.label, view))
@@ -378,7 +382,7 @@ impl Fault for ProgramFault<'_> {
             Action::PowerLoss(power) => return self.confirm_power_loss(&power),
             Action::Stop(stop) => self.until_stopped(stop)?,
             Action::Kill => {
-                let views = self.all("killed", EFFECT, |before, now| now.kills > before.kills)?;
+                let views = self.all("killed", EFFECT_TIMEOUT, |before, now| now.kills > before.kills)?;
                 let gone = self
                     .hit
                     .iter()
@@ -387,7 +391,9 @@ impl Fault for ProgramFault<'_> {
                 gone.collect::<Result<_, _>>()?
             }
             Action::Pause => {
-                let views = self.all("stopped", EFFECT, |before, now| now.pauses > before.pauses)?;
+                let views = self.all("stopped", EFFECT_TIMEOUT, |before, now| {
+                    now.pauses > before.pauses
+                })?;
                 let stopped = self.hit.iter().zip(&views).map(|(victim, view)| {
                     format!("{} process(es) of `{}` stopped", view.stopped, victim.label)
                 });
@@ -478,6 +484,6 @@ impl Fault for ProgramFault<'_> {
             }
             _ => self.is_back(),
         };
-        self.all("brought back", EFFECT, is_back).map(|_| ())
+        self.all("brought back", EFFECT_TIMEOUT, is_back).map(|_| ())
     }
 }

@@ -14,11 +14,11 @@ use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketFlags, SocketType, bind, socket_with};
 
 /// How long the loopback may take to refuse a connection.
-const REFUSE: Duration = Duration::from_secs(1);
+const REFUSAL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Below the ports that Linux assigns by itself (32768 and up by default) and the node ports of Kubernetes (30000 and up).
 const PORTS: Range<u16> = 20_000..30_000;
 /// How many reservations a process keeps. Older ones belong to programs that have long bound their port.
-const KEPT: usize = 256;
+const MAX_RESERVATIONS: usize = 256;
 
 /// The locks on the ports that this process reserved.
 static LOCKS: Mutex<VecDeque<UnixDatagram>> = Mutex::new(VecDeque::new());
@@ -50,7 +50,7 @@ pub fn reserve_port() -> io::Result<u16> {
         }
 
         let mut locks = LOCKS.lock().unwrap_or_else(PoisonError::into_inner);
-        if locks.len() == KEPT {
+        if locks.len() == MAX_RESERVATIONS {
             locks.pop_front();
         }
         locks.push_back(lock);
@@ -78,7 +78,7 @@ fn bind_exclusively(address: SocketAddr) -> Result<(), Errno> {
 /// Whether something listens on `port`. A client that was assigned that same port has only connected to itself.
 pub(crate) fn is_open(port: u16) -> bool {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-    match TcpStream::connect_timeout(&address, REFUSE) {
+    match TcpStream::connect_timeout(&address, REFUSAL_TIMEOUT) {
         Ok(stream) => stream.local_addr().ok() != Some(address),
         Err(error) => error.kind() == ErrorKind::TimedOut,
     }
@@ -92,8 +92,8 @@ mod tests {
 
     #[test]
     fn reserved_ports_differ_and_need_no_reuseaddr() {
-        let ports: BTreeSet<u16> = (0..KEPT).map(|_| reserve_port().unwrap()).collect();
-        assert_eq!(ports.len(), KEPT);
+        let ports: BTreeSet<u16> = (0..MAX_RESERVATIONS).map(|_| reserve_port().unwrap()).collect();
+        assert_eq!(ports.len(), MAX_RESERVATIONS);
         for port in ports {
             assert_eq!(bind_exclusively((Ipv4Addr::LOCALHOST, port).into()), Ok(()));
         }

@@ -153,7 +153,7 @@ impl Program {
             .or_else(|| std::env::var_os("PATH"));
         let path = path.unwrap_or_default();
         let candidates = || std::env::split_paths(&path).map(|place| folder.join(place).join(command));
-        if let Some(file) = candidates().find(|file| trouble(file).is_none()) {
+        if let Some(file) = candidates().find(|file| why_not_executable(file).is_none()) {
             return Ok(file);
         }
 
@@ -170,7 +170,7 @@ impl Program {
     }
 
     fn usable(&self, file: PathBuf) -> Result<PathBuf, StartError> {
-        match trouble(&file) {
+        match why_not_executable(&file) {
             None => Ok(file),
             Some(reason) => Err(StartError::NotExecutable {
                 program: self.name.clone(),
@@ -182,7 +182,7 @@ impl Program {
 }
 
 /// What keeps a file from being executed.
-fn trouble(file: &Path) -> Option<&'static str> {
+fn why_not_executable(file: &Path) -> Option<&'static str> {
     if !file.is_file() {
         return Some("is not a file");
     }

@@ -162,7 +162,7 @@ impl Programs {
                 supervisor: child.id(),
                 log,
                 line: Mutex::new(child.stdin.take()),
-                listener: Some(listen(child, program, self.instances.len(), &self.shared)),
+                listener: Some(receive_events(child, program, self.instances.len(), &self.shared)),
                 label,
             };
             self.instances.push(instance);
@@ -462,9 +462,13 @@ fn labels(programs: &[Program]) -> Result<Vec<String>, StartError> {
 }
 
 /// Receives a supervisor's events until it exits.
-fn listen(mut child: Child, program: &Program, index: usize, shared: &Arc<Shared>) -> JoinHandle<()> {
+fn receive_events(mut child: Child, program: &Program, index: usize, shared: &Arc<Shared>) -> JoinHandle<()> {
     let shared = Arc::clone(shared);
-    let mount = program.data.clone().filter(|_| program.breakable_disk);
+    let mount = if program.breakable_disk {
+        program.data.clone()
+    } else {
+        None
+    };
     let name = program.name.clone();
     std::thread::spawn(move || {
         for event in child::messages::<Event>(&mut child) {

@@ -30,7 +30,7 @@ pub use once::{Exited, run_once};
 pub use program::GRACE;
 
 /// Capacity of the channel for instructions.
-const INSTRUCTIONS: usize = 16;
+const INSTRUCTION_CAPACITY: usize = 16;
 
 /// Starts a supervisor.
 pub(crate) fn start(assignment: &Assignment, log: &Path) -> io::Result<Child> {
@@ -95,7 +95,7 @@ fn describe(processes: &[Process]) -> Vec<(u32, String)> {
 
 /// The remaining lines of standard input. An unreadable line counts as the end of the input.
 fn instructions<T: DeserializeOwned + Send + 'static>() -> io::Result<mpsc::Receiver<T>> {
-    let (sender, receiver) = mpsc::channel(INSTRUCTIONS);
+    let (sender, receiver) = mpsc::channel(INSTRUCTION_CAPACITY);
     let forward = move || while child::receive().is_ok_and(|next| sender.blocking_send(next).is_ok()) {};
     std::thread::Builder::new()
         .name("instructions".into())

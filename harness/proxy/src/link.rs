@@ -192,7 +192,7 @@ pub(crate) struct Link {
     pub(crate) http_faults: HttpFaults,
     faults: watch::Sender<Faults>,
     /// When each direction has nothing more to send.
-    free: Mutex<[u64; 2]>,
+    free_at: Mutex<[u64; 2]>,
 }
 
 impl Link {
@@ -204,7 +204,7 @@ impl Link {
             buffered: AtomicUsize::new(0),
             http_faults: HttpFaults::default(),
             faults: watch::Sender::default(),
-            free: Mutex::default(),
+            free_at: Mutex::default(),
         }
     }
 
@@ -223,10 +223,10 @@ impl Link {
         slowdown: &Slowdown,
         upstream: bool,
         (now, bytes): (u64, usize),
-        last: &mut u64,
+        last_arrival: &mut u64,
         rng: &mut impl Rng,
     ) -> u64 {
-        let mut free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
-        slowdown.arrival(now, bytes, &mut free[usize::from(upstream)], last, rng)
+        let mut free_at = self.free_at.lock().unwrap_or_else(PoisonError::into_inner);
+        slowdown.arrival(now, bytes, &mut free_at[usize::from(upstream)], last_arrival, rng)
     }
 }

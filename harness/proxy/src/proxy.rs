@@ -20,7 +20,7 @@ use crate::route::{Route, socket};
 /// Length of the listen queue.
 const BACKLOG: i32 = 4_096;
 /// Delay after a failed accept; file descriptors become free as other connections end.
-const PAUSE: Duration = Duration::from_millis(50);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// Routes that forward everything until a fault is injected. Dropping this closes them and all their connections.
 #[derive(Debug)]
@@ -158,7 +158,7 @@ async fn accept(link: Arc<Link>, port: TcpListener) -> io::Result<()> {
                             connection::serve(&link, client, number).await;
                         });
                     }
-                    Err(_) => tokio::time::sleep(PAUSE).await,
+                    Err(_) => tokio::time::sleep(ACCEPT_RETRY_DELAY).await,
                 },
                 Some(_) = connections.join_next() => {}
             }

@@ -12,9 +12,9 @@ use crate::link::{Faults, Link};
 use crate::slowdown::Slowdown;
 
 /// Bytes read at once.
-const CHUNK: usize = 16 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 /// Bytes buffered per direction, apart from those in flight on a slow link; beyond that the sender blocks, as with a full TCP window.
-const WINDOW: usize = 256 << 10;
+const WINDOW_BYTES: usize = 256 << 10;
 /// Maximum bytes in flight on all slow connections of a route together.
 const IN_FLIGHT: usize = 256 << 20;
 
@@ -37,7 +37,7 @@ impl Buffered<'_> {
 
     /// Whether more may be read. A fixed window would limit the bandwidth of a link that is only to be delayed.
     fn has_room(&self, link: &LinkState) -> bool {
-        let Some(in_flight) = self.own.checked_sub(WINDOW) else {
+        let Some(in_flight) = self.own.checked_sub(WINDOW_BYTES) else {
             return true;
         };
         let fits = matches!(link, LinkState::Slow(slowdown, _) if (in_flight as u64) < slowdown.capacity());
@@ -113,14 +113,14 @@ pub(crate) async fn relay(
         own: 0,
         total: &link.buffered,
     };
-    let (mut last, mut ended) = (0, false);
-    let mut buffer = vec![0; CHUNK];
+    let (mut last_arrival, mut ended) = (0, false);
+    let mut buffer = vec![0; CHUNK_BYTES];
 
     loop {
         let due = held.front().map_or(u64::MAX, |chunk| chunk.due);
         let max = match &link_state {
-            LinkState::Slow(slowdown, _) => slowdown.chunk(CHUNK),
-            LinkState::Open | LinkState::Blocked => CHUNK,
+            LinkState::Slow(slowdown, _) => slowdown.chunk(CHUNK_BYTES),
+            LinkState::Open | LinkState::Blocked => CHUNK_BYTES,
         };
         tokio::select! {
             biased;
@@ -134,7 +134,7 @@ pub(crate) async fn relay(
                 }
 
                 link_state = LinkState::of(&faults, lane);
-                last = 0;
+                last_arrival = 0;
                 // Buffered bytes are delivered now, or held until the blackhole is over.
                 let due = if matches!(link_state, LinkState::Blocked) { u64::MAX } else { link.now() };
                 for chunk in &mut held {
@@ -164,7 +164,7 @@ pub(crate) async fn relay(
                         continue;
                     }
                     LinkState::Open => now,
-                    LinkState::Slow(slowdown, rng) => link.arrival(slowdown, lane.upstream, (now, length), &mut last, &mut **rng),
+                    LinkState::Slow(slowdown, rng) => link.arrival(slowdown, lane.upstream, (now, length), &mut last_arrival, &mut **rng),
                     LinkState::Blocked => u64::MAX,
                 };
 

@@ -11,7 +11,7 @@ const RTO: u64 = 200_000_000;
 /// Retransmission timeout of a connection's first segment (RFC 6298, section 2.1).
 const CONNECT_RTO: u64 = 1_000_000_000;
 /// Maximum consecutive losses of one segment.
-const ATTEMPTS: u32 = 8;
+const MAX_CONSECUTIVE_LOSSES: u32 = 8;
 
 /// The slowdown of one direction.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -55,43 +55,47 @@ impl Slowdown {
         }
     }
 
-    /// When a chunk arrives that is sent `now`. `free` is when the line has nothing more to send, `last` when the chunk before it on the
-    /// same connection arrives, which it cannot overtake; both are moved on.
+    /// When a chunk arrives that is sent `now`. Advances `link_free_at`, when the link has nothing more to send, and `last_arrival`,
+    /// when the previous chunk of the same connection arrives.
     pub(crate) fn arrival(
         &self,
         now: u64,
         bytes: usize,
-        free: &mut u64,
-        last: &mut u64,
+        link_free_at: &mut u64,
+        last_arrival: &mut u64,
         rng: &mut impl Rng,
     ) -> u64 {
         let sent = match self.bandwidth {
             0 => now,
             rate => {
-                let takes = u128::from(bytes as u64) * 1_000_000_000 / u128::from(rate);
-                *free = now.max(*free).saturating_add(takes as u64);
-                *free
+                let sending_time = u128::from(bytes as u64) * 1_000_000_000 / u128::from(rate);
+                *link_free_at = now.max(*link_free_at).saturating_add(sending_time as u64);
+                *link_free_at
             }
         };
-        let arrives = sent.saturating_add(self.takes(RTO, rng));
-        *last = arrives.max(*last);
-        *last
+        let arrives = sent.saturating_add(self.transit_time(RTO, rng));
+        // TCP delivers in order, so a chunk cannot overtake the previous one.
+        *last_arrival = arrives.max(*last_arrival);
+        *last_arrival
     }
 
     /// How long the first segment of a connection is in flight.
     pub(crate) fn connecting(&self, rng: &mut impl Rng) -> u64 {
-        self.takes(CONNECT_RTO, rng)
+        self.transit_time(CONNECT_RTO, rng)
     }
 
-    fn takes(&self, rto: u64, rng: &mut impl Rng) -> u64 {
-        let late = if self.jitter == 0 {
+    /// How long a segment is in flight, with its retransmissions; `rto` is the timeout before the first of them.
+    fn transit_time(&self, rto: u64, rng: &mut impl Rng) -> u64 {
+        let delay = if self.jitter == 0 {
             self.delay
         } else {
             let max = self.delay.saturating_add(self.jitter);
             rng.random_range(self.delay.saturating_sub(self.jitter)..=max)
         };
-        let lost = (0..ATTEMPTS).take_while(|_| self.loss > 0.0 && rng.random_bool(self.loss));
-        lost.fold(late, |late, attempt| late.saturating_add(rto << attempt))
+        // A proxy cannot drop bytes from a stream, so a loss shows as the time that TCP would take to resend them.
+        let losses =
+            (0..MAX_CONSECUTIVE_LOSSES).take_while(|_| self.loss > 0.0 && rng.random_bool(self.loss));
+        losses.fold(delay, |total, attempt| total.saturating_add(rto << attempt))
     }
 
     /// How many bytes the link holds when it is used to the full: bandwidth times delay.
@@ -159,7 +163,7 @@ mod tests {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let mut quarters = [0; 4];
         for _ in 0..4_000 {
-            let round_trip: u64 = ways.iter().map(|way| way.takes(RTO, &mut rng)).sum();
+            let round_trip: u64 = ways.iter().map(|way| way.transit_time(RTO, &mut rng)).sum();
             quarters[((round_trip - 60 * MS) / (20 * MS)) as usize] += 1;
         }
         assert!(

@@ -15,7 +15,7 @@ use crate::route::socket;
 /// How long one address of the program may take to be reached.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A local program accepts a connection within this time unless its listen queue is full.
-const SOON: Duration = Duration::from_millis(10);
+const LOCAL_ACCEPT_TIME: Duration = Duration::from_millis(10);
 
 /// Connects to the program, after any delay that the active faults add.
 pub(crate) async fn reach(link: &Link, number: u64) -> io::Result<TcpStream> {
@@ -66,7 +66,7 @@ async fn connect(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
 /// sends, but here it is connected already.
 async fn first(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
     let mut tries = JoinSet::new();
-    let mut pause = SOON;
+    let mut pause = LOCAL_ACCEPT_TIME;
     let is_local = address.ip().is_loopback() || link.route.connect_in.is_some();
     loop {
         let socket = std::net::TcpStream::from(socket(link.route.connect_in.as_deref(), address)?);

@@ -6,7 +6,7 @@ use tally_core::{DataState, FaultError, Moment, PowerLoss};
 use tally_disk::{Loss, OnExt4};
 use tally_history::{CrashTrace, Effect, FileLoss};
 
-use super::{EFFECT, ProgramFault, Victim};
+use super::{EFFECT_TIMEOUT, ProgramFault, Victim};
 use crate::crash::sanitize;
 use crate::programs::View;
 
@@ -42,7 +42,7 @@ impl ProgramFault<'_> {
     /// Waits for the call at which the power fails, and for the loss.
     pub(super) fn until_struck(&mut self, power: &PowerLoss) -> Result<Effect, FaultError> {
         let trigger = power.trigger.as_ref().ok_or("it waits for no call")?;
-        let limit = self.injection.duration + trigger.within + EFFECT;
+        let limit = self.injection.duration + trigger.within + EFFECT_TIMEOUT;
         let views = self.all("struck", limit, |before, now| {
             now.power.strikes > before.power.strikes || now.power.misses > before.power.misses
         })?;

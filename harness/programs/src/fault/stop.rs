@@ -5,12 +5,12 @@ use std::time::Instant;
 use tally_core::{Fault as _, FaultError, Stop, sleep_until};
 use tally_history::Shutdown;
 
-use super::{EFFECT, ProgramFault};
+use super::{EFFECT_TIMEOUT, ProgramFault};
 
 impl ProgramFault<'_> {
     /// Waits until every victim is gone, and returns how each ended.
     pub(super) fn until_stopped(&mut self, stop: Stop) -> Result<Vec<String>, FaultError> {
-        let views = self.all("stopped", stop.grace + EFFECT, |before, now| {
+        let views = self.all("stopped", stop.grace + EFFECT_TIMEOUT, |before, now| {
             now.kills > before.kills
         })?;
         let mut evidence = Vec::new();

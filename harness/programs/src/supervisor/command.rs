@@ -23,7 +23,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time limit for `proof` to confirm the fault, and later its end.
 const PROOF_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long what `do` left behind may take to end after SIGTERM.
-const GRACE: Duration = Duration::from_secs(2);
+const SIGTERM_GRACE: Duration = Duration::from_secs(2);
 /// Interval for polling `proof`, and for polling whether processes have ended.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -45,7 +45,7 @@ pub(super) async fn supervise(
     let log = Arc::new(Mutex::new(Log::new(Path::new(&job.log))));
     let pipe = reader.try_clone()?;
     let shared = Arc::clone(&log);
-    std::thread::spawn(move || copy(&pipe, &shared));
+    std::thread::spawn(move || copy_to_log(&pipe, &shared));
     let supervisor = Supervisor {
         job,
         reader,
@@ -72,7 +72,7 @@ pub(super) async fn supervise(
 }
 
 /// Copies the commands' output to the log, so that none of them blocks on a full pipe.
-fn copy(from: &PipeReader, log: &Mutex<Log>) {
+fn copy_to_log(from: &PipeReader, log: &Mutex<Log>) {
     let mut pipe = [PollFd::new(from, PollFlags::IN)];
     while retry_on_intr(|| poll(&mut pipe, None)).is_ok() && pipe[0].revents().contains(PollFlags::IN) {
         drop(caught_up(from, log));
@@ -173,10 +173,10 @@ impl Supervisor<'_> {
 
     /// Ends what `do` left running, runs `undo`, and verifies that the fault is over.
     async fn end(&self) -> FaultNotice {
-        let poller = Poller::new(GRACE + PROOF_TIMEOUT, POLL_INTERVAL);
+        let poller = Poller::new(SIGTERM_GRACE + PROOF_TIMEOUT, POLL_INTERVAL);
         self.tree.signal(Signal::TERM);
         while !self.tree.processes().is_empty() && !poller.is_expired() {
-            if poller.elapsed() >= GRACE {
+            if poller.elapsed() >= SIGTERM_GRACE {
                 self.tree.signal(Signal::KILL);
             }
             poller.pause_async().await;

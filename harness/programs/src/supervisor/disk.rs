@@ -48,7 +48,11 @@ pub(super) struct ProgramDisk {
 impl ProgramDisk {
     /// Mounts a disk if the program needs one; the error says why the program cannot be started.
     pub(super) fn mount(config: &Config) -> Result<Self, String> {
-        let folder = config.data.as_ref().filter(|_| config.breakable_disk);
+        let folder = if config.breakable_disk {
+            config.data.as_ref()
+        } else {
+            None
+        };
         let disk = folder.map(|folder| Disk::mount(Path::new(folder))).transpose();
         let disk = disk.map_err(|error| format!("its disk was not mounted: {error}"))?;
         if let Some(disk) = &disk {

@@ -12,12 +12,12 @@ use crate::crash::sanitize;
 use crate::driver::ExitScanner;
 
 /// Bytes of recent output kept in memory.
-const RECENT: usize = 16 << 10;
+const RECENT_BYTES: usize = 16 << 10;
 /// How many last lines are reported when a program ends.
-const LINES: usize = 20;
+const REPORTED_LINES: usize = 20;
 /// Limits on the bytes per read and per round, so that endless output cannot stall the supervisor.
-const READ: usize = 64 << 10;
-const ROUND: usize = 16 * READ;
+const BYTES_PER_READ: usize = 64 << 10;
+const BYTES_PER_ROUND: usize = 16 * BYTES_PER_READ;
 
 #[derive(Debug)]
 pub(super) struct Log {
@@ -54,9 +54,9 @@ impl Log {
 
     /// Appends the output that `read` returns without blocking, but no more than one round of it.
     pub(super) fn copy(&mut self, mut read: impl FnMut(&mut [u8]) -> io::Result<usize>) {
-        let mut buffer = vec![0; READ];
+        let mut buffer = vec![0; BYTES_PER_READ];
         let mut copied = 0;
-        while copied < ROUND {
+        while copied < BYTES_PER_ROUND {
             match read(&mut buffer) {
                 Ok(length) if length > 0 => {
                     self.write(&buffer[..length]);
@@ -85,8 +85,8 @@ impl Log {
 
     fn write_masked(&mut self, bytes: &[u8]) {
         self.store(bytes);
-        let kept = &bytes[bytes.len().saturating_sub(RECENT)..];
-        let over = (self.recent.len() + kept.len()).saturating_sub(RECENT);
+        let kept = &bytes[bytes.len().saturating_sub(RECENT_BYTES)..];
+        let over = (self.recent.len() + kept.len()).saturating_sub(RECENT_BYTES);
         self.recent.drain(..over);
         self.recent.extend(kept);
     }
@@ -118,17 +118,17 @@ impl Log {
 pub(super) fn tail(bytes: &[u8]) -> Vec<String> {
     let text = String::from_utf8_lossy(bytes);
     let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
-    let from = lines.len().saturating_sub(LINES);
+    let from = lines.len().saturating_sub(REPORTED_LINES);
     lines[from..].iter().map(|line| sanitize(line)).collect()
 }
 
 /// The last lines of a log file, escaped for display; none if it is empty or cannot be read.
 pub fn last_lines(log: &Path) -> Option<Vec<String>> {
     let mut file = File::open(log).ok()?;
-    let from = file.metadata().ok()?.len().saturating_sub(RECENT as u64);
+    let from = file.metadata().ok()?.len().saturating_sub(RECENT_BYTES as u64);
     file.seek(SeekFrom::Start(from)).ok()?;
     let mut bytes = Vec::new();
-    file.take(RECENT as u64).read_to_end(&mut bytes).ok()?;
+    file.take(RECENT_BYTES as u64).read_to_end(&mut bytes).ok()?;
     Some(tail(&bytes)).filter(|lines| !lines.is_empty())
 }
 

@@ -172,7 +172,7 @@ impl Supervisor {
             }
             Err(error) => {
                 self.goal = Goal::Exited;
-                report(&Event::Refused(explain(&error)));
+                report(&Event::Refused(explain_exec_error(&error)));
             }
         }
     }
@@ -437,7 +437,7 @@ impl Supervisor {
 }
 
 /// Explains an error from executing a file.
-fn explain(error: &io::Error) -> String {
+fn explain_exec_error(error: &io::Error) -> String {
     match error.raw_os_error().map(rustix::io::Errno::from_raw_os_error) {
         Some(rustix::io::Errno::NOEXEC) => {
             "it is neither an executable for this host nor a script that begins with `#!`".to_owned()
