@@ -50,10 +50,16 @@ fn communicate(command: &mut Command, input: Vec<u8>, is_over: &dyn Fn() -> bool
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()?;
-    if let Some(mut stdin) = child.stdin.take().filter(|_| !input.is_empty()) {
+    // The pipe is taken even without input: dropping it ends the child's standard input.
+    if let Some(mut stdin) = child.stdin.take()
+        && !input.is_empty()
+    {
         std::thread::spawn(move || stdin.write_all(&input));
     }
-    let streams = [collect(child.stdout.take()), collect(child.stderr.take())];
+    let streams = [
+        read_in_background(child.stdout.take()),
+        read_in_background(child.stderr.take()),
+    ];
 
     while child.try_wait()?.is_none() || !streams.iter().all(JoinHandle::is_finished) {
         if is_over() {
@@ -74,7 +80,7 @@ fn communicate(command: &mut Command, input: Vec<u8>, is_over: &dyn Fn() -> bool
 }
 
 /// Reads a stream to its end, and keeps the first [`MAX_OUTPUT`] bytes.
-fn collect(stream: Option<impl Read + Send + 'static>) -> JoinHandle<io::Result<Vec<u8>>> {
+fn read_in_background(stream: Option<impl Read + Send + 'static>) -> JoinHandle<io::Result<Vec<u8>>> {
     std::thread::spawn(move || {
         let mut bytes = Vec::new();
         if let Some(mut stream) = stream {

@@ -73,7 +73,7 @@ impl Container {
                 ));
             }
             (Some(url), None) => url.clone(),
-            (None, port) => published(name, &inspected, port)?,
+            (None, port) => published_url(name, &inspected, port)?,
         };
         Ok(Self { inspected, url })
     }
@@ -144,7 +144,7 @@ fn bindings(ports: &Value) -> impl Iterator<Item = (&str, &Value)> {
 }
 
 /// The address at which the container publishes `wanted`, or its only port.
-fn published(name: &str, inspected: &Value, wanted: Option<&String>) -> Result<Url, TrialError> {
+fn published_url(name: &str, inspected: &Value, wanted: Option<&String>) -> Result<Url, TrialError> {
     let mut all: Vec<_> = bindings(&inspected["NetworkSettings"]["Ports"]).collect();
     // A port has a binding for each version of IP.
     all.dedup_by_key(|(port, _)| *port);

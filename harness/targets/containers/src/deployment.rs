@@ -30,9 +30,9 @@ use crate::relay::{self, Destination};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// A tunnel whose mean round trip is longer gets a warning.
-const SLOW: Duration = Duration::from_millis(5);
+const SLOW_TUNNEL_ROUND_TRIP: Duration = Duration::from_millis(5);
 /// A tunnel that stalls for this long invalidates the timings.
-const STALL: Duration = Duration::from_secs(1);
+const TUNNEL_STALL_LIMIT: Duration = Duration::from_secs(1);
 
 struct Containers<'a> {
     observer: OnceLock<Observer>,
@@ -47,7 +47,7 @@ struct Containers<'a> {
     _runtime: tokio::runtime::Runtime,
 }
 
-fn local(port: u16) -> SocketAddr {
+fn loopback_address(port: u16) -> SocketAddr {
     (Ipv4Addr::LOCALHOST, port).into()
 }
 
@@ -110,7 +110,7 @@ pub fn deploy<'a>(
             if node.ports.is_empty() {
                 return addresses.first().copied();
             }
-            scope::port(&scope, node.port_key(port)).map(local)
+            scope::port(&scope, node.port_key(port)).map(loopback_address)
         })
     };
     let members = service.nodes().map(bind).collect::<Result<_, _>>()?;
@@ -163,16 +163,19 @@ impl Subject for Containers<'_> {
             return Err("it listened on a port before the fault, and now on none".to_owned());
         }
 
-        let port = client.service.running[node].ports.first().filter(|_| is_probed);
+        if !is_probed {
+            return Ok(());
+        }
+        let port = client.service.running[node].ports.first();
         let Some((outside, inside)) =
             port.and_then(|port| scope::port(&client.scope, &port.key).zip(port.fixed))
         else {
             return Ok(());
         };
-        client.probe.ask_at(local(outside)).map_err(|why| {
+        client.probe.ask_at(loopback_address(outside)).map_err(|why| {
             format!(
                 "port {inside} (`port` of [target]): {}",
-                why.replace(&local(outside).to_string(), &instance.name)
+                why.replace(&loopback_address(outside).to_string(), &instance.name)
             )
         })
     }
@@ -331,7 +334,7 @@ impl Containers<'_> {
             .iter()
             .map(|agent| figure(&lock(&agent.round_trips)))
             .max();
-        slowest.filter(|_| is_tunnelled)
+        if is_tunnelled { slowest } else { None }
     }
 
     /// Whether the load takes the same way to the nodes as the probes.
@@ -341,7 +344,7 @@ impl Containers<'_> {
 
     /// The longest that the tunnel held up the load or the probes of roles, if that may have made them time out.
     fn stall(&self) -> Option<Duration> {
-        let limit = STALL.min(self.service.client.service.connection.timeout / 2);
+        let limit = TUNNEL_STALL_LIMIT.min(self.service.client.service.connection.timeout / 2);
         let has_roles = self
             .service
             .client
@@ -466,11 +469,10 @@ impl Deployment for Containers<'_> {
         }
         self.service
             .check_recovery(faults, client.service.ready_timeout, || {
-                let (node, why) = self
-                    .until_all_serve()
-                    .err()
-                    .filter(|_| self.exited().is_empty())
-                    .or_else(|| self.crash_loop(faults))?;
+                let (node, why) = match self.until_all_serve() {
+                    Err(not_serving) if self.exited().is_empty() => not_serving,
+                    _ => self.crash_loop(faults)?,
+                };
                 Some((
                     format!("`{}`", self.fleet().names[node]),
                     why,
@@ -537,7 +539,7 @@ impl Deployment for Containers<'_> {
         let (fleet, mut warnings) = (self.fleet(), Vec::new());
         if let Some(mean) = self
             .tunnel(RoundTrips::mean)
-            .filter(|mean| *mean > SLOW && self.stall().is_none() && self.relays_load())
+            .filter(|mean| *mean > SLOW_TUNNEL_ROUND_TRIP && self.stall().is_none() && self.relays_load())
         {
             warnings.push((
                 format!("Tally's tunnel to the nodes adds about {mean:.0?} to every latency"),

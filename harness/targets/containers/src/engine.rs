@@ -62,7 +62,11 @@ pub enum State {
 impl Instance {
     /// The address that new connections may go to.
     pub fn endpoint(&self) -> Option<IpAddr> {
-        self.addresses.first().copied().filter(|_| self.is_live())
+        if self.is_live() {
+            self.addresses.first().copied()
+        } else {
+            None
+        }
     }
 
     /// Whether its addresses are known to be its own. A pod keeps them in its status after it has lost its sandbox.

@@ -18,7 +18,7 @@ use crate::fleet::Fleet;
 mod tests;
 
 /// How often a port that refuses is tried, and how often a dial under way checks that the node still holds the address.
-const RETRY: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const BACKLOG: u32 = 4096;
 
@@ -92,7 +92,7 @@ impl Relay {
         loop {
             let relay = Arc::clone(self);
             tries.spawn(async move { relay.dial().await.is_some() });
-            let pause = sleep(RETRY);
+            let pause = sleep(RETRY_INTERVAL);
             let any_accepted = async {
                 while let Some(tried) = tries.join_next().await {
                     if matches!(tried, Ok(true)) {
@@ -158,7 +158,7 @@ impl Relay {
 
         let mut connecting = std::pin::pin!(self.connect(node, &instance, port));
         while self.is_current(node, &instance) {
-            match timeout(RETRY, &mut connecting).await {
+            match timeout(RETRY_INTERVAL, &mut connecting).await {
                 // Its agent may have gone with it.
                 Ok(Err(_)) if !self.is_current(node, &instance) => break,
                 Ok(connected) => return connected,
@@ -204,12 +204,11 @@ impl Relay {
             };
         }
 
+        if instance.machine.is_none() {
+            return Ok(None);
+        }
         let loopback = instance.shares_network.then_some(Ipv4Addr::LOCALHOST.into());
-        let Some(address) = instance
-            .endpoint()
-            .or(loopback)
-            .filter(|_| instance.machine.is_some())
-        else {
+        let Some(address) = instance.endpoint().or(loopback) else {
             return Ok(None);
         };
 

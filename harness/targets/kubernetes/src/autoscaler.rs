@@ -15,9 +15,9 @@ use crate::server::Server;
 /// The field manager name, for `managedFields`.
 const MANAGER: &str = "tally";
 /// How long finalizers and the garbage collector may take to remove one.
-const GONE: Duration = Duration::from_mins(1);
+const DELETION_TIMEOUT: Duration = Duration::from_mins(1);
 /// How often a write is tried that loses a race with the controller, which writes the status at any moment.
-const TRIES: u32 = 8;
+const WRITE_ATTEMPTS: u32 = 8;
 
 /// A kind of autoscaler.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -159,7 +159,7 @@ impl<'a> Autoscalers<'a> {
                 .server
                 .call(&call, self.api.replace(name, &self.parameters, &object))
             {
-                Err(error) if error.code() == Some(409) && tries < TRIES => tries += 1,
+                Err(error) if error.code() == Some(409) && tries < WRITE_ATTEMPTS => tries += 1,
                 written => return written,
             }
         }
@@ -181,9 +181,12 @@ impl<'a> Autoscalers<'a> {
             return Ok(());
         }
         let gone = watch_named(self.api.clone(), &name).until(|left| left.iter().all(|one| one.uid() != uid));
-        let waited = async { tokio::time::timeout(GONE, gone).await };
+        let waited = async { tokio::time::timeout(DELETION_TIMEOUT, gone).await };
         let waited = self.server.runtime.block_on(waited);
-        waited.map_err(|_| Error::Late { call, after: GONE })
+        waited.map_err(|_| Error::Late {
+            call,
+            after: DELETION_TIMEOUT,
+        })
     }
 }
 

@@ -54,7 +54,9 @@ impl Change {
             patched(server, namespace, needed("patch")?, patch)?
         } else if workload.scaler.is_some() {
             scaler::parked(needed("scaler")?)
-        } else if let Some(found) = found.filter(|_| workload.recreate_autoscaler) {
+        } else if let Some(found) = found
+            && workload.recreate_autoscaler
+        {
             found.clone()
         } else {
             return Ok(None);

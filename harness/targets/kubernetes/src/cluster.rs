@@ -29,7 +29,7 @@ use crate::watch::{self, PodOwners};
 use crate::{discovery, pods};
 
 /// How long the first lists may take.
-const LISTED: Duration = Duration::from_secs(20);
+const FIRST_LIST_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long credentials must last beyond the phases of a trial, for its start and its clean-up.
 const CREDENTIALS_MARGIN: Duration = Duration::from_mins(1);
 
@@ -142,9 +142,11 @@ impl Cluster {
         ));
 
         self.view
-            .wait(LISTED, |now| now.size.filter(|_| now.listed))
+            .wait(FIRST_LIST_TIMEOUT, |now| if now.listed { now.size } else { None })
             .ok_or_else(|| {
-                TrialError::Setup(format!("the pods of {name} were not listed within {LISTED:?}"))
+                TrialError::Setup(format!(
+                    "the pods of {name} were not listed within {FIRST_LIST_TIMEOUT:?}"
+                ))
             })?;
         self.lanes().check_faults(&self.faults)
     }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 const INTERVAL: Duration = Duration::from_secs(5);
 /// How long a confirmation may take, with its retries.
 const TIMEOUT: Duration = Duration::from_secs(15);
-const RETRY: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A watch of pods that is renewed again and again, because a broken one looks like one without news.
 pub(crate) struct ConfirmedWatch<F> {
@@ -87,7 +87,7 @@ impl Entry {
                 loop {
                     match self.holds(&client).await {
                         Some(holds) => return holds,
-                        None => sleep(RETRY).await,
+                        None => sleep(RETRY_INTERVAL).await,
                     }
                 }
             };

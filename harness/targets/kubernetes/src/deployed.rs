@@ -32,9 +32,9 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval for rechecking that KEDA accepts a changed ScaledObject.
 const KEDA_INTERVAL: Duration = Duration::from_secs(3);
 /// The controller forgets a deleted autoscaler at its next reconcile, and samples of the last load are gone two periods later.
-const FORGET: Duration = Duration::from_secs(45);
+const STALE_METRICS_WAIT: Duration = Duration::from_secs(45);
 /// How long KEDA may take to make the autoscaler of a ScaledObject.
-const MADE: Duration = Duration::from_mins(1);
+const KEDA_HPA_TIMEOUT: Duration = Duration::from_mins(1);
 
 #[derive(Debug)]
 pub(crate) struct Deployed {
@@ -73,8 +73,12 @@ impl Deployed {
         cluster.nodes = found.nodes;
         cluster.agents.prepare(&cluster.server, trial)?;
 
-        let changed = found.autoscaler.as_ref().filter(|_| found.change.is_some());
-        let mut warnings = Vec::from_iter(changed.and_then(manifest::may_be_reverted));
+        let mut warnings = Vec::new();
+        if found.change.is_some()
+            && let Some(autoscaler) = &found.autoscaler
+        {
+            warnings.extend(manifest::may_be_reverted(autoscaler));
+        }
         warnings.extend(found.route.warning.clone());
         warnings.extend(controllers::warnings(
             &cluster.server,
@@ -138,6 +142,7 @@ impl Deployed {
     /// If the change is rejected, or the workload does not become stable.
     pub(crate) fn prepare(&self, cx: &dyn Context) -> Result<(), TrialError> {
         if let Some(change) = &self.change {
+            // Noted first, so that the change can be undone even if this process dies.
             self.cluster.note(change)?;
             self.apply(change, cx)
                 .map_err(|error| TrialError::Setup(error.to_string()))?;
@@ -145,6 +150,7 @@ impl Deployed {
                 cx.step("waiting until KEDA's HPA has the new settings");
             }
             self.await_keda(change, cx)?;
+            // Stability before the change does not count.
             self.cluster.view.with(|now| now.since = Some(Instant::now()));
         }
 
@@ -153,7 +159,9 @@ impl Deployed {
         let mut next_check = KEDA_INTERVAL;
         loop {
             // Right after the change, KEDA's conditions may still have been those of the old ScaledObject.
-            if let Some(change) = self.change.as_ref().filter(|_| began.elapsed() > next_check) {
+            if let Some(change) = &self.change
+                && began.elapsed() > next_check
+            {
                 self.await_keda(change, cx)?;
                 next_check = began.elapsed() + KEDA_INTERVAL;
             }
@@ -172,9 +180,9 @@ impl Deployed {
             }
 
             let why = self.cluster.view.with(|now| instability(now)).unwrap_or_default();
-            if began.elapsed() > MADE && self.cluster.view.with(|now| now.lacks_autoscaler()) {
+            if began.elapsed() > KEDA_HPA_TIMEOUT && self.cluster.view.with(|now| now.lacks_autoscaler()) {
                 return Err(TrialError::Setup(format!(
-                    "{} has no HorizontalPodAutoscaler after {MADE:?}: if KEDA should create it, check the log of its operator",
+                    "{} has no HorizontalPodAutoscaler after {KEDA_HPA_TIMEOUT:?}: if KEDA should create it, check the log of its operator",
                     self.cluster.workload.object
                 )));
             }
@@ -223,26 +231,26 @@ impl Deployed {
 
     fn apply(&self, change: &Change, cx: &dyn Context) -> Result<(), tally_kubernetes::Error> {
         let (server, workload) = (&self.cluster.server, &self.cluster.workload);
-        let least = least(&change.wanted);
-        let shrink = || server.scale(&workload.object, least);
+        let min_replicas = least(&change.wanted);
+        let shrink = || server.scale(&workload.object, min_replicas);
         if workload.recreate_autoscaler {
             change.remove_found(server)?;
             shrink()?;
             cx.step(&format!(
-                "the autoscaler is deleted for {FORGET:?}, so that its controller forgets it"
+                "the autoscaler is deleted for {STALE_METRICS_WAIT:?}, so that its controller forgets it"
             ));
-            tally_core::sleep_until(Instant::now() + FORGET, &|| cx.is_cancelled());
+            tally_core::sleep_until(Instant::now() + STALE_METRICS_WAIT, &|| cx.is_cancelled());
         }
         change.apply(server)?;
         if workload.scaler.is_some() {
             // Starts from the minimum, as an idle autoscaler would.
             shrink()?;
-            self.cluster.view.with(|now| now.expect_size(least as u32));
+            self.cluster.view.with(|now| now.expect_size(min_replicas as u32));
         }
         let is_new = workload.recreate_autoscaler || change.note.found.is_none();
         self.cluster
             .view
-            .with(|now| now.fresh_with = is_new.then_some(least as u32));
+            .with(|now| now.fresh_with = is_new.then_some(min_replicas as u32));
         Ok(())
     }
 

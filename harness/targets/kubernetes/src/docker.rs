@@ -20,7 +20,7 @@ until timeout 60 docker start "$1" >/dev/null; do
 done
 "#;
 /// How much longer than planned a node may be down if this process stands still.
-const MARGIN: Duration = Duration::from_mins(1);
+const DOWNTIME_MARGIN: Duration = Duration::from_mins(1);
 
 /// A node that is down until this is ended or dropped.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ pub struct Outage {
 
 /// The script in a session of its own, out of reach of Ctrl-C.
 fn script(node: &str, length: Duration) -> Command {
-    let most = (length + MARGIN).as_secs().to_string();
+    let most = (length + DOWNTIME_MARGIN).as_secs().to_string();
     let mut script = Command::new("setsid");
     script
         .args(["sh", "-c", OUTAGE, "sh", node, &most])

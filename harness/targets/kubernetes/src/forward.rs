@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use crate::view::View;
 
 /// Maximum concurrent connections; each one loads the API server. Further ones wait.
-const MOST: usize = 256;
+const MAX_CONNECTIONS: usize = 256;
 /// Delay after a failed accept, as when this process has too many open files.
 const PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
 
@@ -20,7 +20,7 @@ const PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
 pub(crate) async fn open(pods: Api<Pod>, port: u16, view: Arc<View>) -> std::io::Result<SocketAddr> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let address = listener.local_addr()?;
-    let room = Arc::new(Semaphore::new(MOST));
+    let room = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     tokio::spawn(async move {
         let mut turn = 0;
         while let Ok(place) = Arc::clone(&room).acquire_owned().await {

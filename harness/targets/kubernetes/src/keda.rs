@@ -19,7 +19,7 @@ use crate::autoscaler::{Autoscalers, Kind, least, most};
 use crate::server::Server;
 
 /// How long the operator may take to create or update an HPA.
-const DEADLINE: Duration = Duration::from_mins(1);
+const HPA_UPDATE_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long the operator gets before Tally believes a rejection, or sets `behavior` itself. Conditions do not say which
 /// generation they are about, and a reconcile that loses a write conflict also sets `Ready=False` for a moment.
 const GRACE: Duration = Duration::from_secs(5);
@@ -54,7 +54,7 @@ pub(crate) fn await_hpa(
 ) -> Result<Option<String>, Error> {
     let scaled_objects = Autoscalers::new(server, namespace, Kind::ScaledObject);
     let hpas = Autoscalers::new(server, namespace, Kind::HorizontalPodAutoscaler);
-    let poller = Poller::new(DEADLINE, POLL_INTERVAL);
+    let poller = Poller::new(HPA_UPDATE_TIMEOUT, POLL_INTERVAL);
     while !cx.is_cancelled() {
         let Some(scaled) = scaled_objects.get(name)? else {
             return Ok(Some(format!("ScaledObject `{name}` was deleted")));
@@ -72,7 +72,10 @@ pub(crate) fn await_hpa(
         if poller.is_expired() || (waited > GRACE && matches!(mismatch, Mismatch::Rejected(_))) {
             return Ok(Some(describe(&mismatch, namespace, name)));
         }
-        if let Some(hpa) = hpa.filter(|_| waited > GRACE && mismatch == Mismatch::Behavior) {
+        if let Some(hpa) = hpa
+            && waited > GRACE
+            && mismatch == Mismatch::Behavior
+        {
             set_behavior(&hpas, &hpa.name_any(), behavior(&scaled))?;
         }
         poller.pause();
@@ -88,12 +91,12 @@ pub(crate) fn restore_hpa(
 ) -> Result<Option<String>, Error> {
     let OriginalHpa { name, spec } = original;
     let hpas = Autoscalers::new(server, namespace, Kind::HorizontalPodAutoscaler);
-    let poller = Poller::new(DEADLINE, POLL_INTERVAL);
+    let poller = Poller::new(HPA_UPDATE_TIMEOUT, POLL_INTERVAL);
     // An HPA that is gone will be created from the ScaledObject alone.
     while let Some(live) = hpas.get(name)?.filter(|live| live.data["spec"] != *spec) {
         if poller.is_expired() {
             return Ok(Some(format!(
-                "KEDA did not restore its HPA `{name}` within {DEADLINE:?}; its original spec was {spec}"
+                "KEDA did not restore its HPA `{name}` within {HPA_UPDATE_TIMEOUT:?}; its original spec was {spec}"
             )));
         }
         if poller.elapsed() > GRACE && live.data["spec"]["behavior"] != spec["behavior"] {
@@ -119,9 +122,11 @@ fn set_behavior(hpas: &Autoscalers<'_>, name: &str, behavior: &Value) -> Result<
 fn describe(mismatch: &Mismatch, namespace: &str, name: &str) -> String {
     let what = match mismatch {
         Mismatch::Rejected(reason) => format!("KEDA rejects ScaledObject `{name}` (Ready=False, {reason})"),
-        Mismatch::NoHpa => format!("KEDA created no HPA for ScaledObject `{name}` within {DEADLINE:?}"),
+        Mismatch::NoHpa => {
+            format!("KEDA created no HPA for ScaledObject `{name}` within {HPA_UPDATE_TIMEOUT:?}")
+        }
         Mismatch::Field(field) => {
-            format!("KEDA did not update `{field}` in the HPA of `{name}` within {DEADLINE:?}")
+            format!("KEDA did not update `{field}` in the HPA of `{name}` within {HPA_UPDATE_TIMEOUT:?}")
         }
         Mismatch::Behavior => format!("the HPA of `{name}` does not keep the ScaledObject's `behavior`"),
     };
@@ -170,10 +175,13 @@ fn rejection(scaled: &DynamicObject) -> Option<&str> {
 /// Whether the HPA has the utilization target of a `cpu` or `memory` trigger. Other targets are known only to their scalers.
 fn has_target(hpa: &Value, trigger: &Value) -> bool {
     let is_resource = trigger["type"] == "cpu" || trigger["type"] == "memory";
+    if !is_resource || trigger["metricType"] != "Utilization" {
+        return true;
+    }
     let percent = trigger["metadata"]["value"]
         .as_str()
         .and_then(|value| value.parse::<u64>().ok());
-    let Some(percent) = percent.filter(|_| is_resource && trigger["metricType"] == "Utilization") else {
+    let Some(percent) = percent else {
         return true;
     };
     let metrics = hpa["metrics"].as_array().into_iter().flatten();

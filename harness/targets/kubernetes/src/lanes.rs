@@ -219,10 +219,12 @@ fn instance(pod: &Pod, port: u16) -> Instance {
         _ if summary.stuck.is_empty() => (State::Waiting, "not running"),
         _ => (State::Waiting, summary.stuck.as_str()),
     };
-    let exit = now
-        .terminated
-        .or(main.last_state.and_then(|last| last.terminated))
-        .filter(|_| !summary.leaving);
+    let exit = if summary.leaving {
+        None
+    } else {
+        now.terminated
+            .or(main.last_state.and_then(|last| last.terminated))
+    };
 
     Instance {
         last_exit_code: exit.as_ref().map(|exit| exit.exit_code.into()),

@@ -23,15 +23,15 @@ use crate::restore::{RestoreRecord, Undo, restore};
 use crate::server::Server;
 
 /// A holder that has not renewed its Lease for this long is considered dead.
-const LENGTH: Duration = Duration::from_secs(30);
+const LEASE_DURATION: Duration = Duration::from_secs(30);
 /// Interval between two renewals.
-const RENEW: Duration = Duration::from_secs(10);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 /// The annotation with what has to be restored; the API server takes 256 KiB of annotations.
 const NOTE: &str = "tally.dev/put-back";
 /// The annotation that lists how to end the faults under way.
 const UNDO: &str = "tally.dev/undo";
 /// The longest note.
-const LONGEST: usize = 200 << 10;
+const MAX_NOTE_BYTES: usize = 200 << 10;
 
 /// The Lease while it is ours.
 #[derive(Debug)]
@@ -147,8 +147,11 @@ impl LeaseLock {
 
     fn annotate(&self, server: &Server, key: &str, note: &impl Serialize) -> Result<(), String> {
         let text = serde_json::to_string(note).map_err(|error| error.to_string())?;
-        if text.len() > LONGEST {
-            return Err(format!("it has {} bytes, and the limit is {LONGEST}", text.len()));
+        if text.len() > MAX_NOTE_BYTES {
+            return Err(format!(
+                "it has {} bytes, and the limit is {MAX_NOTE_BYTES}",
+                text.len()
+            ));
         }
         let patch = Patch::Merge(json!({ "metadata": { "uid": self.uid, "annotations": { key: text } } }));
         let (api, parameters) = (api(server, &self.namespace), PatchParams::default());
@@ -259,7 +262,7 @@ async fn renewed(api: &Api<Lease>, name: &str, seen: &Lease) -> bool {
     let time = |lease: &Lease| lease.spec.as_ref().and_then(|spec| spec.renew_time.clone());
     let next =
         watch_named(api.clone(), name).until(|leases| leases.iter().any(|lease| time(lease) != time(seen)));
-    tokio::time::timeout(LENGTH, next).await.is_ok()
+    tokio::time::timeout(LEASE_DURATION, next).await.is_ok()
 }
 
 fn fresh(name: &str) -> Lease {
@@ -271,7 +274,7 @@ fn fresh(name: &str) -> Lease {
         },
         spec: Some(LeaseSpec {
             holder_identity: Some(own()),
-            lease_duration_seconds: Some(LENGTH.as_secs() as i32),
+            lease_duration_seconds: Some(LEASE_DURATION.as_secs() as i32),
             acquire_time: now.clone(),
             renew_time: now,
             ..LeaseSpec::default()
@@ -281,7 +284,7 @@ fn fresh(name: &str) -> Lease {
 
 async fn renew(api: Api<Lease>, name: String, uid: Option<String>) {
     loop {
-        tokio::time::sleep(RENEW).await;
+        tokio::time::sleep(RENEWAL_INTERVAL).await;
         let patch = Patch::Merge(
             json!({ "metadata": { "uid": uid }, "spec": { "renewTime": MicroTime(Timestamp::now()) } }),
         );

@@ -304,7 +304,8 @@ fn port<'a>(service: &'a Service, workload: &Workload) -> Result<&'a ServicePort
         Some(wanted) => ports
             .iter()
             .find(|port| port.name.as_ref() == Some(wanted) || port.port.to_string() == *wanted),
-        None => ports.first().filter(|_| ports.len() == 1),
+        None if ports.len() == 1 => ports.first(),
+        None => None,
     };
     found.ok_or_else(|| TrialError::Input {
         what: match &workload.port {

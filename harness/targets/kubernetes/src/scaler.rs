@@ -17,7 +17,7 @@ use crate::pressure::quantity;
 use crate::view::View;
 
 /// Interval between two queries to the program.
-const PERIOD: Duration = Duration::from_secs(5);
+const QUERY_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a query waits for its answer; a later answer is used at the next query.
 pub(crate) const REPLY_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -95,7 +95,7 @@ impl Scaler {
 
     /// Runs until it is dropped.
     pub(crate) async fn run(self, start: Instant, mut program: Coprocess) {
-        let mut ticks = tokio::time::interval(PERIOD);
+        let mut ticks = tokio::time::interval(QUERY_INTERVAL);
         let mut last_error = String::new();
         loop {
             ticks.tick().await;

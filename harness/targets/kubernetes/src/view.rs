@@ -13,7 +13,7 @@ use tally_history::{
 /// How long a trial waits for an autoscaler that cannot read its metric, as is usual with new pods. Then it begins, and its report says so.
 const FIRST_METRIC: Duration = Duration::from_mins(2);
 /// How long the routes of a Service get to follow its pods. No API reports when they have: each node rewrites its own, at most once a second.
-const ROUTED: Duration = Duration::from_secs(3);
+const ROUTE_PROPAGATION_TIME: Duration = Duration::from_secs(3);
 
 /// The latest state reported by the watches.
 #[derive(Debug, Default)]
@@ -103,7 +103,7 @@ impl WorkloadState {
                 format!("{ready} of {wanted} pods are ready")
             });
         }
-        if self.pods_changed.is_some() && since(self.pods_changed) < ROUTED {
+        if self.pods_changed.is_some() && since(self.pods_changed) < ROUTE_PROPAGATION_TIME {
             return Some("its Service's endpoints are updating".to_owned());
         }
         let Some(WorkloadFact::Status { conditions, .. }) = &self.status else {

@@ -14,7 +14,7 @@ use super::protocol::Failure;
 pub const POD_VARIABLE: &str = "TALLY_AGENT_POD";
 /// How long Tally may take to start the agent.
 const START_TIMEOUT: Duration = Duration::from_mins(1);
-const RETRY: Duration = Duration::from_millis(50);
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The abstract socket by which each of the two notices the other's end; none outside a pod.
 fn socket() -> Option<String> {
@@ -45,6 +45,6 @@ pub(super) async fn released() {
             let _closed = Box::leak(Box::new(holder)).read_u8().await;
             return;
         }
-        sleep(RETRY).await;
+        sleep(RETRY_INTERVAL).await;
     }
 }

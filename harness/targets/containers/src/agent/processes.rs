@@ -23,24 +23,25 @@ const MIN_ID: usize = 32;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// systemd writes the dashes of a pod's id as underscores. CRI-O's monitor has the id too, and is not part of the container.
-fn names(cgroups: &str, id: &str) -> bool {
+fn cgroups_contain(cgroups: &str, id: &str) -> bool {
     id.len() >= MIN_ID
         && (cgroups.contains(id) || cgroups.contains(&id.replace('-', "_")))
         && !cgroups.contains("conmon")
 }
 
-fn belongs(process: u32, id: &str) -> bool {
-    std::fs::read_to_string(format!("/proc/{process}/cgroup")).is_ok_and(|cgroups| names(&cgroups, id))
+fn belongs_to(process: u32, id: &str) -> bool {
+    std::fs::read_to_string(format!("/proc/{process}/cgroup"))
+        .is_ok_and(|cgroups| cgroups_contain(&cgroups, id))
 }
 
 /// The processes of a container or pod, the oldest first.
-fn of(id: &str) -> Vec<Process> {
+fn processes_of(id: &str) -> Vec<Process> {
     let all = std::fs::read_dir("/proc")
         .into_iter()
         .flatten()
         .filter_map(|entry| entry.ok()?.file_name().to_str()?.parse().ok());
     let mut found: Vec<_> = all
-        .filter(|process| belongs(*process, id))
+        .filter(|process| belongs_to(*process, id))
         .filter_map(Process::read)
         .filter(Process::is_alive)
         .collect();
@@ -72,7 +73,7 @@ impl<'a> Container<'a> {
 
     /// The id of its first process.
     pub fn first(self) -> io::Result<u32> {
-        Ok(of(self.id).first().ok_or_else(missing)?.id)
+        Ok(processes_of(self.id).first().ok_or_else(missing)?.id)
     }
 
     /// Signals one of its processes, unless that is gone.
@@ -102,7 +103,7 @@ impl<'a> Container<'a> {
 
     /// Sends SIGKILL to all its processes.
     pub fn kill(self) -> io::Result<()> {
-        let all = of(self.id);
+        let all = processes_of(self.id);
         all.first().ok_or_else(missing)?;
         all.iter()
             .try_for_each(|process| self.signal(process.id, Signal::KILL))
@@ -120,12 +121,12 @@ impl<'a> Container<'a> {
 
     /// Signals each process until `is_done` holds for all, also for those that were forked meanwhile. Returns their number.
     fn send_until(self, which: Signal, is_done: fn(&Process) -> bool) -> io::Result<usize> {
-        let (begun, mut all) = (Instant::now(), of(self.id));
+        let (begun, mut all) = (Instant::now(), processes_of(self.id));
         while begun.elapsed() < TIMEOUT {
             for process in &all {
                 self.signal(process.id, which)?;
             }
-            all = of(self.id);
+            all = processes_of(self.id);
             if all.iter().all(is_done) {
                 return Ok(all.len());
             }
@@ -166,7 +167,7 @@ impl Networks {
     /// Whether `sandbox` lives, and all its processes use the agent's network.
     pub(super) fn is_on_machine(sandbox: &str) -> io::Result<bool> {
         let own = std::fs::metadata("/proc/self/ns/net")?.ino();
-        let networks: Vec<_> = of(sandbox)
+        let networks: Vec<_> = processes_of(sandbox)
             .iter()
             .filter_map(|process| std::fs::metadata(format!("/proc/{}/ns/net", process.id)).ok())
             .collect();
@@ -183,12 +184,12 @@ impl Networks {
         let own = std::fs::metadata("/proc/self/ns/net")?.ino();
         let open = |process: u32| {
             let file = File::open(format!("/proc/{process}/ns/net")).ok()?;
-            (belongs(process, sandbox) && file.metadata().ok()?.ino() != own).then_some((process, file))
+            (belongs_to(process, sandbox) && file.metadata().ok()?.ino() != own).then_some((process, file))
         };
         let known = lock(&self.0).get(sandbox).copied();
         let Some((process, file)) = known
             .and_then(open)
-            .or_else(|| of(sandbox).iter().find_map(|process| open(process.id)))
+            .or_else(|| processes_of(sandbox).iter().find_map(|process| open(process.id)))
         else {
             return Ok(None);
         };
@@ -204,7 +205,7 @@ impl Networks {
 
 #[cfg(test)]
 mod tests {
-    use super::{id_on_node, names};
+    use super::{cgroups_contain, id_on_node};
 
     #[test]
     fn only_a_container_in_a_container_has_an_id_on_a_node() {
@@ -222,8 +223,15 @@ mod tests {
             "0::/kubepods-pod{}.slice/crio-{container}.scope",
             pod.replace('-', "_")
         );
-        assert!(names(&path, pod) && names(&path, &container));
-        assert!(!names(&path, "") && !names(&path, "kubepods") && !names(&path, &"cd".repeat(32)));
-        assert!(!names(&path.replace("crio-", "crio-conmon-"), &container));
+        assert!(cgroups_contain(&path, pod) && cgroups_contain(&path, &container));
+        assert!(
+            !cgroups_contain(&path, "")
+                && !cgroups_contain(&path, "kubepods")
+                && !cgroups_contain(&path, &"cd".repeat(32))
+        );
+        assert!(!cgroups_contain(
+            &path.replace("crio-", "crio-conmon-"),
+            &container
+        ));
     }
 }

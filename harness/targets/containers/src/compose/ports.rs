@@ -111,7 +111,7 @@ pub(super) fn release(
         let mut kept = Vec::new();
         for port in items(&service["ports"]) {
             let entry = shared_entry(port);
-            let holders = containers.iter().filter(|container| holds(container, port));
+            let holders = containers.iter().filter(|container| holds_port(container, port));
             let holder = holders.max_by_key(|container| is_running(container));
             let stopped_holder = holder.filter(|container| !is_running(container));
             let is_shared = clients.shared.contains(&entry);
@@ -234,7 +234,7 @@ fn is_any(address: &Value) -> bool {
 }
 
 /// Whether a container has `port`, or gets it at its next start.
-fn holds(container: &Value, port: &Value) -> bool {
+fn holds_port(container: &Value, port: &Value) -> bool {
     let mut bindings = entries(&container["NetworkSettings"]["Ports"])
         .chain(entries(&container["HostConfig"]["PortBindings"]))
         .filter(|(inside, _)| inside.ends_with(text(&port["protocol"])))

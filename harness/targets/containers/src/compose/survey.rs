@@ -234,10 +234,10 @@ impl Surveyor<'_> {
         if is_built(service) {
             // The URL of a repository may have a login.
             let context = text(&service["build"]["context"]);
-            let context = context
-                .split_once('@')
-                .filter(|_| context.contains("://"))
-                .map_or(context, |(_, rest)| rest);
+            let context = match context.split_once('@') {
+                Some((_, after_login)) if context.contains("://") => after_login,
+                _ => context,
+            };
             self.touch(
                 Access::Read,
                 context,

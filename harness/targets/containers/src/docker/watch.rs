@@ -29,7 +29,7 @@ const EVENTS: [&str; 7] = [
     "disconnect",
 ];
 /// After this many failed inspections in a row, Docker counts as lost.
-const ATTEMPTS: usize = 3;
+const MAX_FAILED_INSPECTIONS: usize = 3;
 
 /// Which containers are the target.
 #[derive(Debug)]
@@ -108,7 +108,7 @@ impl Watch {
             line.clear();
 
             if is_outdated && events.buffer().is_empty() {
-                if (0..ATTEMPTS).all(|_| refresh().is_err()) {
+                if (0..MAX_FAILED_INSPECTIONS).all(|_| refresh().is_err()) {
                     return;
                 }
                 is_outdated = false;
@@ -312,9 +312,9 @@ fn member(inspected: &Value) -> Option<Container> {
                 "/sys/class/net/br-{:.12}",
                 network["NetworkID"].as_str().unwrap_or_default()
             );
-            instance.direct = instance
-                .direct
-                .or(addresses[0].filter(|_| Path::new(&bridge).exists()));
+            if instance.direct.is_none() && Path::new(&bridge).exists() {
+                instance.direct = addresses[0];
+            }
         }
     }
     Some(Container {
@@ -400,7 +400,7 @@ mod tests {
     fn an_inspection_that_keeps_failing_ends_the_watch() {
         assert_eq!(
             refreshes(DISCONNECT.chain(DISCONNECT), Err(String::new())),
-            ATTEMPTS
+            MAX_FAILED_INSPECTIONS
         );
     }
 

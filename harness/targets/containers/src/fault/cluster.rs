@@ -115,8 +115,10 @@ impl Fault for ClusterFault<'_> {
     fn recover(&mut self) -> Result<(), FaultError> {
         self.fault.recover()?;
 
-        for node in self.victims.iter().filter(|_| !self.is_rollout) {
-            self.subject.fleet().notes()[*node].is_down = false;
+        if !self.is_rollout {
+            for node in &self.victims {
+                self.subject.fleet().notes()[*node].is_down = false;
+            }
         }
         Ok(())
     }

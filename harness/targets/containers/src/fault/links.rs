@@ -194,7 +194,7 @@ impl Taps {
                 .enumerate()
                 .filter(|(_, instance)| !instance.shares_network && !instance.addresses.is_empty())
         };
-        track(&mut self.addresses, &instances);
+        track_owners(&mut self.addresses, &instances);
         self.addresses.extend(
             self.fleet
                 .agents()
@@ -244,7 +244,7 @@ impl Taps {
     fn close(&mut self, taps: Vec<OpenTap>) -> Result<(), String> {
         let instances = self.fleet.instances();
         let reports = in_parallel(taps, |tap| {
-            let stale = stale(&tap.spec.addresses, &instances);
+            let stale = stale_addresses(&tap.spec.addresses, &instances);
             tap.agent.call::<TapReport>(&Call::Close { id: tap.id, stale })
         });
 
@@ -272,7 +272,7 @@ impl Drop for Taps {
 
 /// Updates the owners of addresses. A container that is down keeps its own: it mostly gets them back, and is then cut off from its
 /// first packet. A pod that is gone never does.
-fn track(owners: &mut BTreeMap<IpAddr, usize>, instances: &[Instance]) {
+fn track_owners(owners: &mut BTreeMap<IpAddr, usize>, instances: &[Instance]) {
     for (node, instance) in instances
         .iter()
         .enumerate()
@@ -288,7 +288,7 @@ fn track(owners: &mut BTreeMap<IpAddr, usize>, instances: &[Instance]) {
 }
 
 /// The addresses that their nodes no longer hold.
-fn stale(owners: &[(IpAddr, usize)], instances: &[Instance]) -> Vec<IpAddr> {
+fn stale_addresses(owners: &[(IpAddr, usize)], instances: &[Instance]) -> Vec<IpAddr> {
     owners
         .iter()
         .filter(|(address, node)| {
@@ -328,10 +328,10 @@ mod tests {
             let before = [(old, 0), (client, 2)];
             let instances = [instance];
             let mut owners = BTreeMap::from(before);
-            track(&mut owners, &instances);
+            track_owners(&mut owners, &instances);
 
             assert_eq!(owners.into_keys().collect::<Vec<_>>(), tapped, "{case}");
-            assert_eq!(stale(&before, &instances), unreachable, "{case}");
+            assert_eq!(stale_addresses(&before, &instances), unreachable, "{case}");
         }
     }
 }

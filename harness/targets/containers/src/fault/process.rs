@@ -49,12 +49,10 @@ struct Hit {
 
 impl Hit {
     fn stop_signal(&self, stop: Stop) -> String {
-        let own = self
-            .before
-            .stop_signal
-            .as_deref()
-            .filter(|_| stop.prefers_own_signal);
-        own.unwrap_or(stop.signal.name()).to_owned()
+        match self.before.stop_signal.as_deref() {
+            Some(own) if stop.prefers_own_signal => own.to_owned(),
+            _ => stop.signal.name().to_owned(),
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use crate::server::Server;
 /// Interval for polling whether the run was interrupted.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// How long the pod may take to run.
-const START: Duration = Duration::from_mins(2);
+const START_TIMEOUT: Duration = Duration::from_mins(2);
 
 #[derive(Debug)]
 pub(crate) struct Job {
@@ -73,9 +73,9 @@ impl Job {
 
     async fn watch(&self, is_cancelled: &dyn Fn() -> bool) -> Result<(String, Vec<IpAddr>), String> {
         let mut watch = watch_objects(self.pods.clone(), &format!("job-name={}", self.name));
-        let until = tokio::time::Instant::now() + START;
+        let until = tokio::time::Instant::now() + START_TIMEOUT;
         let mut why = format!(
-            "a pod did not run within {START:?}; `kubectl -n {} get events` may say why",
+            "a pod did not run within {START_TIMEOUT:?}; `kubectl -n {} get events` may say why",
             self.namespace
         );
         while tokio::time::Instant::now() < until {

@@ -16,7 +16,7 @@ use crate::restore::Undo;
 use crate::view::WorkloadState;
 
 /// How long a node may take to serve again: its kubelet starts first, then that starts the pods.
-const HEALED: Duration = Duration::from_mins(5);
+const RECOVERY_TIMEOUT: Duration = Duration::from_mins(5);
 
 /// The outage of one node.
 pub(crate) struct NodeKill<'a> {
@@ -186,12 +186,16 @@ impl Fault for NodeKill<'_> {
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         let Loss { node, .. } = &self.loss;
-        let seen = self.cluster.view.wait(HEALED, |now| replaced(now, &self.loss));
+        let seen = self
+            .cluster
+            .view
+            .wait(RECOVERY_TIMEOUT, |now| replaced(now, &self.loss));
         let evidence =
-            seen.ok_or_else(|| FaultError(format!("its pods were not ready within {HEALED:?}")))?;
+            seen.ok_or_else(|| FaultError(format!("its pods were not ready within {RECOVERY_TIMEOUT:?}")))?;
         let runtime = &self.cluster.server.runtime;
-        let ready = runtime.block_on(async { tokio::time::timeout(HEALED, self.node_ready()).await });
-        ready.map_err(|_| FaultError(format!("node {node} was not ready within {HEALED:?}")))?;
+        let ready =
+            runtime.block_on(async { tokio::time::timeout(RECOVERY_TIMEOUT, self.node_ready()).await });
+        ready.map_err(|_| FaultError(format!("node {node} was not ready within {RECOVERY_TIMEOUT:?}")))?;
         Ok(self
             .injection
             .recovery(format!("node {node} is ready, and {evidence}")))

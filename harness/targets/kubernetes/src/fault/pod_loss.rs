@@ -11,7 +11,7 @@ use crate::cluster::Cluster;
 use crate::view::WorkloadState;
 
 /// How long a deletion may take to be seen.
-const EFFECT: Duration = Duration::from_mins(1);
+const EFFECT_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long after the end of the fault a replacement may take to be ready.
 pub(crate) const HEALED: Duration = Duration::from_mins(2);
 
@@ -132,8 +132,11 @@ impl Fault for PodLoss<'_> {
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        let seen = self.cluster.view.wait(EFFECT, |now| lost(now, &self.victim));
-        let evidence = seen.ok_or_else(|| FaultError(format!("not seen within {EFFECT:?}")))?;
+        let seen = self
+            .cluster
+            .view
+            .wait(EFFECT_TIMEOUT, |now| lost(now, &self.victim));
+        let evidence = seen.ok_or_else(|| FaultError(format!("not seen within {EFFECT_TIMEOUT:?}")))?;
         Ok(self.injection.effect(evidence))
     }
 

@@ -12,9 +12,9 @@ use crate::cluster::Cluster;
 use crate::view::WorkloadState;
 
 /// How long the first new pod may take to be seen.
-const EFFECT: Duration = Duration::from_mins(1);
+const EFFECT_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long after the fault's own time all pods may take to be new.
-const DONE: Duration = Duration::from_mins(10);
+const ROLLOUT_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// A new generation of all pods.
 pub(crate) struct Rollout<'a> {
@@ -74,8 +74,9 @@ impl Fault for Rollout<'_> {
         let seen = self
             .cluster
             .view
-            .wait(EFFECT, |state| begun(state, &self.old_uids));
-        let evidence = seen.ok_or_else(|| FaultError(format!("no new pod was seen within {EFFECT:?}")))?;
+            .wait(EFFECT_TIMEOUT, |state| begun(state, &self.old_uids));
+        let evidence =
+            seen.ok_or_else(|| FaultError(format!("no new pod was seen within {EFFECT_TIMEOUT:?}")))?;
         Ok(self.injection.effect(evidence))
     }
 
@@ -85,7 +86,7 @@ impl Fault for Rollout<'_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let limit = self.injection.duration + DONE;
+        let limit = self.injection.duration + ROLLOUT_TIMEOUT;
         let seen = self.cluster.view.wait(limit, |state| done(state, &self.old_uids));
         let evidence = seen.ok_or_else(|| FaultError(format!("old pods were left after {limit:?}")))?;
         Ok(self.injection.recovery(evidence))
