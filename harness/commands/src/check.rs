@@ -25,20 +25,20 @@ pub(crate) struct Check {
     #[arg(long)]
     pub(crate) audit_all: bool,
     /// How long the search of one history may take before the result is "cannot tell". Default: 1m.
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     time_limit: Option<Duration>,
     /// How much memory that search may use. Default: 1GiB.
-    #[arg(long, value_name = "SIZE", value_parser = size)]
+    #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     memory_limit: Option<u64>,
     #[command(flatten)]
     pub(crate) history: history::HistoryFlags,
 }
 
-fn duration(text: &str) -> Result<Duration, &'static str> {
+fn parse_duration(text: &str) -> Result<Duration, &'static str> {
     tally_condition::duration(text).ok_or("expected a duration such as 90s or 10m")
 }
 
-fn size(text: &str) -> Result<u64, &'static str> {
+fn parse_size(text: &str) -> Result<u64, &'static str> {
     tally_condition::size(text).ok_or("expected a size such as 512MiB or 4GiB")
 }
 
@@ -78,7 +78,7 @@ pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {
     for wanted in &args.runs {
         let checked = RunReader::open(&global.runs_dir, wanted)
             .map_err(|error| (Exit::BadInput, error.to_string()))
-            .and_then(|run| one(&run, args, output));
+            .and_then(|run| check_run(&run, args, output));
         match checked {
             Ok((worse, report)) => {
                 exit = exit.worse(worse);
@@ -100,7 +100,7 @@ pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {
 
 type Checked = Result<(Exit, Value), (Exit, String)>;
 
-fn one(run: &RunReader, args: &Check, output: &Output) -> Checked {
+fn check_run(run: &RunReader, args: &Check, output: &Output) -> Checked {
     let unreadable = |error: HistoryError| (Exit::Environment, error.to_string());
     let stored = run.trials().map_err(unreadable)?;
     if stored.is_empty() {
@@ -177,7 +177,11 @@ fn one(run: &RunReader, args: &Check, output: &Output) -> Checked {
         trials.push(report);
     }
     // An edited report is mentioned, but only the record is checked here.
-    let edits = describe_changes(&changed).filter(|_| changed.iter().any(|file| is_evidence(file)));
+    let edits = if changed.iter().any(|file| is_evidence(file)) {
+        describe_changes(&changed)
+    } else {
+        None
+    };
     for gap in gaps.iter().chain(&edits) {
         claims.push(Claim::new(
             ClaimSubject::Trial,

@@ -77,7 +77,11 @@ const DOCKER: &str = "Docker";
 const COMPOSE: &str = "Docker Compose";
 
 /// The check that a target needs for a capability, and that did not succeed.
-fn lacks(target: &TargetKind, needs: Capability, works: &dyn Fn(&str) -> bool) -> Option<&'static str> {
+fn failed_prerequisite(
+    target: &TargetKind,
+    needs: Capability,
+    works: &dyn Fn(&str) -> bool,
+) -> Option<&'static str> {
     let checks: &[&str] = match (target.environment, needs) {
         (_, Capability::Disk) => &[FUSE, PROCESS_TABLE, LOOPBACK],
         (Environment::Kubernetes, _) => &[KUBERNETES, PROCESS_TABLE],
@@ -97,15 +101,18 @@ fn faults(
 ) -> Vec<(&'static str, Result<String, &'static str>)> {
     let fault = |kind: KindInfo| {
         let offers = |target: &TargetKind| target.capabilities.contains(&kind.needs);
-        let usable =
-            TargetKind::keys_where(|target| offers(target) && lacks(target, kind.needs, works).is_none());
+        let usable = TargetKind::keys_where(|target| {
+            offers(target) && failed_prerequisite(target, kind.needs, works).is_none()
+        });
         // The kinds of a plug-in need what programs do.
         let first = TargetKind::ALL
             .iter()
             .find(|target| offers(target))
             .unwrap_or(&TargetKind::PROGRAMS);
-        let lacking = lacks(first, kind.needs, works).filter(|_| usable.is_empty());
-        (kind.name, lacking.map_or(Ok(usable), Err))
+        match failed_prerequisite(first, kind.needs, works) {
+            Some(check) if usable.is_empty() => (kind.name, Err(check)),
+            _ => (kind.name, Ok(usable)),
+        }
     };
     format.fault_kinds().map(fault).collect()
 }

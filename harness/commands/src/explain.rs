@@ -25,13 +25,13 @@ pub(crate) struct Explain {
 }
 
 /// Where names begin in lists.
-const COLUMN: usize = 18;
+const NAME_COLUMN: usize = 18;
 
 /// Prints the explanation. A name such as `burst` can be both a word of experiments and an experiment; then both are
 /// explained.
 pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
     if args.what.is_empty() {
-        return everything(output);
+        return list_all_names(output);
     }
 
     let what = args.what.join(" ");
@@ -51,7 +51,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
         meanings.extend(of_glossary(what));
     }
     for meaning in &meanings {
-        print(meaning, output);
+        print_meaning(meaning, output);
     }
 
     let is_experiment = path.is_file() || catalog_entry(what).is_some();
@@ -60,7 +60,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
             &format!(
                 "nothing is called `{what}`: no file, no experiment of the catalog, no name in one, and no verdict"
             ),
-            Some(&instead(what)),
+            Some(&suggest_name(what)),
         );
         return Exit::BadInput;
     }
@@ -145,7 +145,7 @@ fn is_called(exit: Exit, what: &str) -> bool {
 }
 
 /// Prints one meaning of a name: its text, where it is written, and for a key the names that it takes.
-fn print(meaning: &Meaning, output: &Output) {
+fn print_meaning(meaning: &Meaning, output: &Output) {
     output.line(&format!("{}: {}", meaning.name, meaning.help));
     if meaning.topic == VERDICTS {
         let exit = Exit::ALL.into_iter().find(|exit| exit.name() == meaning.name);
@@ -155,7 +155,7 @@ fn print(meaning: &Meaning, output: &Output) {
         output.line(&format!("  ({}: `{}` in a file)", meaning.topic, meaning.place));
     }
     for (name, help) in meaning.values {
-        output.line(&format!("  {name:<COLUMN$}{help}"));
+        output.line(&format!("  {name:<NAME_COLUMN$}{help}"));
     }
 }
 
@@ -171,7 +171,7 @@ fn document(meaning: &Meaning) -> serde_json::Value {
 }
 
 /// Lists all names by topic, one per line.
-fn everything(output: &Output) -> Exit {
+fn list_all_names(output: &Output) -> Exit {
     let mut all = tally_config::vocabulary(&tally_runner::registry().format);
     all.extend(Exit::ALL.map(verdict));
     let mut topic = "";
@@ -180,11 +180,11 @@ fn everything(output: &Output) -> Exit {
             topic = &meaning.topic;
             output.line(&format!("\n{topic}"));
         }
-        output.line(&listed((meaning.name, meaning.first_sentence())));
+        output.line(&list_line((meaning.name, meaning.first_sentence())));
     }
     output.line("\nExperiments of the catalog: `tally run NAME`");
     for entry in CATALOG {
-        output.line(&listed((entry.name, source::title(entry.source))));
+        output.line(&list_line((entry.name, source::title(entry.source))));
     }
     let experiments: Vec<_> = CATALOG.iter().map(|entry| entry.name).collect();
     output.document(&json!({
@@ -194,12 +194,12 @@ fn everything(output: &Output) -> Exit {
     Exit::Pass
 }
 
-fn listed((name, help): (&str, &str)) -> String {
-    format!("  {name:<COLUMN$}  {help}")
+fn list_line((name, help): (&str, &str)) -> String {
+    format!("  {name:<NAME_COLUMN$}  {help}")
 }
 
 /// A suggestion for an unknown name.
-fn instead(what: &str) -> String {
+fn suggest_name(what: &str) -> String {
     let all = tally_config::vocabulary(&tally_runner::registry().format);
     let names = all.iter().map(|meaning| meaning.name);
     let names = names.chain(CATALOG.iter().map(|entry| entry.name));

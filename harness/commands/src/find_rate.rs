@@ -15,7 +15,7 @@ use toml::{Table, Value};
 use crate::experiment_file::{USUAL, table, text};
 
 /// A backlog shows as a difference between seconds.
-const SHORTEST: Duration = Duration::from_secs(2);
+const MIN_RUN_DURATION: Duration = Duration::from_secs(2);
 
 /// An experiment file whose loads get constant rates, in fixed proportions.
 struct Scalable<'a> {
@@ -152,7 +152,7 @@ pub(crate) fn run(
         return Exit::BadInput;
     };
 
-    if phases.measure < SHORTEST {
+    if phases.measure < MIN_RUN_DURATION {
         output.error(
             "--find-rate cannot tell from less than 2 s whether a backlog builds up",
             Some("use --for 10s, or in a file `phases.measure`"),

@@ -66,7 +66,7 @@ pub fn run(args: &HpaReplay, plugin: ReplayTrial, global: &Global, output: &Outp
     for wanted in &args.runs {
         let found = RunReader::open(&global.runs_dir, wanted)
             .map_err(|error| error.to_string())
-            .and_then(|run| one(&run, &others, plugin, output));
+            .and_then(|run| replay_one(&run, &others, plugin, output));
         match found {
             Ok(entries) => runs.push(entries),
             Err(problem) => {
@@ -92,7 +92,7 @@ fn settings(file: &std::path::Path) -> Result<Settings, (String, String)> {
     Ok(Settings { name, spec })
 }
 
-fn one(
+fn replay_one(
     run: &RunReader,
     others: &Alternatives,
     plugin: ReplayTrial,

@@ -107,7 +107,7 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
         output,
     );
     let mut coverage = Coverage::of(&original);
-    coverage.omitted = omitted(service, &experiment);
+    coverage.omitted = unused_fault_kinds(service, &experiment);
     if coverage.omitted.contains(&POWER_LOSS) && !coverage.omitted.contains(&FAIL) {
         output.note("add a `power-loss`: without one, what a `disk-fail` lost stays in the page cache, and cannot be checked");
     }
@@ -134,7 +134,9 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
     coverage.sites = sweep.coverage();
 
     let exit = match found {
-        Ok(Some((case, finding))) => return present(args, &case, &finding, runner, &coverage, output),
+        Ok(Some((case, finding))) => {
+            return shrink_and_print(args, &case, &finding, runner, &coverage, output);
+        }
         Ok(None) if cannot_tell(&coverage, &runner).is_none() => Exit::Pass,
         Ok(None) => Exit::Inconclusive,
         Err(exit) if coverage.runs == 0 => return Err(exit),
@@ -179,7 +181,7 @@ fn cannot_tell(coverage: &Coverage, runner: &Runner<'_>) -> Option<&'static str>
 }
 
 /// The basic kinds of fault that the target supports, and the file does not use.
-fn omitted(service: &Service, experiment: &Experiment) -> Vec<&'static str> {
+fn unused_fault_kinds(service: &Service, experiment: &Experiment) -> Vec<&'static str> {
     let mut kinds = STORAGE.to_vec();
     kinds.push("pause");
     if service.nodes().count() > 1 {
@@ -232,7 +234,7 @@ fn confirm(
 }
 
 /// Shrinks a violation, measures how often it recurs, and prints it.
-fn present(
+fn shrink_and_print(
     args: &Hunt,
     found: &Case,
     first: &Finding,

@@ -103,7 +103,7 @@ fn trace(args: &Import, output: &Output) -> Exit {
 }
 
 fn import(args: &Import) -> Result<String, Vec<TableError>> {
-    let bucket = flags(args).map_err(|problem| vec![problem])?;
+    let bucket = check_flags(args).map_err(|problem| vec![problem])?;
     let open = |file: &Path| Table::open(file).map_err(|problem| vec![problem]);
     let invocations = open(&args.file)?;
     let durations = args.durations.as_deref().map(open).transpose()?;
@@ -135,7 +135,7 @@ fn import(args: &Import) -> Result<String, Vec<TableError>> {
 }
 
 /// Checks the bounds of all flags, and returns how long a minute of the trace is replayed.
-fn flags(args: &Import) -> Result<Duration, TableError> {
+fn check_flags(args: &Import) -> Result<Duration, TableError> {
     let refuse = |flag: &str, value: String, help: &str| {
         Err(TableError::new(format!("`{flag} {value}` cannot be"), help))
     };

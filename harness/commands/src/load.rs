@@ -277,10 +277,10 @@ fn target(args: &Load, url: &Url) -> Result<Value, Wrong> {
         put("http", text("2"));
     }
     if let Some(proto) = &args.proto {
-        put("proto", named(proto)?);
+        put("proto", absolute_path(proto)?);
     }
     if !args.import_path.is_empty() {
-        let folders = args.import_path.iter().map(|folder| named(folder));
+        let folders = args.import_path.iter().map(|folder| absolute_path(folder));
         put("import_paths", Value::Array(folders.collect::<Result<_, _>>()?));
     }
     if args.insecure {
@@ -294,7 +294,7 @@ fn target(args: &Load, url: &Url) -> Result<Value, Wrong> {
     }
     for (key, file) in [("ca", &args.cacert), ("cert", &args.cert), ("key", &args.key)] {
         if let Some(file) = file {
-            put(key, named(file)?);
+            put(key, absolute_path(file)?);
         }
     }
     Ok(Value::Table(target))
@@ -319,11 +319,11 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
     }
 
     if let Some(targets) = &args.targets {
-        put("targets", named(targets)?);
+        put("targets", absolute_path(targets)?);
         return Ok(Value::Table(load));
     }
 
-    let body = args.body.as_deref().map(content).transpose()?;
+    let body = args.body.as_deref().map(read_body).transpose()?;
     let is_call = is_call(args);
     if let (true, Some(method)) = (is_call, &args.method) {
         let what = format!("a gRPC call is always a POST, not `{}`", method.escape_debug());
@@ -371,7 +371,7 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
                 DATA_HELP.to_owned(),
             ));
         }
-        put("data", named(data)?);
+        put("data", absolute_path(data)?);
     }
     Ok(Value::Table(load))
 }
@@ -415,7 +415,7 @@ struct Body {
 }
 
 /// Reads `-d TEXT`, `-d @FILE` or `-d @-`.
-fn content(flag: &str) -> Result<Body, Wrong> {
+fn read_body(flag: &str) -> Result<Body, Wrong> {
     let file = flag.strip_prefix('@');
     let file = file.map(|file| Path::new(if file == "-" { "/dev/stdin" } else { file }));
     let bytes = match file {
@@ -439,7 +439,7 @@ fn content(flag: &str) -> Result<Body, Wrong> {
     };
     let (key, value) = match (file, body) {
         (Some(_), Some(body)) if body.len() <= MAX_INLINE_BODY => ("body", text(body)),
-        (Some(file), _) => ("body_file", named(file)?),
+        (Some(file), _) => ("body_file", absolute_path(file)?),
         (None, _) => ("body", text(flag)),
     };
     Ok(Body {
@@ -450,7 +450,7 @@ fn content(flag: &str) -> Result<Body, Wrong> {
 }
 
 /// The absolute path of a file, since the experiment is stored elsewhere.
-fn named(file: &Path) -> Result<Value, Wrong> {
+fn absolute_path(file: &Path) -> Result<Value, Wrong> {
     let whole = std::path::absolute(file).unwrap_or_else(|_| file.to_path_buf());
     match whole.to_str() {
         Some(name) => Ok(text(name)),

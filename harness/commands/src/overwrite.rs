@@ -7,7 +7,7 @@ use std::path::Path;
 use tally_output::{Exit, Output};
 
 /// How much of a file is searched for its mark.
-const HEAD: u64 = 64 << 10;
+const MARK_SEARCH_BYTES: u64 = 64 << 10;
 /// The last line of an imported experiment, up to its checksum.
 const SEAL: &str = "# Written by `tally import`, which replaces this file unless it was edited: ";
 
@@ -43,7 +43,7 @@ impl Kind {
 
     fn is_in(self, file: &Path) -> bool {
         let mut head = Vec::new();
-        let read = File::open(file).and_then(|file| file.take(HEAD).read_to_end(&mut head));
+        let read = File::open(file).and_then(|file| file.take(MARK_SEARCH_BYTES).read_to_end(&mut head));
         read.is_ok() && String::from_utf8_lossy(&head).contains(self.mark())
     }
 }

@@ -59,7 +59,7 @@ pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
     }
     let mut pages = Vec::new();
     for wanted in &args.runs {
-        match one(wanted, args, global, output) {
+        match report_run(wanted, args, global, output) {
             Ok(page) => pages.push(page),
             Err(problem) => {
                 output.error(&problem, Some(NAMES));
@@ -74,9 +74,9 @@ pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
 /// Prints runs in another format, as one document.
 fn print(args: &Report, format: &Format, global: &Global, output: &Output) -> Exit {
     let read = |wanted: &String| {
-        let (run, mut report) = stored(wanted, global, output)?;
+        let (run, mut report) = read_stored_run(wanted, global, output)?;
         if format.needs_histograms {
-            return measured(&run, report);
+            return measure_run(&run, report);
         }
         report
             .attach(&run, &registry().reports)
@@ -103,7 +103,7 @@ fn print(args: &Report, format: &Format, global: &Global, output: &Output) -> Ex
 }
 
 /// The times of every trial of a run, from its histories.
-fn measured(run: &RunReader, report: RunReport) -> Result<MeasuredRun, String> {
+fn measure_run(run: &RunReader, report: RunReport) -> Result<MeasuredRun, String> {
     let threads = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     let mut times = Vec::new();
     for reader in run.trials().map_err(|error| error.to_string())? {
@@ -119,7 +119,7 @@ fn measured(run: &RunReader, report: RunReport) -> Result<MeasuredRun, String> {
 }
 
 /// A run and its results as they were stored, with a warning if they were edited.
-fn stored(wanted: &str, global: &Global, output: &Output) -> Result<(RunReader, RunReport), String> {
+fn read_stored_run(wanted: &str, global: &Global, output: &Output) -> Result<(RunReader, RunReport), String> {
     let run = RunReader::open(&global.runs_dir, wanted).map_err(|error| error.to_string())?;
     let report = match (run.document(Document::Results), run.record().status) {
         (Err(_), RunStatus::Running) => return Err(format!("{} is still running", run.id())),
@@ -159,8 +159,8 @@ fn stored(wanted: &str, global: &Global, output: &Output) -> Result<(RunReader, 
     Ok((run, report))
 }
 
-fn one(wanted: &str, args: &Report, global: &Global, output: &Output) -> Result<String, String> {
-    let (run, mut report) = stored(wanted, global, output)?;
+fn report_run(wanted: &str, args: &Report, global: &Global, output: &Output) -> Result<String, String> {
+    let (run, mut report) = read_stored_run(wanted, global, output)?;
     report
         .attach(&run, &registry().reports)
         .map_err(|error| error.to_string())?;

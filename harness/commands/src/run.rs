@@ -143,7 +143,7 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
         count: args.agents.unwrap_or(1),
         in_cluster: args.in_cluster,
     });
-    let (experiments, comparisons) = match read(args, &mut overrides, agents, plugin, output) {
+    let (experiments, comparisons) = match read_experiments(args, &mut overrides, agents, plugin, output) {
         Ok(read) => read,
         Err(exit) => {
             // Otherwise the file of an earlier run could be taken for this one's result.
@@ -171,7 +171,7 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
     if args.dry_run {
         settings.plugin = plugin.map(RunPlugin::preview);
         return if comparisons.is_empty() {
-            explain(&experiments, &settings, output)
+            print_dry_run(&experiments, &settings, output)
         } else {
             against::explain(&comparisons, &settings, output)
         };
@@ -204,7 +204,7 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
 }
 
 /// Prints what each experiment would do and touch.
-fn explain(experiments: &[(String, Experiment)], settings: &Settings, output: &Output) -> Exit {
+fn print_dry_run(experiments: &[(String, Experiment)], settings: &Settings, output: &Output) -> Exit {
     let mut all = tally_config::Footprint::default();
     for (_, experiment) in experiments {
         let footprint = settings.footprint(experiment);
@@ -219,7 +219,7 @@ fn explain(experiments: &[(String, Experiment)], settings: &Settings, output: &O
 
 /// Reads and checks all files and their arms before the first one runs, so that an error in the last is reported at once.
 /// The plug-in's changes are added to `overrides`.
-fn read(
+fn read_experiments(
     args: &Run,
     overrides: &mut Vec<(String, String)>,
     agents: Option<Agents>,
@@ -252,7 +252,7 @@ fn read(
             refusals.extend(plugin.refusals(experiment, agents, output));
         }
     }
-    let compares = compares(args, &experiments).unwrap_or_else(|(problem, help)| {
+    let compares = wants_comparison(args, &experiments).unwrap_or_else(|(problem, help)| {
         refusals.push((problem.to_owned(), help.to_owned()));
         false
     });
@@ -297,7 +297,10 @@ fn refuse_agents(agents: Agents, experiments: &[(String, Experiment)]) -> Option
 }
 
 /// Whether to compare arms, by a flag or because the files ask for it.
-fn compares(args: &Run, experiments: &[(String, Experiment)]) -> Result<bool, (&'static str, &'static str)> {
+fn wants_comparison(
+    args: &Run,
+    experiments: &[(String, Experiment)],
+) -> Result<bool, (&'static str, &'static str)> {
     let arms = experiments.iter().filter(|(_, one)| one.compare.is_some());
     match arms.count() {
         _ if (args.once || args.find_rate) && args.files.len() > 1 => Err((

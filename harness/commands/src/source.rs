@@ -51,14 +51,14 @@ pub(super) fn read(wanted: &Path, output: &Output) -> Result<Source, Exit> {
                 }
                 _ => format!("{name} cannot be read: {error}"),
             };
-            output.error(&problem, Some(&instead(wanted)));
+            output.error(&problem, Some(&suggest_name(wanted)));
             Err(Exit::BadInput)
         }
     }
 }
 
 /// A suggestion for an unknown name.
-fn instead(wanted: &Path) -> String {
+fn suggest_name(wanted: &Path) -> String {
     let file = wanted.with_extension("toml");
     if file != wanted && file.is_file() {
         return format!("did you mean `{}`?", file.display());

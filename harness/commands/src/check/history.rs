@@ -187,7 +187,9 @@ pub(super) fn run(
         }
     }
 
-    if let Some(path) = flags.html.as_ref().filter(|_| !histories.is_empty()) {
+    if let Some(path) = flags.html.as_ref()
+        && !histories.is_empty()
+    {
         let page = tally_reports::to_html(&histories[0].result.checker, |doc| {
             for history in &histories {
                 history.write(doc);

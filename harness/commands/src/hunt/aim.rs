@@ -9,7 +9,7 @@ use super::progress::Progress;
 use super::strikes;
 
 /// The load before the first fault, so that there is something to lose.
-const LEAD: u64 = 400;
+const LOAD_BEFORE_FAULT: u64 = 400;
 /// How long a lone victim stays down; its disk does not change meanwhile.
 pub(super) const DOWN: u64 = 20;
 /// How long a fault is in place before the one that it waits for begins.
@@ -59,7 +59,9 @@ impl Aim<'_> {
         // Only a trigger puts the victim of a kill on Tally's disk.
         if restart.kind() == KILL {
             restart.keys.insert("on".into(), "write".into());
-            restart.keys.insert("within".into(), time(LEAD).into());
+            restart
+                .keys
+                .insert("within".into(), time(LOAD_BEFORE_FAULT).into());
         }
 
         Some(Block {
@@ -140,7 +142,11 @@ impl Aim<'_> {
                 self.allowed,
             )?;
             let needs_cause = fault.is_disk_error() || during == Moment::Shutdown;
-            let cause = strikes::cause(during, &fault, self.allowed).filter(|_| needs_cause);
+            let cause = if needs_cause {
+                strikes::cause(during, &fault, self.allowed)
+            } else {
+                None
+            };
             Some((fault, round, cause))
         };
 
@@ -187,11 +193,13 @@ impl Aim<'_> {
         let times = times.iter().filter_map(|at| at.checked_sub(self.original.warmup));
         let times: Vec<u64> = times.collect();
         if times.is_empty() {
-            return (LEAD, measure);
+            return (LOAD_BEFORE_FAULT, measure);
         }
 
         // The second occurrence comes first, because the first compaction has no old files to lose.
-        let early = times.partition_point(|at| *at < LEAD).min(times.len() - 1);
+        let early = times
+            .partition_point(|at| *at < LOAD_BEFORE_FAULT)
+            .min(times.len() - 1);
         let index = early + (round ^ 1) % (times.len() - early);
         let previous = index.checked_sub(1).map_or(0, |index| times[index]);
         let at = previous.midpoint(times[index]);
@@ -210,7 +218,7 @@ impl Aim<'_> {
 
     fn lead(&self) -> u64 {
         match self.patience {
-            Patience::Brief => LEAD.max(2 * self.gap),
+            Patience::Brief => LOAD_BEFORE_FAULT.max(2 * self.gap),
             Patience::Ample | Patience::PastDeadline => self.original.measure,
         }
     }

@@ -10,12 +10,12 @@ use super::allowed::{KILL, STOP};
 use super::case::{Case, Occurrence, moved};
 
 /// The wait before the second restart; the first has none.
-const INITIAL: u64 = 10_000;
-const MAX: u64 = 300_000;
+const INITIAL_BACKOFF: u64 = 10_000;
+const MAX_BACKOFF: u64 = 300_000;
 /// A container that has run for this long starts afresh.
-const RESET: u64 = 600_000;
+const BACKOFF_RESET_AFTER: u64 = 600_000;
 /// The search leaves out a fault that may cost a longer wait.
-const AFFORDABLE: u64 = 40_000;
+const MAX_AFFORDABLE_WAIT: u64 = 40_000;
 
 /// It changes no case unless the target is on Kubernetes.
 #[derive(Clone, Default)]
@@ -72,7 +72,8 @@ impl Backoff {
                 }
             }
         }
-        self.waits.retain(|_, wait| now - wait.since <= RESET);
+        self.waits
+            .retain(|_, wait| now - wait.since <= BACKOFF_RESET_AFTER);
     }
 
     /// Without the faults that may cost a long wait. One episode stays in any case.
@@ -83,7 +84,10 @@ impl Backoff {
 
         for episode in &episodes {
             let mut next = state.clone();
-            if episode.iter().all(|fault| next.worst_wait(fault) <= AFFORDABLE) {
+            if episode
+                .iter()
+                .all(|fault| next.worst_wait(fault) <= MAX_AFFORDABLE_WAIT)
+            {
                 faults.extend_from_slice(episode);
                 state = next;
             }
@@ -135,7 +139,7 @@ impl Backoff {
     fn restart(&mut self, node: &str, now: u64) -> u64 {
         let wait = self.waits.entry(node.to_owned()).or_default();
         let length = wait.length;
-        wait.length = (2 * length).clamp(INITIAL, MAX);
+        wait.length = (2 * length).clamp(INITIAL_BACKOFF, MAX_BACKOFF);
         wait.since = now;
         length
     }

@@ -186,8 +186,10 @@ impl fmt::Display for Coverage {
                 self.unconfirmed, self.last_unconfirmed
             )?;
         }
-        for (name, reason) in self.untested.iter().filter(|_| self.checked > 0) {
-            write!(f, "\n  `{name}` was not tested: {reason}")?;
+        if self.checked > 0 {
+            for (name, reason) in &self.untested {
+                write!(f, "\n  `{name}` was not tested: {reason}")?;
+            }
         }
         if let Some(doubt) = &self.doubt {
             write!(

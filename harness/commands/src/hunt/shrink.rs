@@ -172,8 +172,11 @@ fn simpler_states(case: &Case) -> Vec<Case> {
 }
 
 fn fewer_loads(case: &Case) -> Vec<Case> {
-    let indices = (0..case.loads.len()).filter(|_| case.loads.len() > 1);
-    indices
+    // An experiment needs at least one load.
+    if case.loads.len() < 2 {
+        return Vec::new();
+    }
+    (0..case.loads.len())
         .map(|index| changed(case, |case| drop(case.loads.remove(index))))
         .collect()
 }

@@ -24,7 +24,7 @@ const OPENING: [&[Goal]; 4] = [
 /// The milliseconds for a restart, until one has been seen.
 const DEFAULT_RESTART: u64 = 1000;
 /// The time for a restart is the median of this many of the latest.
-const RESTARTS: usize = 9;
+const RESTART_SAMPLES: usize = 9;
 /// The least time for which the verdict excuses errors, in milliseconds.
 const MIN_DEADLINE: u64 = 10_000;
 /// Between two faults, the load gets time for this many requests.
@@ -342,7 +342,7 @@ impl Program {
                     .push_front(serves.saturating_sub(effective.at + fault.duration) / 1_000_000);
             }
         }
-        self.restarts.truncate(RESTARTS);
+        self.restarts.truncate(RESTART_SAMPLES);
     }
 
     fn coverage(&self) -> SiteCoverage {

@@ -22,7 +22,7 @@ const MAX_CURL_BYTES: u64 = 16 << 20;
 /// The most requests of an experiment.
 const MOST_REQUESTS: usize = 2_000;
 /// How many leading bytes are read to detect the kind of file.
-const START: u64 = 64 << 10;
+const DETECTION_BYTES: u64 = 64 << 10;
 
 /// The most names in a list of a message.
 const MOST_SHOWN: usize = 10;
@@ -58,7 +58,7 @@ pub(super) fn import(args: &Import, output: &Output) -> Option<Exit> {
             "this file has requests; a second file and the flags of traces mean nothing for it",
             "leave them out",
         )),
-        Ok(Some(source)) => make(args, &source),
+        Ok(Some(source)) => convert_source(args, &source),
         Err(problem) => Err(problem),
     };
     // Before the secrets are written, because their file must be new at the next try too.
@@ -94,7 +94,7 @@ fn clip(text: &mut String) {
 }
 
 /// The first few `names`, for a message.
-fn listed(names: impl ExactSizeIterator<Item = String>) -> String {
+fn first_names(names: impl ExactSizeIterator<Item = String>) -> String {
     let more = names.len().saturating_sub(MOST_SHOWN);
     let mut list = names.take(MOST_SHOWN).collect::<Vec<_>>().join(", ");
     clip(&mut list);
@@ -150,7 +150,7 @@ fn read(file: &Path) -> Result<Option<Source>, TableError> {
     };
 
     let mut bytes = Vec::new();
-    let start = source.by_ref().take(START).read_to_end(&mut bytes);
+    let start = source.by_ref().take(DETECTION_BYTES).read_to_end(&mut bytes);
     start.map_err(unreadable)?;
     let start = tally_tables::beginning(&bytes);
 
@@ -159,7 +159,7 @@ fn read(file: &Path) -> Result<Option<Source>, TableError> {
         return Err(TableError::new(message, help));
     }
     if start.trim().is_empty()
-        && (bytes.len() as u64) < START
+        && (bytes.len() as u64) < DETECTION_BYTES
         && tally_tables::text(&bytes)?.trim().is_empty()
     {
         return Err(TableError::new("is empty", "save or copy the requests again"));
@@ -185,7 +185,7 @@ fn read(file: &Path) -> Result<Option<Source>, TableError> {
     tally_tables::text(&bytes).map(|text| Some(Source { text, is_har }))
 }
 
-fn make(args: &Import, Source { text: source, is_har }: &Source) -> Result<Converted, TableError> {
+fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Result<Converted, TableError> {
     let folder = args.file.parent().unwrap_or(Path::new(""));
     let body = |name: &str| {
         let bytes = tally_tables::read_bytes(&folder.join(name), tally_config::MAX_FILE_BYTES as u64);
@@ -213,7 +213,7 @@ fn make(args: &Import, Source { text: source, is_har }: &Source) -> Result<Conve
             + 1;
         TableError::new(flaw.message, flaw.help).at(line)
     })?;
-    let (mut requests, others) = chosen(&imported.requests, args.host.as_deref())?;
+    let (mut requests, others) = requests_to_server(&imported.requests, args.host.as_deref())?;
     // A later request may need a value from the headers of a static file.
     let is_static = |one: &Recorded| one.is_static && one.captures.is_empty();
     let static_files = requests.iter().filter(|one| is_static(one)).count();
@@ -272,7 +272,7 @@ fn make(args: &Import, Source { text: source, is_har }: &Source) -> Result<Conve
 }
 
 /// The requests to the wanted server, or to that of the first request, and how many went to each of the others.
-fn chosen<'a>(
+fn requests_to_server<'a>(
     all: &'a [Recorded],
     wanted: Option<&str>,
 ) -> Result<(Vec<&'a Recorded>, BTreeMap<String, usize>), TableError> {
@@ -291,7 +291,7 @@ fn chosen<'a>(
         );
         return Err(TableError::new(
             message,
-            format!("there is {}", listed(hosts.into_iter())),
+            format!("there is {}", first_names(hosts.into_iter())),
         ));
     };
     let mut others = BTreeMap::new();
@@ -331,14 +331,14 @@ fn print(args: &Import, made: &Converted, output: &Output) -> Exit {
     if !made.others.is_empty() {
         let mut others: Vec<_> = made.others.iter().collect();
         others.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
-        let others = listed(others.iter().map(|(origin, count)| format!("{origin} ({count})")));
+        let others = first_names(others.iter().map(|(origin, count)| format!("{origin} ({count})")));
         output.note(&format!(
             "not taken over, for another server: {others}; --host chooses"
         ));
     }
 
     if !made.stale_tokens.is_empty() {
-        let names = listed(made.stale_tokens.iter().map(|name| format!("`{name}`")));
+        let names = first_names(made.stale_tokens.iter().map(|name| format!("`{name}`")));
         output.note(&format!(
             "sent as recorded, because no recorded response has the value: {names}; record from the first page on, with the content of responses"
         ));

@@ -130,12 +130,13 @@ pub(super) fn plan(
     crate::compare::check_gates(&args.fail_if, &own.load_names(), output)?;
 
     let of_file = own.compare.as_ref().map(|compare| compare.arms.as_slice());
-    let list = of_file.filter(|_| args.against.is_empty());
+    // `--against` replaces the arms of the file.
+    let list = if args.against.is_empty() { of_file } else { None };
     let is_complete = list.is_some_and(|arms| arms.len() > 1);
     let names = list.unwrap_or(&args.against);
-    let arms = match plugin.filter(|_| own.service().is_none()) {
-        Some(plugin) => plugin.arms(names, is_complete, &own, output),
-        None => Arm::parse_all(names, &own, &|text| Arm::of_service(text, &own)).map(|mut arms| {
+    let arms = match plugin {
+        Some(plugin) if own.service().is_none() => plugin.arms(names, is_complete, &own, output),
+        _ => Arm::parse_all(names, &own, &|text| Arm::of_service(text, &own)).map(|mut arms| {
             // Two named programs are compared with each other; a single one with the program of the file.
             if arms.len() < 2 {
                 arms.push(Arm::own("file".to_owned()));

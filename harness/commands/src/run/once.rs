@@ -15,7 +15,7 @@ use tally_workloads::Pattern;
 const BODY_LINES: usize = 20;
 
 pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settings, output: &Output) -> Exit {
-    let Some(once) = reduce(experiment, output) else {
+    let Some(once) = with_one_iteration(experiment, output) else {
         output.error(
             "--once needs a load of requests or steps on your own service",
             Some("for a model or the platform, shorten the run with --set phases.measure=2s"),
@@ -46,7 +46,7 @@ pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settin
     });
     if !output.is_quiet() {
         for entry in &entries {
-            output.line(&describe(entry, &once));
+            output.line(&describe_entry(entry, &once));
         }
     }
 
@@ -95,7 +95,7 @@ fn read(runs_dir: &std::path::Path) -> Option<Vec<Entry>> {
 }
 
 /// The experiment with one user and one iteration for each load, and nothing that judges a whole run. None if no load is left.
-fn reduce(experiment: &Experiment, output: &Output) -> Option<Experiment> {
+fn with_one_iteration(experiment: &Experiment, output: &Output) -> Option<Experiment> {
     let mut once = Experiment {
         trials: 1,
         faults: Vec::new(),
@@ -164,7 +164,7 @@ fn reduce(experiment: &Experiment, output: &Output) -> Option<Experiment> {
     (!once.loads.is_empty()).then_some(once)
 }
 
-fn describe(entry: &Entry, experiment: &Experiment) -> String {
+fn describe_entry(entry: &Entry, experiment: &Experiment) -> String {
     let mark = match entry.succeeded {
         Some(true) => '\u{2713}',
         Some(false) => '\u{2717}',

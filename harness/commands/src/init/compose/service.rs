@@ -84,10 +84,11 @@ impl<'a> Service<'a> {
         };
 
         // An image that is built here may be named after anything that it uses.
-        let image = definition["image"]
-            .as_str()
-            .filter(|_| definition["build"].is_null())
-            .unwrap_or_default();
+        let image = if definition["build"].is_null() {
+            definition["image"].as_str().unwrap_or_default()
+        } else {
+            ""
+        };
         let image = image.rsplit_once(':').map_or(image, |(repository, _)| repository);
         let command = definition["command"].to_string();
         if has_word(image, TOOLS) || TOOLS.split(' ').any(|tool| tool == name) || has_word(&command, "flower")
