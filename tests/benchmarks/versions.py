@@ -5,10 +5,12 @@
 
 CATALOG is `workloads/catalog` of the oldest build, whose files all later ones read. The others are `tally` binaries. It prints
 the baseline's medians, and for each other build the median and range of its ratios within a round. A round takes about 80 s
-per build.
+per build. CPU time is that of the machine, so it includes the harness and its check of every answer.
 """
 
+import argparse
 import json
+import os
 import re
 import statistics
 import subprocess
@@ -27,28 +29,39 @@ def saturating(text: str) -> str:
     return re.sub(r"(?m)^phases = .*", 'phases = { warmup = "1500ms", measure = "6s", drain = "20s" }', text)
 
 
+def busy_seconds() -> float:
+    """The CPU time of the whole machine, because the platform's processes are not all waited for."""
+    user, nice, system, _, _, irq, softirq = map(int, Path("/proc/stat").read_text().split()[1:8])
+    return (user + nice + system + irq + softirq) / os.sysconf("SC_CLK_TCK")
+
+
 def measure(tally: str, name: str, text: str) -> dict[str, float]:
     with tempfile.TemporaryDirectory() as work:
         file = Path(work, f"{name}.toml")
         file.write_text(saturating(text) if name in THROUGHPUT else text)
         command = [tally, "run", str(file), "--json", "--progress", "none", "--runs-dir", work]
+        before = busy_seconds()
         done = subprocess.run(command, stdout=subprocess.PIPE, check=False)
+        cpu = busy_seconds() - before
     # A run that missed an expectation or was late still has its figures.
     if done.returncode not in (0, 1, 3):
         sys.exit(f"error: {name} exited with {done.returncode} under {tally}")
-    windows = json.loads(done.stdout)["experiments"][0]["report"]["trials"][0]["summary"]["windows"]
-    window = next(window for window in windows if window["name"] == "always")
+    summary = json.loads(done.stdout)["experiments"][0]["report"]["trials"][0]["summary"]
+    window = next(window for window in summary["windows"] if window["name"] == "always")
     if name in THROUGHPUT:
-        return {f"`{name}`, requests/s": window["counts"]["answered"] * 1e9 / window["length"]}
+        return {
+            f"`{name}`, requests/s": window["counts"]["answered"] * 1e9 / window["length"],
+            f"`{name}`, requests per CPU-second": sum(second["answered"] for second in summary["seconds"]) / cpu,
+        }
     return {f"`{name}`, {rank} ms": window["latency"][rank] / 1e6 for rank in ("p50", "p99")}
 
 
-def main(catalog: Path, builds: list[str]) -> None:
+def main(catalog: Path, builds: list[str], names: list[str]) -> None:
     figures: dict[str, dict[str, list[float]]] = {}
     for number in range(ROUNDS):
         print(f"round {number + 1} of {ROUNDS}", file=sys.stderr)
         first = number % len(builds)
-        for name in LATENCY + THROUGHPUT:
+        for name in names:
             for build in builds[first:] + builds[:first]:
                 for label, value in measure(build, name, (catalog / f"{name}.toml").read_text()).items():
                     figures.setdefault(label, {}).setdefault(build, []).append(value)
@@ -63,7 +76,10 @@ def main(catalog: Path, builds: list[str]) -> None:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) < 4:
-        print(__doc__, file=sys.stderr)
-        sys.exit(2)
-    main(Path(sys.argv[1]), sys.argv[2:])
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("catalog", type=Path)
+    parser.add_argument("baseline")
+    parser.add_argument("others", nargs="+")
+    parser.add_argument("--only", nargs="+", choices=LATENCY + THROUGHPUT, default=LATENCY + THROUGHPUT)
+    args = parser.parse_args()
+    main(args.catalog, [args.baseline, *args.others], args.only)
