@@ -123,7 +123,7 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
                 IdleWait::Doze(wake) => inbox.poll_coarsely(wake.saturating_sub(began)),
                 IdleWait::Sleep(wake) => inbox.poll(wake.saturating_sub(began)),
                 IdleWait::SleepThrough(wake) => {
-                    thread::sleep(Duration::from_nanos(wake.saturating_sub(began)))
+                    thread::sleep(Duration::from_nanos(wake.saturating_sub(began)));
                 }
             }
 

@@ -15,6 +15,8 @@ pub(crate) struct Numbers<'a> {
     own: Vec<u16>,
     /// The requests of the shared run.
     shared: Generated,
+    /// The length of the schedule, which every request of a user needs, and the plan adds up at each call.
+    scheduled: u32,
 }
 
 impl<'a> Numbers<'a> {
@@ -27,6 +29,7 @@ impl<'a> Numbers<'a> {
             plan,
             own,
             shared: plan.schedule.generated().of_loads(&shared),
+            scheduled: plan.schedule.len() as u32,
         }
     }
 
@@ -40,7 +43,7 @@ impl<'a> Numbers<'a> {
         let (load, ordinal) = match self.plan.schedule.generated().get(n) {
             Some(arrival) => (arrival.load, arrival.ordinal),
             None => {
-                let place = n as u32 - self.plan.schedule.len() as u32;
+                let place = n as u32 - self.scheduled;
                 let runs = self.own.len() as u32;
                 (self.own[(place % runs) as usize], place / runs)
             }
@@ -142,7 +145,7 @@ impl Source for Requests<'_> {
         let Some(load) = self.load().map(|load| self.loads.load(load)) else {
             return self.share.len(self.numbers.shared.count()) as usize;
         };
-        let unused = u32::MAX - self.numbers.plan.schedule.len() as u32;
+        let unused = u32::MAX - self.numbers.scheduled;
         let numbers = u64::from(MAX_CLOSED_SERVICE.min(unused)) / self.numbers.own.len() as u64;
         // Users count their rows themselves, because an iteration may have several requests.
         let rows = load.max_iterations().filter(|_| !load.has_users);
@@ -156,7 +159,6 @@ impl Source for Requests<'_> {
     fn scheduled(&self, index: usize) -> ScheduledRequest {
         let numbers = self.numbers;
         let index = self.share.nth(index as u64);
-        let schedule = &numbers.plan.schedule;
         match self.own {
             None => {
                 let Some(arrival) = numbers.shared.get(index) else {
@@ -168,7 +170,7 @@ impl Source for Requests<'_> {
                 }
             }
             Some(own) => ScheduledRequest {
-                n: (schedule.len() + own) as u64 + index * numbers.own.len() as u64,
+                n: u64::from(numbers.scheduled) + own as u64 + index * numbers.own.len() as u64,
                 due_ns: self.think,
             },
         }

@@ -318,7 +318,7 @@ impl Sender<'_> {
             match event {
                 _ if id == UNSCHEDULED => {}
                 Event::Response(message) => {
-                    self.on_response(id, message, &decoded.bytes, first_byte..arrived, now)
+                    self.on_response(id, message, &decoded.bytes, first_byte..arrived, now);
                 }
                 Event::Unprocessed => self.resend(id),
                 _ => {
