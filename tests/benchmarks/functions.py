@@ -327,13 +327,14 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("tally", type=absolute)
     parser.add_argument("modules", type=absolute)
-    parser.add_argument("--http", action="store_true", help="only compare HTTP functions with plain calls and peers")
-    parser.add_argument("--older", type=absolute, help="also compare them with the plain calls of this binary")
+    parser.add_argument("--http", action="store_true", help="instead compare HTTP functions with plain calls and peers")
+    parser.add_argument("--older", type=absolute, help="with --http: also compare them with the plain calls of this binary")
     arguments = parser.parse_args()
 
-    if not arguments.http:
+    if arguments.http:
+        measure_http(arguments.tally, arguments.older, arguments.modules)
+    else:
         measure_plain(arguments.tally, arguments.modules)
-    measure_http(arguments.tally, arguments.older, arguments.modules)
 
 
 if __name__ == "__main__":
