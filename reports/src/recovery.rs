@@ -220,7 +220,7 @@ impl RecoveryComparison {
             system.experiments.iter().map(|(title, page)| {
                 row![
                     &system.label,
-                    Text::default().then_link(title, page.clone().filter(|_| doc.shows(Full)))
+                    Text::default().then_link(title, if doc.shows(Full) { page.clone() } else { None })
                 ]
             })
         });

@@ -71,7 +71,11 @@ impl Sections for Service {
 
     fn trial(&self, doc: &mut Document, slot: Slot, trial: &TrialReport) {
         if let (Slot::Correctness, Some(found)) = (slot, &trial.correctness) {
-            let recovery = recovery(trial).filter(|_| doc.shows(Detail::Summary));
+            let recovery = if doc.shows(Detail::Summary) {
+                recovery(trial)
+            } else {
+                None
+            };
             correctness(doc, found, recovery);
         }
     }

@@ -10,9 +10,9 @@
 use serde::{Deserialize, Serialize};
 
 /// The tail probability on each side of a 95 % interval.
-const TAIL: f64 = 0.025;
+const TAIL_PROBABILITY: f64 = 0.025;
 /// Above this many trials the normal distribution stands in for the exact one.
-const EXACT: usize = 50;
+const MAX_EXACT_TRIALS: usize = 50;
 
 /// A 95 % interval.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -55,7 +55,7 @@ pub fn median_interval(values: &[f64]) -> Option<Interval> {
     let n = sorted.len();
     let mut chance = 0.5f64.powi(n as i32);
     let (mut below, mut skipped) = (chance, 0);
-    while below <= TAIL {
+    while below <= TAIL_PROBABILITY {
         skipped += 1;
         chance *= (n + 1 - skipped) as f64 / skipped as f64;
         below += chance;
@@ -105,13 +105,13 @@ fn shift(differences: Vec<f64>, outside: Option<usize>) -> Option<Shift> {
 
 /// The tail probability on each side of one interval in a family.
 fn tail(family: usize) -> f64 {
-    TAIL / family.max(1) as f64
+    TAIL_PROBABILITY / family.max(1) as f64
 }
 
 /// The largest c with P(T+ <= c) <= `tail` of `n` signed ranks, see [`rare`].
 fn signed_ranks_outside(n: usize, tail: f64) -> Option<usize> {
     let largest = n * (n + 1) / 2;
-    if n > EXACT {
+    if n > MAX_EXACT_TRIALS {
         let variance = largest as f64 * (2 * n + 1) as f64 / 12.0;
         return rare_normal(largest as f64 / 2.0, variance, tail);
     }
@@ -131,7 +131,7 @@ fn rank_sums_outside(m: usize, n: usize, tail: f64) -> Option<usize> {
     if m == 0 || n == 0 {
         return None;
     }
-    if m > EXACT || n > EXACT {
+    if m > MAX_EXACT_TRIALS || n > MAX_EXACT_TRIALS {
         let (m, n) = (m as f64, n as f64);
         return rare_normal(m * n / 2.0, m * n * (m + n + 1.0) / 12.0, tail);
     }
@@ -166,7 +166,7 @@ fn rare(ways: &[f64], tail: f64) -> Option<usize> {
         });
         more.count().checked_sub(1)
     };
-    within(tail).or_else(|| within(TAIL).map(|_| 0))
+    within(tail).or_else(|| within(TAIL_PROBABILITY).map(|_| 0))
 }
 
 fn rare_normal(mean: f64, variance: f64, tail: f64) -> Option<usize> {

@@ -42,7 +42,7 @@ const SECOND: u64 = 1_000_000_000;
 /// Seconds beyond a day count in the last one, so that a wrong time in a history cannot use unlimited memory.
 const LAST_SECOND: u64 = 86_399;
 /// Histograms hold whole numbers, so ratios are recorded in millionths.
-const RATIO: f64 = 1e6;
+const RATIO_SCALE: f64 = 1e6;
 
 /// A trial loaded for queries.
 #[derive(Debug, Default)]
@@ -143,9 +143,9 @@ impl Analysis {
     /// that lost its connection to the fault. Extending the window instead would excuse all other requests of that time.
     fn caught_at(&self, RequestRecord { op, done }: &RequestRecord) -> Option<u64> {
         let end = done.timing.done.or(done.timing.gave_up)?;
-        let long = op.intended.saturating_add(SECOND)..=end;
+        let after_first_second = op.intended.saturating_add(SECOND)..=end;
         let is_stream = done.first_event().is_some();
-        if long.is_empty() || !(is_stream || done.cause == Some(Cause::Reset)) {
+        if after_first_second.is_empty() || !(is_stream || done.cause == Some(Cause::Reset)) {
             return None;
         }
 
@@ -156,9 +156,9 @@ impl Analysis {
             } else {
                 fault.active()?
             };
-            let is_its_doing =
+            let is_explained_by_fault =
                 done.outcome == Outcome::Ok || end <= harmful.to || done.cause == Some(Cause::Timeout);
-            (long.contains(&strike) && is_its_doing).then_some(strike)
+            (after_first_second.contains(&strike) && is_explained_by_fault).then_some(strike)
         })
     }
 
@@ -193,8 +193,8 @@ impl Analysis {
         }
     }
 
-    /// Visits each request that was due in `spans`, or whose successful response arrived in them while the load ran, with these two
-    /// facts.
+    /// Calls `each(row, is_due, has_arrived)` for each request that was due in `spans`, or whose successful response arrived in
+    /// them while the load ran.
     fn scan_with_arrivals(&self, spans: &[Window], mut each: impl FnMut(&Row, bool, bool)) {
         let spans = window::merged(spans.iter().copied());
         let load = self.load();
@@ -202,6 +202,7 @@ impl Analysis {
             let next = spans.partition_point(|span| span.to <= at);
             spans.get(next).is_some_and(|span| span.contains(at))
         };
+        // Rows are found by their due time, which can precede their response by up to `self.longest`.
         let widen = |span: &Window| Window {
             from: span.from.saturating_sub(self.longest),
             to: span.to,
@@ -298,9 +299,13 @@ impl Analysis {
 
         self.scan_with_arrivals(&spans, |row, is_due, has_arrived| {
             completed += u64::from(has_arrived && selected[row.class as usize] == Some(true));
-            let Some(has_status) = selected[row.class as usize].filter(|_| is_due) else {
+            if !is_due {
+                return;
+            }
+            let Some(has_status) = selected[row.class as usize] else {
                 return;
             };
+            // A request with another status than the selected one still counts in the denominator of shares.
             if !has_status {
                 window.counts.offered += 1;
                 window.counts.sent += u64::from(row.lag().is_some());
@@ -318,7 +323,7 @@ impl Analysis {
                 .map(|(latency, lag)| latency.saturating_sub(lag));
             let durations = [row.latency(), service, row.lag(), row.first_byte()];
             for (histogram, nanos) in times.iter_mut().zip(durations) {
-                record(histogram, nanos);
+                record_if_known(histogram, nanos);
             }
         });
 
@@ -419,8 +424,13 @@ impl Analysis {
                 .zip(plugin.request_times(under, spans))
         })?;
         let pairs = std::iter::zip(both.0, both.1).filter(|(_, under)| *under > 0);
-        let ratios = histogram_of(pairs.map(|(over, under)| (over as f64 / under as f64 * RATIO) as u64));
-        let scale = if function == Function::Count { 1.0 } else { RATIO };
+        let ratios =
+            histogram_of(pairs.map(|(over, under)| (over as f64 / under as f64 * RATIO_SCALE) as u64));
+        let scale = if function == Function::Count {
+            1.0
+        } else {
+            RATIO_SCALE
+        };
         Some(function.of_histogram(&ratios)? / scale)
     }
 
@@ -439,10 +449,9 @@ impl Analysis {
         let selected = self.classes.select(selection);
         let mut times = histogram();
         self.rows.scan(spans, |row| {
-            record(
-                &mut times,
-                of(row).filter(|_| selected[row.class as usize] == Some(true)),
-            );
+            if selected[row.class as usize] == Some(true) {
+                record_if_known(&mut times, of(row));
+            }
         });
         times
     }
@@ -456,7 +465,7 @@ impl Analysis {
         self.rows.by_second(|second, rows| {
             latencies.clear();
             for row in rows {
-                let due = at(&mut seconds, row.due());
+                let due = second_at(&mut seconds, row.due());
                 due.offered += 1;
                 due.answered += u64::from(row.end == End::Answered);
                 due.refused += u64::from(row.end == End::Refused);
@@ -465,7 +474,7 @@ impl Analysis {
                     End::Failed | End::TooSlow | End::Unanswered | End::Stopped
                 ));
                 if let Some(duration) = row.duration() {
-                    at(&mut seconds, row.due().saturating_add(duration)).completed += 1;
+                    second_at(&mut seconds, row.due().saturating_add(duration)).completed += 1;
                 }
                 latencies.extend(row.latency());
             }
@@ -507,14 +516,14 @@ impl Analysis {
     }
 }
 
-fn record(histogram: &mut Histogram<u64>, nanos: Option<u64>) {
+fn record_if_known(histogram: &mut Histogram<u64>, nanos: Option<u64>) {
     if let Some(nanos) = nanos {
         histogram.saturating_record(nanos);
     }
 }
 
 /// The entry of the second that contains `nanos`.
-fn at(seconds: &mut Vec<Second>, nanos: u64) -> &mut Second {
+fn second_at(seconds: &mut Vec<Second>, nanos: u64) -> &mut Second {
     let index = (nanos / SECOND).min(LAST_SECOND) as usize;
     while seconds.len() <= index {
         seconds.push(Second {

@@ -10,7 +10,7 @@ use crate::durable::PRIVATE_DIRECTORY;
 use crate::error::{HistoryError, Result};
 
 /// Lets other users pass through a directory without listing it.
-const PASSABLE: u32 = 0o711;
+const TRAVERSE_ONLY_MODE: u32 = 0o711;
 
 /// Whether `name`, in a run folder, holds the data of programs rather than records.
 pub(crate) fn is_data(name: &OsStr) -> bool {
@@ -35,7 +35,7 @@ impl DataAccess {
         let comparison = comparison.filter(|folder| folder.join(crate::name::COMPARISON_RECORD).is_file());
         let mut access = Self(Vec::new());
         for folder in run.chain(comparison) {
-            set_mode(folder, PASSABLE).map_err(HistoryError::io("change the mode of", folder))?;
+            set_mode(folder, TRAVERSE_ONLY_MODE).map_err(HistoryError::io("change the mode of", folder))?;
             access.0.push(folder.to_owned());
         }
         Ok(access)
@@ -49,7 +49,7 @@ impl DataAccess {
     /// Whether `folder` is as [`open`](Self::open) leaves it.
     pub fn is_open(folder: &Path) -> bool {
         let found = folder.symlink_metadata();
-        found.is_ok_and(|found| found.permissions().mode() & 0o777 == PASSABLE)
+        found.is_ok_and(|found| found.permissions().mode() & 0o777 == TRAVERSE_ONLY_MODE)
     }
 
     /// Makes one of its folders private again.

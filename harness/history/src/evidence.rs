@@ -215,7 +215,9 @@ impl Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         // The statements of a transaction do not fit on a line.
-        if let Some(model) = self.model.as_ref().filter(|_| self.action == "txn") {
+        if let Some(model) = &self.model
+            && self.action == "txn"
+        {
             return write!(f, "{}, {}: {}", self.name(), self.interval(), model.summary);
         }
         let Transcript { request, response } = &self.transcript;

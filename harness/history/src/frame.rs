@@ -26,7 +26,7 @@ pub const FRAME_AGE: Duration = Duration::from_secs(1);
 /// The largest frame, before and after compression. One line of 8,192 tasks with 2,048-bit signatures fits.
 pub const FRAME_LIMIT: usize = 64 << 20;
 /// The zstd level. Lines are compressed while load is sent, so CPU time matters more than size.
-const LEVEL: i32 = 1;
+const ZSTD_LEVEL: i32 = 1;
 /// A table of 1,024 matches stays in the first-level cache, and a line's best match is in the lines just before it anyway.
 const HASH_LOG: u32 = 10;
 
@@ -56,7 +56,7 @@ impl FrameWriter {
     /// Creates `path`.
     pub fn create(path: &Path) -> Result<Self> {
         let failed = |error| HistoryError::io("compress for", path)(error);
-        let mut compressor = Compressor::new(LEVEL).map_err(failed)?;
+        let mut compressor = Compressor::new(ZSTD_LEVEL).map_err(failed)?;
         for parameter in [CParameter::ChecksumFlag(true), CParameter::HashLog(HASH_LOG)] {
             compressor.set_parameter(parameter).map_err(failed)?;
         }

@@ -20,10 +20,10 @@ use crate::record::{Effect, FaultRecord};
 use crate::window::{Window, merged};
 
 /// Shorter waits, and shorter runs of errors, happen on any busy machine.
-const BURST: u64 = 250_000_000;
+const MAX_NOISE_DURATION: u64 = 250_000_000;
 /// How long a service has to be watched before its state counts as lasting.
 pub const SETTLING: u64 = 2_000_000_000;
-/// What ends the time to recover. Only failures can keep a trial from passing.
+/// The time to recover lasts until both of these have stopped. Only failures can keep a trial from passing.
 const SYMPTOMS: &[Bad] = &[Bad::Failed, Bad::FailedOrSlow];
 
 /// A fault and the time until the next one.
@@ -36,7 +36,9 @@ struct Episode {
     end: u64,
     /// When they were to end. A restart makes the real end later.
     planned_end: u64,
+    /// When the service must have recovered; `u64::MAX` if there is no limit.
     deadline: u64,
+    /// When the first fault after this one's end begins; `u64::MAX` if none does.
     next: u64,
     /// Whether it restarted a process.
     is_restart: bool,
@@ -148,9 +150,9 @@ impl Course {
     }
 }
 
-/// A lane with its standard.
+/// The requests of a lane, with the thresholds by which they are judged.
 #[derive(Clone, Copy, Debug)]
-struct Judged<'a> {
+struct JudgedLane<'a> {
     lane: Lane,
     slots: &'a [Slot],
     standard: Standard,
@@ -158,10 +160,11 @@ struct Judged<'a> {
     is_optional: bool,
 }
 
-impl Judged<'_> {
+impl JudgedLane<'_> {
     /// Its course in each of `episodes`, which are sorted. `load` is the lane of the whole load.
     fn courses(&self, load: &Self, episodes: &[Episode], symptoms: &[Bad]) -> Vec<Course> {
         let mut courses = vec![Course::default(); episodes.len()];
+        // Backwards, because an outage that the next fault interrupts depends on the course of that fault.
         for (index, episode) in episodes.iter().enumerate().rev() {
             let own = symptoms
                 .iter()
@@ -179,8 +182,8 @@ impl Judged<'_> {
     fn course(&self, load: &Self, episode: &Episode, bad: Bad) -> Course {
         let own = Stretch::new(self.slots, self.standard, episode);
         let whole = Stretch::new(load.slots, load.standard, episode);
-        let observed = whole.observed();
-        let failures = own.outage(bad, observed);
+        let observed_until = whole.last_sent();
+        let failures = own.outage(bad, observed_until);
         let Some(outage) = own.without_acknowledgement(failures).or(failures) else {
             return Course {
                 recovered: own.first_success(episode.begin),
@@ -197,7 +200,7 @@ impl Judged<'_> {
             && succeeds_again
             && (recovered.is_some()
                 || whole
-                    .outage(bad, observed)
+                    .outage(bad, observed_until)
                     .is_some_and(|all| outage.last <= all.last))
         {
             recovered = whole.first_success(after);
@@ -226,6 +229,7 @@ impl Judged<'_> {
         })
     }
 
+    /// Whether no request failed in the last [`SETTLING`] of the lane.
     fn serves_at_end(&self) -> bool {
         let since = self
             .slots
@@ -340,13 +344,13 @@ impl Timeline {
         )
     }
 
-    /// The worst outage that keeps the trial from passing. Slow successes are none, nor are errors that the file allows.
+    /// The worst outage that keeps the trial from passing. Slow successes and errors that the file allows do not count.
     pub fn unrecovered(&self, faults: &[FaultRecord]) -> Option<Unrecovered> {
         let episodes = self.episodes(faults);
         let mut found = Vec::new();
 
         for (load, mut lanes) in self.lanes(faults) {
-            for Judged { standard, .. } in &mut lanes {
+            for JudgedLane { standard, .. } in &mut lanes {
                 standard.budget = standard.budget.map(|share| share.max(standard.stated));
             }
             for lane in &lanes {
@@ -383,7 +387,8 @@ impl Timeline {
             .min_by_key(|one| Reverse((one.lapse, one.lasted)))
     }
 
-    fn lapse(&self, lane: &Judged<'_>, episode: &Episode, course: Course) -> Option<Lapse> {
+    /// Why the outage in `course` keeps the trial from passing; none if it does not.
+    fn lapse(&self, lane: &JudgedLane<'_>, episode: &Episode, course: Course) -> Option<Lapse> {
         let outage = course.outage?;
         if episode.end == u64::MAX || Stretch::new(lane.slots, lane.standard, episode).keeps_stated_budget() {
             return None;
@@ -481,7 +486,7 @@ impl Timeline {
     }
 
     /// The lanes of each load, the whole load first. A lane that never succeeds has no outage that could end.
-    fn lanes(&self, faults: &[FaultRecord]) -> impl Iterator<Item = (u16, Vec<Judged<'_>>)> + use<'_> {
+    fn lanes(&self, faults: &[FaultRecord]) -> impl Iterator<Item = (u16, Vec<JudgedLane<'_>>)> + use<'_> {
         let begins = faults.iter().filter_map(|fault| Some(fault.excused()?.from));
         let before = Window {
             from: self.promises.measure.from,
@@ -498,7 +503,7 @@ impl Timeline {
                     && baseline(slots, before).map(|slot| slot.served).max() == Some(0)
             });
 
-            let mut judged: Vec<Judged<'_>> = Vec::new();
+            let mut judged: Vec<JudgedLane<'_>> = Vec::new();
             for (&lane, slots) in lanes
                 .iter()
                 .filter(|(_, slots)| slots.iter().any(|slot| slot.served > 0))
@@ -520,7 +525,7 @@ impl Timeline {
                 let contract = self.contract.loads.get(usize::from(load));
                 let is_optional = matches!(lane, Lane::Step(step)
                     if contract.is_some_and(|load| load.optional_steps.contains(&step)));
-                judged.push(Judged {
+                judged.push(JudgedLane {
                     lane,
                     slots,
                     standard,

@@ -204,7 +204,7 @@ metrics! {
         "The time from when a request was due to the first server-sent event of its response.";
     EventGap = "event_gap", &[Subject::Service, Subject::Workload], DuringTrial, Source::Sampled,
         "The longest wait of each stream for its next server-sent event.";
-    Rss = "rss", ALL, DuringTrial, Source::Bytes(Sample::largest),
+    Rss = "rss", ALL, DuringTrial, Source::Bytes(Sample::largest_rss),
         "Resident memory of the largest process under test that Tally started, sampled every 200 ms. No data where processes cannot be inspected, as in a simulation or on a cluster.";
     Offered = "offered", ALL, DuringTrial, Source::Requested(|counts| counts.offered),
         "Requests that were due.";

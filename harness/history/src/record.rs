@@ -76,7 +76,7 @@ pub fn is_retired(faults: &[FaultRecord], nodes: &[String], node: u16) -> bool {
 }
 
 impl FaultRecord {
-    /// The evidence in `recovered` if clients saw no outage.
+    /// The evidence in `recovered` if clients saw no outage. Stored fault logs are compared with this text, so it must not change.
     pub const NO_OUTAGE: &str = "no outage: the first success of a request that was due since";
 
     /// The kind that `kind` names.
@@ -92,10 +92,14 @@ impl FaultRecord {
 
     /// When it was over; none if it may still be active. A disk fault or a memory limit without an effect still ends by itself.
     pub fn end(&self) -> Option<u64> {
-        let is_timed = self.recorded_kind().is_timed();
-        let expired = self.requested.filter(|_| is_timed && self.effective.is_none());
-        let healed = self.healed.as_ref().map(|healed| healed.at);
-        healed.or(expired.map(|requested| requested.saturating_add(self.duration)))
+        if let Some(healed) = &self.healed {
+            Some(healed.at)
+        } else if self.recorded_kind().is_timed() && self.effective.is_none() {
+            self.requested
+                .map(|requested| requested.saturating_add(self.duration))
+        } else {
+            None
+        }
     }
 
     /// Whether it is an operator's action, which need not harm the node that it runs on.
@@ -135,13 +139,28 @@ pub struct Sample {
     /// The fields of plug-ins.
     #[serde(flatten)]
     pub extra: Extra,
-    /// Resident memory in bytes, or 0: the largest process of each of two groups under test, and Tally itself.
+    /// Resident memory in bytes, or 0 if unknown: [`Self::primary_rss`], [`Self::member_rss`], and that of Tally itself.
     pub rss: [u64; 3],
 }
 
 impl Sample {
+    /// Resident bytes of a service's largest program, or of a platform's control plane.
+    pub const fn primary_rss(&self) -> u64 {
+        self.rss[0]
+    }
+
+    /// Sets [`Self::primary_rss`].
+    pub const fn set_primary_rss(&mut self, bytes: u64) {
+        self.rss[0] = bytes;
+    }
+
+    /// Resident bytes of a platform's largest worker or replica; 0 for a service.
+    pub const fn member_rss(&self) -> u64 {
+        self.rss[1]
+    }
+
     /// Resident bytes of the largest process under test; none if memory could not be measured.
-    pub(crate) fn largest(&self) -> Option<u64> {
-        Some(self.rss[0].max(self.rss[1])).filter(|bytes| *bytes > 0)
+    pub(crate) fn largest_rss(&self) -> Option<u64> {
+        Some(self.primary_rss().max(self.member_rss())).filter(|bytes| *bytes > 0)
     }
 }

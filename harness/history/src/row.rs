@@ -167,7 +167,10 @@ impl Row {
 
     /// When its successful response arrived.
     pub(crate) fn arrival(&self) -> Option<u64> {
-        let duration = self.duration().filter(|_| self.end == End::Answered)?;
+        if self.end != End::Answered {
+            return None;
+        }
+        let duration = self.duration()?;
         Some(self.due().saturating_add(duration))
     }
 
@@ -183,7 +186,7 @@ impl Row {
 
     /// From due to the end of the response, whatever that says.
     pub(crate) fn duration(&self) -> Option<u64> {
-        self.waited().filter(|_| self.has_response)
+        if self.has_response { self.waited() } else { None }
     }
 
     /// From due until the client stopped waiting, with or without a response.
@@ -193,8 +196,11 @@ impl Row {
 
     /// From due to the end of a response that is a success, or would be one if it were faster.
     pub(crate) fn latency(&self) -> Option<u64> {
-        self.duration()
-            .filter(|_| matches!(self.end, End::Answered | End::TooSlow))
+        if matches!(self.end, End::Answered | End::TooSlow) {
+            self.duration()
+        } else {
+            None
+        }
     }
 }
 

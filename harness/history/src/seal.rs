@@ -8,7 +8,7 @@ use crate::durable::{open, write_verbatim};
 use crate::error::{HistoryError, Result};
 
 /// The name of the list.
-const SUMS: &str = "BLAKE3SUMS";
+const CHECKSUM_FILE: &str = "BLAKE3SUMS";
 
 /// Writes the checksums of everything in a run directory, in the order of the paths.
 ///
@@ -23,7 +23,7 @@ pub fn seal(directory: &Path) -> Result<()> {
         let sum = checksum(&directory.join(&file))?;
         text.push_str(&format!("{sum}  {}\n", file.display()));
     }
-    write_verbatim(directory, SUMS, text.as_bytes())
+    write_verbatim(directory, CHECKSUM_FILE, text.as_bytes())
 }
 
 /// Compares a run directory with its checksums and returns the files that are missing, changed or not listed.
@@ -56,7 +56,7 @@ pub fn verify_seal(directory: &Path) -> Result<Vec<PathBuf>> {
 
 /// Like `verify_seal`, but returns no files for an unfinished run, which has no checksums.
 pub(crate) fn changed(directory: &Path) -> Result<Vec<PathBuf>> {
-    if directory.join(SUMS).exists() {
+    if directory.join(CHECKSUM_FILE).exists() {
         verify_seal(directory)
     } else {
         Ok(Vec::new())
@@ -87,7 +87,7 @@ pub fn describe_changes(files: &[PathBuf]) -> Option<String> {
 /// Updates the checksum of one file that was written after the end of the run. The others stay as they are, so that changes
 /// by others are not hidden. A run without checksums gets them all.
 pub(crate) fn renew(directory: &Path, name: &str) -> Result<()> {
-    if !directory.join(SUMS).exists() {
+    if !directory.join(CHECKSUM_FILE).exists() {
         return seal(directory);
     }
     let line = format!("{}  {name}", checksum(&directory.join(name))?);
@@ -95,11 +95,11 @@ pub(crate) fn renew(directory: &Path, name: &str) -> Result<()> {
     let is_other = |known: &&str| known.split_once("  ").is_none_or(|(_, file)| file != name);
     let mut lines: Vec<&str> = text.lines().filter(is_other).chain([line.as_str()]).collect();
     lines.sort_by_key(|line| line.split_once("  ").map(|(_, file)| Path::new(file)));
-    write_verbatim(directory, SUMS, (lines.join("\n") + "\n").as_bytes())
+    write_verbatim(directory, CHECKSUM_FILE, (lines.join("\n") + "\n").as_bytes())
 }
 
 fn sums(directory: &Path) -> Result<String> {
-    let path = directory.join(SUMS);
+    let path = directory.join(CHECKSUM_FILE);
     let mut text = String::new();
     open(&path)?
         .read_to_string(&mut text)
@@ -122,7 +122,7 @@ fn collect(directory: &Path, below: &Path, files: &mut Vec<PathBuf>) -> Result<(
         }
         if kind.is_dir() {
             collect(directory, &below.join(&name), files)?;
-        } else if kind.is_file() && !hidden && name != SUMS {
+        } else if kind.is_file() && !hidden && name != CHECKSUM_FILE {
             files.push(below.join(&name));
         }
     }

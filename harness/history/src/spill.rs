@@ -11,11 +11,11 @@ use std::path::{Path, PathBuf};
 use crate::error::{HistoryError, Result};
 
 /// Records per page.
-const PAGE: u64 = if cfg!(test) { 4 } else { 1_024 };
+const RECORDS_PER_PAGE: u64 = if cfg!(test) { 4 } else { 1_024 };
 /// Pages in memory. Each has a fixed slot, and a prime number keeps regular strides apart.
-const SLOTS: u64 = 61;
+const CACHED_PAGES: u64 = 61;
 /// The most values that [`Spill::repeated`] sorts at once: 16 MiB.
-const SORTED: u64 = if cfg!(test) { 100 } else { 1 << 21 };
+const MAX_SORTED_AT_ONCE: u64 = if cfg!(test) { 100 } else { 1 << 21 };
 
 #[derive(Debug)]
 struct Page<const N: usize> {
@@ -54,14 +54,15 @@ impl<const N: usize> Spill<N> {
 
     /// A record. If it cannot be read it is zero, and [`Spill::verify`] fails.
     pub fn get(&mut self, index: u64) -> [u64; N] {
-        self.page(index / PAGE).records[(index % PAGE) as usize].map(u64::from_le_bytes)
+        self.page(index / RECORDS_PER_PAGE).records[(index % RECORDS_PER_PAGE) as usize]
+            .map(u64::from_le_bytes)
     }
 
     /// Replaces a record.
     pub fn set(&mut self, index: u64, record: [u64; N]) {
         self.end = self.end.max(index + 1);
-        let page = self.page(index / PAGE);
-        page.records[(index % PAGE) as usize] = record.map(u64::to_le_bytes);
+        let page = self.page(index / RECORDS_PER_PAGE);
+        page.records[(index % RECORDS_PER_PAGE) as usize] = record.map(u64::to_le_bytes);
         page.is_dirty = true;
     }
 
@@ -85,12 +86,12 @@ impl<const N: usize> Spill<N> {
         let end = self.end;
         pages
             .into_iter()
-            .flat_map(move |page| page * PAGE..end.min((page + 1) * PAGE))
+            .flat_map(move |page| page * RECORDS_PER_PAGE..end.min((page + 1) * RECORDS_PER_PAGE))
     }
 
     /// The first words that occur in more than one record, sorted. They have to be spread evenly, as hashes are.
     pub fn repeated(&mut self) -> Vec<u64> {
-        let passes = self.end.div_ceil(SORTED).next_power_of_two();
+        let passes = self.end.div_ceil(MAX_SORTED_AT_ONCE).next_power_of_two();
         let mut repeated = Vec::new();
         let mut part = Vec::new();
         for pass in 0..passes {
@@ -116,8 +117,8 @@ impl<const N: usize> Spill<N> {
     }
 
     fn page(&mut self, number: u64) -> &mut Page<N> {
-        self.slots.resize_with(SLOTS as usize, || None);
-        let slot = (number % SLOTS) as usize;
+        self.slots.resize_with(CACHED_PAGES as usize, || None);
+        let slot = (number % CACHED_PAGES) as usize;
         if let Some(other) = self.slots[slot].take_if(|page| page.number != number)
             && other.is_dirty
             && self.store(&other).is_err()
@@ -147,7 +148,7 @@ impl<const N: usize> Spill<N> {
             return page;
         }
 
-        let mut records = vec![[[0; 8]; N]; PAGE as usize];
+        let mut records = vec![[[0; 8]; N]; RECORDS_PER_PAGE as usize];
         if let (Some(file), Some(offset)) = (&self.file, self.offsets.get(&number))
             && let Err(error) = file.read_exact_at(records.as_flattened_mut().as_flattened_mut(), *offset)
         {

@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// The status codes of gRPC by their number, each with the HTTP status that `google/rpc/code.proto` gives it.
-const CODES: [(&str, u16); 17] = [
+const GRPC_CODES: [(&str, u16); 17] = [
     ("OK", 200),
     ("CANCELLED", 499),
     ("UNKNOWN", 500),
@@ -71,14 +71,14 @@ impl Code {
     /// The code of that number. Others mean `UNKNOWN`.
     pub fn numbered(number: u32) -> Self {
         match u8::try_from(number) {
-            Ok(small) if usize::from(small) < CODES.len() => Self(small),
+            Ok(small) if usize::from(small) < GRPC_CODES.len() => Self(small),
             _ => Self::UNKNOWN,
         }
     }
 
     /// The code of that name, in whatever case: `NOT_FOUND`, and also `NotFound` as Go and k6 write it.
     pub fn named(name: &str) -> Option<Self> {
-        if let Some(place) = CODES.iter().position(|(known, _)| *known == name) {
+        if let Some(place) = GRPC_CODES.iter().position(|(known, _)| *known == name) {
             return Some(Self(place as u8));
         }
         let plain = |name: &str| name.replace('_', "").to_ascii_uppercase();
@@ -86,7 +86,7 @@ impl Code {
             "CANCELED" => "CANCELLED".to_owned(),
             name => name.to_owned(),
         };
-        let place = CODES.iter().position(|(known, _)| plain(known) == name)?;
+        let place = GRPC_CODES.iter().position(|(known, _)| plain(known) == name)?;
         Some(Self(place as u8))
     }
 
@@ -105,7 +105,7 @@ impl Code {
 
     /// `NOT_FOUND`.
     pub fn name(self) -> &'static str {
-        CODES[usize::from(self.0)].0
+        GRPC_CODES[usize::from(self.0)].0
     }
 
     /// From 0 to 16.
@@ -114,8 +114,8 @@ impl Code {
     }
 
     /// All names.
-    pub fn names() -> [&'static str; CODES.len()] {
-        CODES.map(|(name, _)| name)
+    pub fn names() -> [&'static str; GRPC_CODES.len()] {
+        GRPC_CODES.map(|(name, _)| name)
     }
 }
 
@@ -138,7 +138,7 @@ impl Status {
     pub(crate) fn http(self) -> u16 {
         match self {
             Self::Http(status) => status,
-            Self::Grpc(code) => CODES[usize::from(code.0)].1,
+            Self::Grpc(code) => GRPC_CODES[usize::from(code.0)].1,
             Self::Named(_, Meaning::Done) => 200,
             Self::Named(_, Meaning::Refused) => 400,
             Self::Named(_, Meaning::Unknown) => 500,

@@ -19,13 +19,13 @@ use crate::validity::is_decided;
 use crate::window::Window;
 
 /// A request sent more than this many nanoseconds after it was due counts as late.
-const LATE: u64 = 5_000_000;
+const LATE_THRESHOLD: u64 = 5_000_000;
 /// The longest duration that a histogram can record, in nanoseconds: an hour.
-const LONGEST: u64 = 3_600_000_000_000;
+const HISTOGRAM_MAX: u64 = 3_600_000_000_000;
 
 /// An empty histogram of nanoseconds, exact to three digits.
 pub fn histogram() -> Histogram<u64> {
-    let mut histogram = Histogram::new_with_bounds(1, LONGEST, 3)
+    let mut histogram = Histogram::new_with_bounds(1, HISTOGRAM_MAX, 3)
         .unwrap_or_else(|_| unreachable!("1 < an hour, and 3 digits are valid"));
     histogram.auto(false);
     histogram
@@ -178,7 +178,7 @@ impl Counts {
         let answered = row.end == End::Answered;
         self.offered += 1;
         self.sent += u64::from(row.lag().is_some());
-        self.late += u64::from(row.lag() > Some(LATE));
+        self.late += u64::from(row.lag() > Some(LATE_THRESHOLD));
         self.dropped += u64::from(row.lag().is_none());
         self.refused += u64::from(row.end == End::Refused);
         self.accepted += u64::from(row.accepted);

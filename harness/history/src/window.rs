@@ -84,11 +84,11 @@ pub(crate) fn of_fault(fault: &FaultRecord) -> Window {
         .or(fault.requested)
         .unwrap_or(fault.planned);
     // A change that is never undone explains an outage for as long as that lasts.
-    let failing = fault
-        .failing_by_load
-        .values()
-        .max()
-        .filter(|_| fault.aftermath.one_way);
+    let failing = if fault.aftermath.one_way {
+        fault.failing_by_load.values().max()
+    } else {
+        None
+    };
     let ended = seen(&fault.healed)
         .max(seen(&fault.recovered))
         .max(failing.map(|last| last + 1));

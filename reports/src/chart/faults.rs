@@ -61,15 +61,15 @@ impl Band {
 }
 
 /// Maximum faults that the legend names.
-const NAMED: usize = 12;
+const MAX_LEGEND_FAULTS: usize = 12;
 
 /// The legend entries for the fault windows.
 pub(super) fn legend(bands: &[Band]) -> Vec<LegendEntry> {
     let entry =
         |band: &Band| LegendEntry::filled(band.style(), "area", &format!("{} {}", band.label, band.name));
-    let mut legend: Vec<LegendEntry> = bands.iter().take(NAMED).map(entry).collect();
-    if bands.len() > NAMED {
-        let more = format!("and {} more, see the fault log", bands.len() - NAMED);
+    let mut legend: Vec<LegendEntry> = bands.iter().take(MAX_LEGEND_FAULTS).map(entry).collect();
+    if bands.len() > MAX_LEGEND_FAULTS {
+        let more = format!("and {} more, see the fault log", bands.len() - MAX_LEGEND_FAULTS);
         legend.push(LegendEntry::filled(Style::Band(2), "area", &more));
     }
     if !bands.is_empty() {

@@ -9,7 +9,7 @@ use crate::table::Table;
 use crate::unit;
 
 /// Most arms: there are no more line styles.
-const ARMS: usize = 7;
+const MAX_ARMS: usize = 7;
 /// Rows of the table behind the chart.
 const ROWS: usize = 20;
 
@@ -27,7 +27,7 @@ pub(crate) fn overview(
     all: &[ArmTrials<'_>],
     ready: &dyn Fn(&TrialReport, u64) -> Option<f64>,
 ) -> Result<Chart, Error> {
-    let arms = &all[..all.len().min(ARMS)];
+    let arms = &all[..all.len().min(MAX_ARMS)];
     let end = longest_trial(arms);
     let mut series = vec![load(arms)];
 
@@ -78,8 +78,8 @@ pub(crate) fn overview(
         time.panel(&one.label, heights[height], &one.y, &one.lines, &[])
     });
     let mut description = "Medians over the trials; latency is on a logarithmic scale.".to_owned();
-    if all.len() > ARMS {
-        description.push_str(&format!(" Only the first {ARMS} arms are shown."));
+    if all.len() > MAX_ARMS {
+        description.push_str(&format!(" Only the first {MAX_ARMS} arms are shown."));
     }
     let chart = Chart::new(
         "All arms over time",

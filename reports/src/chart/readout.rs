@@ -106,7 +106,11 @@ fn collect(line: &Line, x: &Axis, stops: &[f64], extremes: &mut [Extremes]) {
             continue;
         };
         let first = stops.partition_point(|stop| *stop <= at).saturating_sub(1);
-        let next: Option<&Point> = line.points.get(index + 1).filter(|_| line.steps);
+        let next: Option<&Point> = if line.steps {
+            line.points.get(index + 1)
+        } else {
+            None
+        };
         let held = next.map_or(0, |next| stops.partition_point(|stop| *stop < next.0));
 
         for known in extremes.iter_mut().take(held.max(first + 1)).skip(first) {

@@ -28,7 +28,9 @@ pub(crate) fn throughput(time: &Timeline, seconds: &[Second]) -> Result<Chart, E
     let totals = |group: &[Second]| SERIES.map(|(_, of, _)| group.iter().map(of).sum::<u64>());
     let (mut lines, mut legend) = (Vec::new(), Vec::new());
     for (index, ((name, of, style), total)) in SERIES.into_iter().zip(totals(seconds)).enumerate() {
-        if let Some(style) = style.filter(|_| index < 3 || total > 0) {
+        if let Some(style) = style
+            && (index < 3 || total > 0)
+        {
             let point = |second: &Second| (second.second as f64 + 0.5, Some(of(second) as f64));
             lines.push(Line::straight(style, seconds.iter().map(point).collect()));
             legend.push(LegendEntry::line(style, name));

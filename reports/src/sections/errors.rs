@@ -8,7 +8,7 @@ use crate::table::{Layout, Table, Text};
 use crate::{row, unit};
 
 /// A terminal shows the responses of this many causes, the most frequent ones.
-const RESPONSES: usize = 5;
+const MAX_RESPONSES: usize = 5;
 
 pub(super) fn causes(doc: &mut Document, window: &WindowSummary) {
     let causes = window.failures.iter();
@@ -46,7 +46,7 @@ pub(super) fn causes(doc: &mut Document, window: &WindowSummary) {
         // A bare status adds nothing to the cause.
         let responses = responses
             .filter(|cause| cause.response != cause.detail)
-            .take(RESPONSES);
+            .take(MAX_RESPONSES);
         doc.lines(responses.map(|cause| format!("{} -> {}", cause.label(), cause.response)));
     }
 }

@@ -57,7 +57,7 @@ fn line(step: &Step, width: usize) -> String {
     let room = width.saturating_sub(name.len() + 10).max(30);
     // Shortening a long response could cut out the value that was read.
     let is_long = step.action == "txn" || (step.action == "read" && step.transcript.response.len() > room);
-    if let Some(model) = step.model.as_ref().filter(|_| is_long) {
+    if is_long && let Some(model) = &step.model {
         return format!("  {name}: {}", shortened(&model.summary, room));
     }
     let (request, response) = (&step.transcript.request, &step.transcript.response);

@@ -20,11 +20,15 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
     let is_terminal = doc.shows(Summary) && !full;
     let has_losses = found.is_some_and(|found| found.suspects().next().is_some());
     let has_problems = trial.faults.iter().any(|fault| problem(fault).is_some());
-    let step = |fault: &FaultRecord, step: Option<&Effect>| {
-        let evidence = step.filter(|_| full).map_or("", |step| step.evidence.as_str());
+    let step_cell = |fault: &FaultRecord, step: Option<&Effect>| {
+        let evidence = match step {
+            Some(step) if full => step.evidence.as_str(),
+            _ => "",
+        };
         Text::from(since_effect(fault, step)).note(evidence)
     };
 
+    // Each column: its heading, whether it is shown, and its cell for a fault.
     let columns: [(&str, bool, &dyn Fn(&FaultRecord) -> Text); 9] = [
         ("planned", full || has_problems, &|fault| {
             format!(
@@ -39,26 +43,29 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
             None => NOT_OBSERVED.into(),
         }),
         ("first symptom", full && subject.detects_faults, &|fault| {
-            step(fault, fault.symptom.as_ref())
+            step_cell(fault, fault.symptom.as_ref())
         }),
         ("detected", subject.detects_faults, &|fault| {
-            step(fault, fault.detected.as_ref())
+            step_cell(fault, fault.detected.as_ref())
         }),
         ("recovered", true, &|fault| {
             if fault.had_no_outage() {
                 "(no outage)".into()
             } else {
-                step(fault, fault.recovered.as_ref())
+                step_cell(fault, fault.recovered.as_ref())
             }
         }),
-        ("healed", true, &|fault| step(fault, fault.healed.as_ref())),
+        ("healed", true, &|fault| step_cell(fault, fault.healed.as_ref())),
         ("longest gap in responses", true, &|fault| {
-            gap(trial, fault).map(unit::nanos).unwrap_or_default().into()
+            longest_gap(trial, fault)
+                .map(unit::nanos)
+                .unwrap_or_default()
+                .into()
         }),
         (
             LOST_WRITES,
             subject.needs_read_back && (full || has_losses),
-            &|fault| losses(found, &fault.name).into(),
+            &|fault| lost_writes_cell(found, &fault.name).into(),
         ),
         ("problem", has_problems, &|fault| match problem(fault) {
             // A terminal gives a note its own line.
@@ -69,7 +76,7 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
 
     let columns = || columns.iter().filter(|(_, is_shown, _)| *is_shown);
     let rows = trial.faults.iter().enumerate().map(|(index, fault)| {
-        let (tone, word) = standing(fault);
+        let (tone, word) = verification_badge(fault);
         // Charts label faults by these numbers.
         let number = if full {
             format!("F{} ", index + 1)
@@ -94,20 +101,20 @@ pub(super) fn log(doc: &mut Document, trial: &TrialReport, subject: &Subject) {
     }
     let mut note =
         "Times with \u{201c}after\u{201d} count from when the fault was observed to take effect.".to_owned();
-    if let Some(warmup) = warmup(trial) {
+    if let Some(warmup) = warmup_length(trial) {
         note += &format!(" Those with \u{201c}at\u{201d} include {warmup} of warm-up.");
     }
     doc.note(note);
 }
 
 /// The length of the warm-up, if there is one. The `at` of a fault in the experiment counts from its end.
-fn warmup(trial: &TrialReport) -> Option<String> {
+fn warmup_length(trial: &TrialReport) -> Option<String> {
     let length = trial.summary.window("")?.spans.first()?.from;
     (length > 0).then(|| unit::nanos(length))
 }
 
-/// How much was shown of a fault.
-fn standing(fault: &FaultRecord) -> (Tone, &'static str) {
+/// The tone and the word that say whether a fault's effect and end were verified.
+fn verification_badge(fault: &FaultRecord) -> (Tone, &'static str) {
     match problem(fault) {
         Some(_) => (Tone::Doubtful, "unverified"),
         None if fault.aftermath.unproven => (Tone::Doubtful, "ran"),
@@ -129,7 +136,7 @@ fn is_only_degraded(trial: &TrialReport, fault: &FaultRecord) -> bool {
 
 /// A fault in one line.
 pub(super) fn line(trial: &TrialReport, fault: &FaultRecord) -> Text {
-    let (tone, word) = standing(fault);
+    let (tone, word) = verification_badge(fault);
     let mut result = match (problem(fault), &fault.recovered) {
         (Some(problem), _) => problem.to_owned(),
         _ if fault.had_no_outage() => "no outage".to_owned(),
@@ -143,7 +150,7 @@ pub(super) fn line(trial: &TrialReport, fault: &FaultRecord) -> Text {
         result.insert_str(0, "no `proof` of its effect; ");
     }
     let mut at = unit::moment(fault.effective.as_ref().map_or(fault.planned, |effect| effect.at));
-    if let Some(warmup) = warmup(trial) {
+    if let Some(warmup) = warmup_length(trial) {
         at += &format!(" (with {warmup} of warm-up)");
     }
     let what = super::breakdown::shortened(&phrase::fault(fault), 60);
@@ -151,7 +158,7 @@ pub(super) fn line(trial: &TrialReport, fault: &FaultRecord) -> Text {
 }
 
 /// The writes that `fault` lost or corrupted; a range if another fault may have lost some of them.
-fn losses(found: Option<&Correctness>, fault: &str) -> String {
+fn lost_writes_cell(found: Option<&Correctness>, fault: &str) -> String {
     let of = |counts: &BTreeMap<String, u64>| counts.get(fault).copied().unwrap_or(0);
     match found.map(|found| (of(&found.by_fault), of(&found.maybe_by_fault), found.reads)) {
         None | Some((0, 0, 0)) => "(not checked)".to_owned(),
@@ -189,7 +196,7 @@ pub(super) fn problem(fault: &FaultRecord) -> Option<&str> {
     }
 }
 
-fn gap(trial: &TrialReport, fault: &FaultRecord) -> Option<u64> {
+fn longest_gap(trial: &TrialReport, fault: &FaultRecord) -> Option<u64> {
     let mut times = trial.summary.faults.iter();
     times.find(|times| times.name == fault.name)?.answer_gap
 }
@@ -202,7 +209,7 @@ pub(super) fn gaps(doc: &mut Document, report: &RunReport) {
             let gaps = all
                 .entry(format!("{} of {}", fault.kind, fault.role))
                 .or_default();
-            gaps.extend(gap(trial, fault));
+            gaps.extend(longest_gap(trial, fault));
         }
     }
     let rows = all

@@ -9,7 +9,7 @@ use crate::verdict::Verdict;
 
 pub(super) fn headline(doc: &mut Document, report: &RunReport) {
     let verdict = Verdict::from_word(&report.verdict);
-    let (reason, rest) = reason(report, verdict);
+    let (reason, rest) = verdict_reason(report, verdict);
     doc.verdict(verdict.tone(), &report.verdict, reason, report.exit_code);
     if doc.shows(Detail::Full) {
         doc.title(if report.title.is_empty() {
@@ -19,9 +19,9 @@ pub(super) fn headline(doc: &mut Document, report: &RunReport) {
         });
     }
     doc.lead(rest);
-    let mut facts = service(doc, report);
+    let mut facts = service_facts(doc, report);
     if doc.shows(Detail::Full) {
-        facts.extend(times(report));
+        facts.extend(time_facts(report));
     }
     if !facts.is_empty() {
         doc.facts(facts);
@@ -29,7 +29,7 @@ pub(super) fn headline(doc: &mut Document, report: &RunReport) {
 }
 
 /// The reason for the verdict, and what the report's sentences say besides. They begin with the cause of any verdict but a pass.
-fn reason(report: &RunReport, verdict: Verdict) -> (String, &str) {
+fn verdict_reason(report: &RunReport, verdict: Verdict) -> (String, &str) {
     let count = |result| {
         report
             .expectations
@@ -72,7 +72,7 @@ fn first_clause(text: &str) -> &str {
 }
 
 /// Where the load went, if that was a user's service.
-fn service(doc: &Document, report: &RunReport) -> Vec<(&'static str, String)> {
+fn service_facts(doc: &Document, report: &RunReport) -> Vec<(&'static str, String)> {
     let summary = report.trials.first().map(|trial| &trial.summary);
     let Some((summary, breakdown)) = summary.and_then(|summary| Some((summary, summary.breakdown.as_ref()?)))
     else {
@@ -98,7 +98,7 @@ fn service(doc: &Document, report: &RunReport) -> Vec<(&'static str, String)> {
 }
 
 /// When the first trial began, and for how long the load was measured.
-fn times(report: &RunReport) -> Vec<(&'static str, String)> {
+fn time_facts(report: &RunReport) -> Vec<(&'static str, String)> {
     let Some(first) = report.trials.first() else {
         return Vec::new();
     };

@@ -150,10 +150,10 @@ fn page(doc: &mut Document, report: &RunReport, system: &dyn Sections) {
 /// What a page opens with: the evidence for the verdict, then the timeline and the tables of the worst trial.
 fn overview(doc: &mut Document, report: &RunReport, subject: &Subject) {
     let worst = report.worst_trial();
-    let which = worst
-        .filter(|_| report.trials.len() > 1)
-        .map(|worst| format!(" from trial {}", worst.number))
-        .unwrap_or_default();
+    let which = match worst {
+        Some(worst) if report.trials.len() > 1 => format!(" from trial {}", worst.number),
+        _ => String::new(),
+    };
 
     if let Some(worst) = worst {
         doc.section(Full, format!("evidence{which}"), |doc| {
@@ -391,7 +391,7 @@ fn over_trials(
     values.sort_by(f64::total_cmp);
     let Some(middle) = median(&values) else {
         let invalid = report.trials.iter().find_map(|trial| trial.validity().reason());
-        let reason = invalid.filter(|_| valid.is_empty());
+        let reason = if valid.is_empty() { invalid } else { None };
         return Text::from("cannot tell").note(reason.unwrap_or_else(|| missing.into()));
     };
     let range = format!("{} to {}", show(values[0]), show(values[values.len() - 1]));

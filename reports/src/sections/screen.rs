@@ -27,6 +27,7 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
         }
         doc.section(Brief, "", |doc| {
             let (lines, more) = worst_of(&report.expectations, MAX_EXPECTATIONS, |line| {
+                // Failed expectations rank first, then those that could not be evaluated.
                 line.held.map_or(1, |held| 2 * u8::from(held))
             });
             run::expectations(doc, &lines);
@@ -38,6 +39,7 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
             system.trial(doc, Slot::Correctness, worst);
 
             let (shown, more) = worst_of(&worst.faults, MAX_FAULTS, |fault| {
+                // `false` sorts first: unverified faults, then suspects of a loss, then those without a recovery.
                 let mut suspects = worst.correctness.iter().flat_map(crate::Correctness::suspects);
                 (
                     faults::problem(fault).is_none(),
@@ -55,10 +57,10 @@ pub(crate) fn screen(doc: &mut Document, report: &RunReport, plugins: Plugins<'_
         doc.section(Brief, "", |doc| match &report.trials[..] {
             [only] => {
                 trial::invalid(doc, only, system.subject(), "");
-                results(doc, only, width.saturating_sub(NUMBERS_WIDTH).clamp(18, 44));
+                trial_results(doc, only, width.saturating_sub(NUMBERS_WIDTH).clamp(18, 44));
             }
             several => {
-                trials(doc, several);
+                trials_table(doc, several);
                 if let Some(whole) = worst
                     .summary
                     .window("")
@@ -85,11 +87,11 @@ fn worst_of<T, Rank: Ord>(items: &[T], most: usize, rank: impl Fn(&T) -> Rank) -
     )
 }
 
-fn table(rows: Vec<Vec<Text>>) -> Table {
+fn latency_table(rows: Vec<Vec<Text>>) -> Table {
     Table::new(["", "requests", "succeeded", "p50", "p95", "p99", "max"], rows)
 }
 
-fn row(name: &str, counts: &Counts, latency: &Quantiles) -> Vec<Text> {
+fn latency_row(name: &str, counts: &Counts, latency: &Quantiles) -> Vec<Text> {
     let times = [
         (0.5, latency.p50),
         (0.95, latency.p95),
@@ -104,29 +106,31 @@ fn row(name: &str, counts: &Counts, latency: &Quantiles) -> Vec<Text> {
     named_row(name, counts.into_iter().chain(times))
 }
 
-fn trials(doc: &mut Document, trials: &[TrialReport]) {
+fn trials_table(doc: &mut Document, trials: &[TrialReport]) {
     let (shown, more) = worst_of(trials, MAX_ROWS, TrialReport::soundness);
     let rows = shown.into_iter().filter_map(|one| {
         let window = one.summary.window("")?;
-        Some(row(&trial::label(one), &window.counts, &window.latency))
+        Some(latency_row(&trial::label(one), &window.counts, &window.latency))
     });
-    doc.table(table(rows.collect()));
+    doc.table(latency_table(rows.collect()));
     doc.more(more, "trial");
 }
 
 /// The requests of a trial in all, by fault window, and by endpoint under names of at most `width` characters.
-fn results(doc: &mut Document, trial: &TrialReport, width: usize) {
+fn trial_results(doc: &mut Document, trial: &TrialReport, width: usize) {
     let summary = &trial.summary;
     let Some(whole) = summary.window("") else {
         return;
     };
 
-    let mut rows = vec![row("total", &whole.counts, &whole.latency)];
+    let mut rows = vec![latency_row("total", &whole.counts, &whole.latency)];
     let windows = ["steady", "during"]
         .into_iter()
         .filter_map(|name| summary.window(name));
     let windows = windows.filter(|window| !trial.faults.is_empty() && window.counts.offered > 0);
-    rows.extend(windows.map(|window| row(&phrase::window(&window.name), &window.counts, &window.latency)));
+    rows.extend(
+        windows.map(|window| latency_row(&phrase::window(&window.name), &window.counts, &window.latency)),
+    );
 
     let endpoints = summary.breakdown.as_ref().map(|all| &all.endpoints[..]);
     let endpoints = endpoints.filter(|all| all.len() > 1).unwrap_or_default();
@@ -140,9 +144,9 @@ fn results(doc: &mut Document, trial: &TrialReport, width: usize) {
         } else {
             &group.request
         };
-        row(&breakdown::shortened(name, width), &group.counts, &group.latency)
+        latency_row(&breakdown::shortened(name, width), &group.counts, &group.latency)
     }));
-    doc.table(table(rows));
+    doc.table(latency_table(rows));
     doc.more(more, "endpoint");
 
     if let Some(throughput) = breakdown::throughput(whole) {

@@ -73,7 +73,9 @@ fn latency(doc: &mut Document, shown: &Shown<'_>) {
         if shown.is_only || doc.shows(Full) {
             invalid(doc, trial, shown.system.subject(), "");
             windows(doc, trial);
-            if let Some(window) = summary.window("").filter(|_| summary.breakdown.is_some()) {
+            if let Some(window) = summary.window("")
+                && summary.breakdown.is_some()
+            {
                 breakdown::averages(doc, window);
             }
         }

@@ -15,7 +15,7 @@ pub(super) fn users(doc: &mut Document, breakdown: &Breakdown, time: &Timeline) 
     }
     doc.chart(|| chart::users(time, &breakdown.users));
     let row = |metric: &CustomSummary| {
-        let values = FUNCTIONS.map(|function| value(metric, function));
+        let values = FUNCTIONS.map(|function| formatted_value(metric, function));
         named_row(
             &metric.name,
             [unit::count(metric.count)].into_iter().chain(values),
@@ -27,12 +27,12 @@ pub(super) fn users(doc: &mut Document, breakdown: &Breakdown, time: &Timeline) 
     ));
 }
 
-/// The same in a few lines, for the summary.
+/// Loads, streams and custom metrics in a few lines, for the summary.
 pub(super) fn lines(doc: &mut Document, breakdown: &Breakdown) {
-    const MOST: usize = 3;
+    const MAX_LINES: usize = 3;
     let loads = load_lines(breakdown);
-    let more = loads.len().saturating_sub(MOST);
-    for line in loads.into_iter().take(MOST) {
+    let more = loads.len().saturating_sub(MAX_LINES);
+    for line in loads.into_iter().take(MAX_LINES) {
         doc.paragraph(line);
     }
     doc.more(more, "load");
@@ -42,9 +42,9 @@ pub(super) fn lines(doc: &mut Document, breakdown: &Breakdown) {
         doc.paragraph(format!(
             "{} with {} events; first event p95 {}, longest gap {}",
             unit::plural(events.count as usize, "stream"),
-            value(events, "sum"),
-            value(first, "p95"),
-            value(gap, "max")
+            formatted_value(events, "sum"),
+            formatted_value(first, "p95"),
+            formatted_value(gap, "max")
         ));
     }
 
@@ -52,8 +52,9 @@ pub(super) fn lines(doc: &mut Document, breakdown: &Breakdown) {
         .metrics
         .iter()
         .filter(|metric| !metric.name.contains('.'));
-    for metric in custom.clone().take(MOST) {
-        let values = ["avg", "p95", "sum"].map(|function| format!("{function} {}", value(metric, function)));
+    for metric in custom.clone().take(MAX_LINES) {
+        let values =
+            ["avg", "p95", "sum"].map(|function| format!("{function} {}", formatted_value(metric, function)));
         doc.paragraph(format!(
             "metric.{}: count {}, {}",
             metric.name,
@@ -61,10 +62,10 @@ pub(super) fn lines(doc: &mut Document, breakdown: &Breakdown) {
             values.join(", ")
         ));
     }
-    doc.more(custom.count().saturating_sub(MOST), "metric");
+    doc.more(custom.count().saturating_sub(MAX_LINES), "metric");
 }
 
-fn value(metric: &CustomSummary, function: &str) -> String {
+fn formatted_value(metric: &CustomSummary, function: &str) -> String {
     match metric.values.get(function) {
         Some(nanos) if metric.is_duration => unit::nanos(*nanos as u64),
         Some(value) if value.fract() == 0.0 && (0.0..1e15).contains(value) => unit::count(*value as u64),
@@ -73,14 +74,14 @@ fn value(metric: &CustomSummary, function: &str) -> String {
     }
 }
 
-/// A line for each load: first those with users, then the others as far as it is known what carried them.
+/// A line for each load: first those with users, then the others whose connections or rows are known.
 fn load_lines(breakdown: &Breakdown) -> Vec<String> {
     let mut lines = Vec::new();
     for load in &breakdown.users {
         let carriers = breakdown.carriers.iter().find(|own| own.load == load.load);
         lines.push(match carriers.and_then(|own| carried_by(own, load.users)) {
-            Some(carriers) => format!("{}; {carriers}", line(load)),
-            None => line(load),
+            Some(carriers) => format!("{}; {carriers}", users_line(load)),
+            None => users_line(load),
         });
     }
     for carriers in &breakdown.carriers {
@@ -96,7 +97,7 @@ fn carried_by(carriers: &Carriers, users: u64) -> Option<String> {
     let mut parts = Vec::new();
     if let Some(count) = carriers.connections {
         let is_shared = (1..users).contains(&count);
-        parts.push(counted(
+        parts.push(count_with_noun(
             count,
             if is_shared {
                 "shared connection"
@@ -107,12 +108,12 @@ fn carried_by(carriers: &Carriers, users: u64) -> Option<String> {
     }
     if carriers.rows > 0 {
         let used = unit::count(carriers.rows_used);
-        parts.push(format!("{used} of {}", counted(carriers.rows, "row")));
+        parts.push(format!("{used} of {}", count_with_noun(carriers.rows, "row")));
     }
     (!parts.is_empty()).then(|| parts.join(", "))
 }
 
-fn counted(count: u64, noun: &str) -> String {
+fn count_with_noun(count: u64, noun: &str) -> String {
     format!(
         "{} {noun}{}",
         unit::count(count),
@@ -121,12 +122,12 @@ fn counted(count: u64, noun: &str) -> String {
 }
 
 /// `shopper: 50 users, 1,200 iterations (3 with an error), median 2.1 s each`.
-fn line(load: &UserSummary) -> String {
+fn users_line(load: &UserSummary) -> String {
     let mut line = format!(
         "{}: {}, {}",
         load.load,
-        counted(load.users, "user"),
-        counted(load.completed + load.failed, "iteration")
+        count_with_noun(load.users, "user"),
+        count_with_noun(load.completed + load.failed, "iteration")
     );
     if load.failed > 0 {
         line += &format!(" ({} with an error)", unit::count(load.failed));

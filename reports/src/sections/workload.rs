@@ -8,7 +8,7 @@ use crate::table::Table;
 use crate::unit;
 
 /// Maximum reasons listed for stuck pods.
-const REASONS: usize = 5;
+const MAX_REASONS: usize = 5;
 
 pub(super) fn workload(doc: &mut Document, summary: &WorkloadSummary, time: &Timeline) {
     doc.paragraph(sentence(summary));
@@ -103,13 +103,13 @@ fn notes(summary: &WorkloadSummary) -> Vec<String> {
         notes.push("The workload has no autoscaler, so no metric was observed.".to_owned());
     }
 
-    for why in summary.metric_errors.iter().take(REASONS) {
+    for why in summary.metric_errors.iter().take(MAX_REASONS) {
         notes.push(format!("The autoscaler could not read its metric: {why}"));
     }
-    for why in summary.undecided.iter().take(REASONS) {
+    for why in summary.undecided.iter().take(MAX_REASONS) {
         notes.push(format!("Your autoscaler did not decide: {why}"));
     }
-    for why in summary.stuck.iter().take(REASONS) {
+    for why in summary.stuck.iter().take(MAX_REASONS) {
         notes.push(format!("A pod was stuck: {why}"));
     }
     notes

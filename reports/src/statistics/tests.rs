@@ -15,7 +15,7 @@ fn cut_offs_are_those_of_the_tables() {
         (50, Some(434)),
     ];
     for (n, expected) in signed {
-        assert_eq!(signed_ranks_outside(n, TAIL), expected, "{n}");
+        assert_eq!(signed_ranks_outside(n, TAIL_PROBABILITY), expected, "{n}");
     }
     let sums = [
         (3, 4, None),
@@ -27,8 +27,8 @@ fn cut_offs_are_those_of_the_tables() {
         (20, 20, Some(127)),
     ];
     for (m, n, expected) in sums {
-        assert_eq!(rank_sums_outside(m, n, TAIL), expected, "{m} {n}");
-        assert_eq!(rank_sums_outside(n, m, TAIL), expected, "{n} {m}");
+        assert_eq!(rank_sums_outside(m, n, TAIL_PROBABILITY), expected, "{m} {n}");
+        assert_eq!(rank_sums_outside(n, m, TAIL_PROBABILITY), expected, "{n} {m}");
     }
 }
 
@@ -54,12 +54,12 @@ fn a_family_has_wider_intervals() {
 /// The normal distribution takes over without a jump.
 #[test]
 fn many_trials_are_like_a_few_less() {
-    let exact = signed_ranks_outside(EXACT, TAIL).unwrap() as f64;
-    let next = signed_ranks_outside(EXACT + 1, TAIL).unwrap() as f64;
+    let exact = signed_ranks_outside(MAX_EXACT_TRIALS, TAIL_PROBABILITY).unwrap() as f64;
+    let next = signed_ranks_outside(MAX_EXACT_TRIALS + 1, TAIL_PROBABILITY).unwrap() as f64;
     assert!(next > exact && next < exact * 1.08, "{exact} {next}");
     let (exact, next) = (
-        rank_sums_outside(50, 50, TAIL).unwrap(),
-        rank_sums_outside(51, 50, TAIL).unwrap(),
+        rank_sums_outside(50, 50, TAIL_PROBABILITY).unwrap(),
+        rank_sums_outside(51, 50, TAIL_PROBABILITY).unwrap(),
     );
     assert!(
         next > exact && (next as f64) < exact as f64 * 1.05,

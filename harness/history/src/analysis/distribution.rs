@@ -4,7 +4,7 @@ use super::Analysis;
 use crate::window::Window;
 
 /// Upper bounds of the buckets in nanoseconds, in steps of 1, 2 and 5 from 100 us to 50 s; the last has none.
-const BOUNDS: [u64; 18] = {
+const BUCKET_BOUNDS: [u64; 18] = {
     let mut bounds = [0; 18];
     let mut place = 0;
     let mut unit = 100_000;
@@ -33,7 +33,7 @@ pub struct Distribution {
 impl Distribution {
     /// With all its buckets, and no time in them.
     pub fn empty() -> Self {
-        let bounds = BOUNDS.into_iter().chain([u64::MAX]);
+        let bounds = BUCKET_BOUNDS.into_iter().chain([u64::MAX]);
         Self {
             buckets: bounds.map(|bound| (bound, 0)).collect(),
             ..Self::default()
@@ -45,7 +45,7 @@ impl Distribution {
         for time in times {
             self.count += 1;
             self.sum += u128::from(time);
-            self.buckets[BOUNDS.partition_point(|bound| *bound < time)].1 += 1;
+            self.buckets[BUCKET_BOUNDS.partition_point(|bound| *bound < time)].1 += 1;
         }
     }
 }
@@ -83,6 +83,6 @@ mod tests {
             [(100_000, 2), (200_000, 1), (5_000_000_000, 1), (u64::MAX, 1)]
         );
         assert_eq!((found.count, found.buckets.len()), (5, 19));
-        assert_eq!(BOUNDS[17], 50_000_000_000);
+        assert_eq!(BUCKET_BOUNDS[17], 50_000_000_000);
     }
 }

@@ -9,7 +9,7 @@ use crate::window::{self, Window};
 /// A role with one of these words in its name belongs to one node at a time.
 const LEADER_WORDS: [&str; 5] = ["leader", "primary", "master", "coordinator", "active"];
 /// A leader that is elected later than this after a fault and its outage is not attributed to it.
-const QUIET: u64 = 5 * super::SECOND;
+const MAX_ELECTION_DELAY: u64 = 5 * super::SECOND;
 
 pub(super) fn periods(mut observations: Vec<RoleObservation>) -> Vec<RolePeriod> {
     observations.sort_by(|a, b| (&a.program, &a.role, a.at).cmp(&(&b.program, &b.role, b.at)));
@@ -89,7 +89,7 @@ impl Analysis {
 
         // A change of leader after another fault has begun belongs to that one, unless this one still holds the leader down.
         let (own_until, quiet) = if victim.is_some() {
-            (impact.to, QUIET)
+            (impact.to, MAX_ELECTION_DELAY)
         } else {
             (from + 1, 0)
         };

@@ -23,7 +23,10 @@ impl Analysis {
         let mut parts = BTreeMap::new();
         self.rows.scan(&[Window::ALWAYS], |row| {
             let is_chosen = classes[row.class as usize] && !self.classes.all[row.class as usize].elsewhere;
-            let Some(at) = row.arrival().filter(|_| is_chosen) else {
+            if !is_chosen {
+                return;
+            }
+            let Some(at) = row.arrival() else {
                 return;
             };
             let next = spans.partition_point(|span| span.to < at);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use hdrhistogram::serialization::V2DeflateSerializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogWriterBuilder, Tag};
 
-use super::{Analysis, record};
+use super::{Analysis, record_if_known};
 use crate::durable::write_bytes;
 use crate::error::{HistoryError, Result};
 use crate::row::Row;
@@ -47,7 +47,7 @@ impl Analysis {
         self.rows.by_second(|second, rows| {
             values.reset();
             for row in rows {
-                record(&mut values, time(row));
+                record_if_known(&mut values, time(row));
             }
             if written.is_ok() {
                 written =
@@ -60,7 +60,8 @@ impl Analysis {
             let tag = format!("during:{}", fault.name);
             let [start, length] = [window.from, window.length()].map(Duration::from_nanos);
             values.reset();
-            self.rows.scan(&[window], |row| record(&mut values, time(row)));
+            self.rows
+                .scan(&[window], |row| record_if_known(&mut values, time(row)));
             written = written.and_then(|()| log.write_histogram(&values, start, length, Tag::new(&tag)));
         }
 

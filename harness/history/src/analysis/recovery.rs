@@ -1,4 +1,4 @@
-//! The times of each fault, and what they rest on.
+//! For each fault: the times to detect and to recover, the longest gap in responses, and the coverage that they need.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +57,7 @@ impl Analysis {
         self.faults.iter().map(times).collect()
     }
 
-    /// Like [`Analysis::number_of`], for a time of faults: the least that it can be. It exists also if an outage never ended.
+    /// Like [`Analysis::number_of`], but a lower bound on a time of faults. It exists even if an outage never ended.
     pub fn at_least(
         &self,
         selection: &Selection,

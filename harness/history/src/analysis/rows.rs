@@ -12,7 +12,7 @@ use crate::row::{End, Row, due_in};
 use crate::window::{Window, merged};
 
 /// Rows in a chunk: 448 KiB.
-const CHUNK: usize = if cfg!(test) { 64 } else { 8_192 };
+const ROWS_PER_CHUNK: usize = if cfg!(test) { 64 } else { 8_192 };
 
 #[derive(Debug)]
 struct Chunk {
@@ -58,7 +58,7 @@ impl Rows {
             .take(32)
             .take_while(|other| other.intended > row.intended);
         self.open.insert(self.open.len() - later.count(), row);
-        if self.open.len() == CHUNK {
+        if self.open.len() == ROWS_PER_CHUNK {
             self.close_chunk();
         }
     }
@@ -71,7 +71,7 @@ impl Rows {
         };
         let first = first.intended;
         let last = last.intended;
-        let is_full = self.open.len() == CHUNK;
+        let is_full = self.open.len() == ROWS_PER_CHUNK;
         if is_full && !self.is_in_memory && self.spill().is_err() {
             self.move_to_memory();
         }
@@ -111,7 +111,7 @@ impl Rows {
     fn load(&self, index: usize, buffer: &mut Vec<[[u8; 8]; 7]>, rows: &mut Vec<Row>) {
         match (&self.chunks[index].rows[..], &self.file) {
             ([], Some(file)) => {
-                buffer.resize(CHUNK, [[0; 8]; 7]);
+                buffer.resize(ROWS_PER_CHUNK, [[0; 8]; 7]);
                 let bytes = buffer.as_flattened_mut().as_flattened_mut();
                 let offset = (index * bytes.len()) as u64;
                 match file.read_exact_at(bytes, offset) {
@@ -237,7 +237,7 @@ mod tests {
             }
             rows.close_chunk();
             let held: usize = rows.chunks.iter().map(|chunk| chunk.rows.len()).sum();
-            assert_eq!(held, if fills_up { 1_000 } else { 1_000 % CHUNK });
+            assert_eq!(held, if fills_up { 1_000 } else { 1_000 % ROWS_PER_CHUNK });
             let (mut found, mut seconds) = (Vec::new(), Vec::new());
             let spans = [(1, 4), (3, 10)].map(|(from, to)| Window {
                 from: from * SECOND,

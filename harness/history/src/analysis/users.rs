@@ -15,7 +15,7 @@ use crate::summary::{CustomSummary, Group, Quantiles, UserSummary, growing_histo
 use crate::window::Window;
 
 /// The tag of an iteration's row. That of a sample is the index of its metric.
-const ITERATION: u8 = u8::MAX;
+const ITERATION_TAG: u8 = u8::MAX;
 /// More users than all agents together can have; it bounds the memory for a damaged history.
 const MAX_USER: usize = 1 << 22;
 
@@ -65,7 +65,7 @@ impl Users {
         metrics.sort();
         metrics.dedup();
         metrics.extend(STREAM_SAMPLES.map(|(name, is_duration)| (name.to_owned(), is_duration)));
-        metrics.truncate(ITERATION.into());
+        metrics.truncate(ITERATION_TAG.into());
         Self {
             rows: Rows::new(directory),
             metrics,
@@ -113,7 +113,7 @@ impl Users {
             load.add(user, Window { from: began, to });
             self.end = self.end.max(to);
             self.rows
-                .push(Row::sample(began, class, ITERATION, end, took as f64));
+                .push(Row::sample(began, class, ITERATION_TAG, end, took as f64));
         }
     }
 }
@@ -131,7 +131,7 @@ impl Analysis {
             Metric::FirstEvent | Metric::EventGap => self.users.tag(&format!("stream.{}", metric.name()))?,
             Metric::GroupDuration => self.users.tag(&group_sample(selection.step()?))?,
             _ if let Some((name, _)) = metric.as_custom() => self.users.tag(name)?,
-            _ => ITERATION,
+            _ => ITERATION_TAG,
         };
         // The sample of a group is with its last request, which may have a name of its own.
         let selected = if metric == Metric::GroupDuration {
@@ -161,7 +161,7 @@ impl Analysis {
         let mut loads = vec![(UserSummary::default(), growing_histogram()); self.users.loads.len()];
         let mut metrics = vec![Values::default(); self.users.metrics.len()];
         self.users.rows.scan(spans, |row| {
-            if row.tag != ITERATION {
+            if row.tag != ITERATION_TAG {
                 return metrics[usize::from(row.tag)].add(row.value());
             }
             let (load, durations) = &mut loads[usize::from(self.classes.all[row.class as usize].load)];

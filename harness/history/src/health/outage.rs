@@ -2,10 +2,10 @@
 
 use super::standard::Standard;
 use super::timeline::Slot;
-use super::{BURST, Episode, SETTLING};
+use super::{Episode, MAX_NOISE_DURATION, SETTLING};
 
 /// Bad requests prove an outage once it explains them this many times better than the budget does.
-const ODDS: f64 = 10_000.0;
+const PROOF_ODDS: f64 = 10_000.0;
 
 /// Which requests count as bad.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub(super) enum Bad {
     FailedOrSlow,
 }
 
-/// Some requests, dated by the last bad one.
+/// One observation for the CUSUM test: counts of good and bad requests, dated by the last bad one.
 #[derive(Clone, Copy, Debug)]
 struct Mark {
     at: u64,
@@ -27,7 +27,9 @@ struct Mark {
 /// Requests that an outage explains better than the budget does.
 #[derive(Clone, Copy, Debug, Default)]
 struct Run {
+    /// The time of its latest mark.
     last: u64,
+    /// The latest time from which its evidence amounts to a proof.
     proven: Option<u64>,
     /// The logarithm of the odds.
     evidence: f64,
@@ -55,6 +57,7 @@ pub(super) struct Outage {
 pub(super) enum Quiet {
     /// It may be only another lull.
     Lull,
+    /// Longer than its lulls, but too short to show that it has ended.
     Brief,
     /// Long enough to show that the outage has ended.
     Lasting,
@@ -96,7 +99,7 @@ impl<'a> Stretch<'a> {
     }
 
     /// When the last request was sent.
-    pub(super) fn observed(&self) -> u64 {
+    pub(super) fn last_sent(&self) -> u64 {
         self.slots.last().map_or(0, |slot| {
             slot.last_served.max(slot.last_failed).max(slot.last_declined)
         })
@@ -115,8 +118,8 @@ impl<'a> Stretch<'a> {
         })
     }
 
-    /// The last outage. The lane's load was `observed` until then.
-    pub(super) fn outage(&self, bad: Bad, observed: u64) -> Option<Outage> {
+    /// The last outage. `observed_until` is when the last request of the lane's load was sent.
+    pub(super) fn outage(&self, bad: Bad, observed_until: u64) -> Option<Outage> {
         let marks = self.marks(bad);
         let (budget, horizon) = match bad {
             Bad::Failed => (self.standard.budget, self.over_budget_until(&marks)),
@@ -129,15 +132,16 @@ impl<'a> Stretch<'a> {
         let scan = |marks, share| self.scan(marks, budget.strict, share, horizon);
         let until = |at: u64| marks.partition_point(|mark| mark.at <= at);
         let near = &marks[..until(self.episode.end.saturating_add(SETTLING))];
-        let scattered = scan(near, partial)
-            .filter(|run| run.last < observed && self.quiet(&marks, run.last, observed) == Quiet::Lasting);
+        let scattered = scan(near, partial).filter(|run| {
+            run.last < observed_until && self.quiet(&marks, run.last, observed_until) == Quiet::Lasting
+        });
         let plain = [scattered, scan(&marks, total)]
             .into_iter()
             .flatten()
             .map(|run| run.last)
             .max();
-        let lingering =
-            scan(&marks[plain.map_or(0, until)..], partial).filter(|run| run.evidence >= ODDS.sqrt().ln());
+        let lingering = scan(&marks[plain.map_or(0, until)..], partial)
+            .filter(|run| run.evidence >= PROOF_ODDS.sqrt().ln());
         let last = lingering.map(|run| run.last).or(plain)?;
 
         let proofs = outage_shares(budget.lenient)
@@ -145,7 +149,7 @@ impl<'a> Stretch<'a> {
         Some(Outage {
             proven: proofs[0].max(proofs[1]).min(Some(last)),
             last,
-            quiet: self.quiet(&marks, last, observed),
+            quiet: self.quiet(&marks, last, observed_until),
         })
     }
 
@@ -159,6 +163,7 @@ impl<'a> Stretch<'a> {
             < 0.0
     }
 
+    /// One mark for each slot, and more for the time in which users waited.
     fn marks(&self, which: Bad) -> Vec<Mark> {
         let mut marks = Vec::new();
         for (index, slot) in self.slots.iter().enumerate() {
@@ -186,7 +191,10 @@ impl<'a> Stretch<'a> {
             });
 
             // Users who wait send nothing, so their wait stands for the requests that they would have sent.
-            if let Some(pause) = self.standard.pause.filter(|_| good == 0 && bad > 0) {
+            if let Some(pause) = self.standard.pause
+                && good == 0
+                && bad > 0
+            {
                 // A request that the fault swallowed says nothing about the time after it.
                 let is_swallowed = failed > 0 && at < self.episode.end;
                 let limit = if is_swallowed {
@@ -225,11 +233,12 @@ impl<'a> Stretch<'a> {
     /// A CUSUM test (Page, 1954) of `budget` against an outage in which `share` is bad, from the end backwards.
     /// More bad requests can only move the result later.
     fn scan(&self, marks: &[Mark], budget: f64, share: f64, horizon: u64) -> Option<Run> {
+        // Each request adds its log-likelihood ratio: positive if it is bad, negative if it is good.
         let per_bad = (share / budget).ln();
         let per_good = ((1.0 - share) / (1.0 - budget)).ln();
         // An outage that does not begin with the fault could begin at any request, so it needs that much more evidence.
         let requests: f64 = marks.iter().map(|mark| mark.good + mark.bad).sum();
-        let enough = (ODDS * requests).ln();
+        let required_evidence = (PROOF_ODDS * requests).ln();
 
         let mut suspected = None;
         for mark in marks.iter().rev() {
@@ -240,24 +249,26 @@ impl<'a> Stretch<'a> {
             run.evidence += mark.bad * per_bad + mark.good * per_good;
             run.bad_time += mark.length as f64 * (mark.bad / (mark.good + mark.bad).max(1.0) - budget);
             let is_unusual = run.bad_time.max(0.0) >= 2.0 * self.standard.routine_burst as f64;
-            if run.evidence >= ODDS.ln() && is_unusual {
+            if run.evidence >= PROOF_ODDS.ln() && is_unusual {
                 run.proven.get_or_insert(mark.at);
             }
 
-            let is_long = mark.at <= self.episode.end || (is_unusual && run.bad_time >= BURST as f64);
+            let is_long =
+                mark.at <= self.episode.end || (is_unusual && run.bad_time >= MAX_NOISE_DURATION as f64);
             if run.evidence <= 0.0 {
                 suspected = None;
-            } else if run.evidence >= enough && is_long && mark.at <= horizon {
+            } else if run.evidence >= required_evidence && is_long && mark.at <= horizon {
                 break;
             }
         }
         suspected
     }
 
-    fn quiet(&self, marks: &[Mark], last: u64, observed: u64) -> Quiet {
+    /// Classifies the time since `last`, the last bad request of an outage.
+    fn quiet(&self, marks: &[Mark], last: u64, observed_until: u64) -> Quiet {
         let episode = self.episode;
-        let quiet = observed.saturating_sub(last);
-        if last <= episode.deadline && observed >= episode.deadline.saturating_add(SETTLING) {
+        let quiet = observed_until.saturating_sub(last);
+        if last <= episode.deadline && observed_until >= episode.deadline.saturating_add(SETTLING) {
             return Quiet::Lasting;
         }
 
@@ -269,7 +280,9 @@ impl<'a> Stretch<'a> {
         for mark in marks.iter().take_while(|mark| mark.at <= last) {
             was_served |= mark.good > 0.0;
             if mark.bad > 0.0 {
-                if let Some(previous) = previous.filter(|_| was_served) {
+                if let Some(previous) = previous
+                    && was_served
+                {
                     longest_lull = longest_lull.max(mark.at.saturating_sub(from.max(previous)));
                 }
                 previous = Some(mark.at);
@@ -279,7 +292,7 @@ impl<'a> Stretch<'a> {
 
         if quiet < 2 * longest_lull {
             Quiet::Lull
-        } else if quiet < SETTLING.min(observed.saturating_sub(episode.end) / 4) {
+        } else if quiet < SETTLING.min(observed_until.saturating_sub(episode.end) / 4) {
             Quiet::Brief
         } else {
             Quiet::Lasting

@@ -2,7 +2,7 @@
 
 use super::outage::{Bad, Stretch};
 use super::timeline::{Lane, Timeline};
-use super::{BURST, Episode, Judged, SETTLING, SYMPTOMS};
+use super::{Episode, JudgedLane, MAX_NOISE_DURATION, SETTLING, SYMPTOMS};
 use crate::record::FaultRecord;
 use crate::window::Window;
 
@@ -56,7 +56,7 @@ impl Timeline {
     }
 }
 
-impl Judged<'_> {
+impl JudgedLane<'_> {
     /// This asks for more than the verdict does: a lull at the end of a short load must not pass for a recovery.
     fn is_open(&self, load: &Self, episode: &Episode, bad: Bad, load_end: u64) -> bool {
         let course = self.course(load, episode, bad);
@@ -71,7 +71,7 @@ impl Judged<'_> {
         };
 
         // Errors that are too few to show an outage yet may be the first of many.
-        let observed = Stretch::new(load.slots, load.standard, episode).observed();
+        let observed = Stretch::new(load.slots, load.standard, episode).last_sent();
         if observed.min(load_end) < episode.deadline && self.is_over_budget_after(outage.last) {
             return true;
         }
@@ -88,7 +88,7 @@ impl Judged<'_> {
         let later = load.slots.partition_point(|slot| slot.first_sent < load_end);
         if let Some(resumed) = load.slots.get(later).map(|slot| slot.first_sent)
             && streak_end > load_end
-            && resumed - load_end > BURST
+            && resumed - load_end > MAX_NOISE_DURATION
         {
             let longest = match course.lasted {
                 0 => 0,

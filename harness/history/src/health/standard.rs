@@ -1,6 +1,6 @@
 //! What counts as healthy in a lane. Only the file and the time before the first fault decide that.
 
-use super::BURST;
+use super::MAX_NOISE_DURATION;
 use super::timeline::Slot;
 use crate::promises::LoadPromises;
 use crate::window::Window;
@@ -76,7 +76,7 @@ impl Standard {
         let mut latencies: Vec<u64> = successes.map(|slot| slot.fastest).collect();
         latencies.sort_unstable();
         let latency = latencies.get((latencies.len() as f64 * (1.0 - SLOW_SHARE)) as usize);
-        let patience = latency.map(|latency| latency.saturating_mul(SLOW_FACTOR).max(BURST));
+        let patience = latency.map(|latency| latency.saturating_mul(SLOW_FACTOR).max(MAX_NOISE_DURATION));
 
         let bursts = usual.split(|slot| slot.failed <= slot.served);
         let bursts = bursts.filter_map(|burst| Some(burst.last()?.last_failed - burst.first()?.first_sent));
@@ -88,9 +88,11 @@ impl Standard {
             routine_errors: failed / (failed + served).max(1.0),
             routine_burst: bursts.max().unwrap_or(0),
             stated: promises.error_budget.unwrap_or(0.0),
-            patience: patience.unwrap_or(BURST),
+            patience: patience.unwrap_or(MAX_NOISE_DURATION),
             slow: patience.unwrap_or(u64::MAX).max(promises.latency.unwrap_or(0)),
-            pause: promises.is_closed.then(|| pauses.fold(BURST, u64::max)),
+            pause: promises
+                .is_closed
+                .then(|| pauses.fold(MAX_NOISE_DURATION, u64::max)),
         }
     }
 }

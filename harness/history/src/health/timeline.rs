@@ -8,9 +8,9 @@ use crate::op::{Cause, Outcome, RegisterOp, RequestRecord};
 use crate::promises::Promises;
 use crate::row::{End, Row};
 
-/// A slot lasts 10 ms, or as long as keeps the load within [`MOST_SLOTS`].
+/// A slot lasts 10 ms, or as long as keeps the load within [`MAX_SLOTS`].
 const SHORTEST_SLOT: u64 = 10_000_000;
-const MOST_SLOTS: u64 = 1 << 15;
+const MAX_SLOTS: u64 = 1 << 15;
 
 /// Some requests of a load that are judged on their own, so that the others cannot hide their failures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -128,7 +128,7 @@ impl Timeline {
     pub fn new(contract: Contract, promises: Promises) -> Self {
         let length = Some(promises.measure.to).filter(|end| *end != u64::MAX);
         Self {
-            slot_length: SHORTEST_SLOT.max(length.unwrap_or(0) / MOST_SLOTS),
+            slot_length: SHORTEST_SLOT.max(length.unwrap_or(0) / MAX_SLOTS),
             contract,
             promises,
             loads: BTreeMap::new(),
@@ -145,7 +145,7 @@ impl Timeline {
                 };
                 let op = &record.op;
                 let parts = request.parts(record);
-                let node = op.node.filter(|_| self.promises.is_pinned);
+                let node = if self.promises.is_pinned { op.node } else { None };
                 for lane in [Some(Lane::Whole), op.step.map(Lane::Step), node.map(Lane::Node)]
                     .into_iter()
                     .flatten()
@@ -162,7 +162,7 @@ impl Timeline {
 
     /// Adds a request of a plug-in.
     pub fn add_row(&mut self, row: Row) {
-        if let Some(request) = of_plugin(row) {
+        if let Some(request) = plugin_request(row) {
             self.slot(0, Lane::Whole, request.sent).add(request);
         }
     }
@@ -223,7 +223,7 @@ impl Timeline {
 }
 
 /// A request that was accepted and never answered is left to the plug-in's checker, which knows whether it is lost.
-fn of_plugin(row: Row) -> Option<Request> {
+fn plugin_request(row: Row) -> Option<Request> {
     let fate = match row.end {
         End::Answered | End::TooSlow => Fate::Served,
         End::Failed => Fate::Failed,

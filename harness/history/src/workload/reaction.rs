@@ -16,11 +16,11 @@ use crate::window::Window;
 
 const SECOND: u64 = 1_000_000_000;
 /// Load has risen if it is this many times what it was before.
-const RISEN: f64 = 1.3;
+const LOAD_RISE_FACTOR: f64 = 1.3;
 /// Latency is out of bounds when it exceeds this multiple of the median of the preceding seconds.
-const SLOW: u64 = 2;
+const SLOW_LATENCY_FACTOR: u64 = 2;
 /// Latency has recovered after this many consecutive seconds within its bound.
-const CALM: usize = 3;
+const RECOVERY_SECONDS: usize = 3;
 /// How long a change may take to reach an autoscaler: a metrics scrape and a sync, with room to spare.
 const METRIC_DELAY: u64 = 60 * SECOND;
 
@@ -286,9 +286,9 @@ fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
             open = false;
             searched_from = at;
         } else if after > before {
-            match found.last_mut().filter(|_| open) {
-                Some(last) => last.to = after,
-                None => {
+            match found.last_mut() {
+                Some(last) if open => last.to = after,
+                _ => {
                     let mut rise = WorkloadRise {
                         from: before,
                         to: after,
@@ -334,7 +334,7 @@ fn risen(seconds: &[Second], from: u64, to: u64) -> Option<u64> {
         .collect();
     let low = levels.iter().copied().fold(f64::INFINITY, f64::min);
     let high = levels.iter().copied().fold(0.0, f64::max);
-    if high <= low * RISEN {
+    if high <= low * LOAD_RISE_FACTOR {
         return None;
     }
     let middle = f64::midpoint(low, high);
@@ -386,7 +386,7 @@ fn latency(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next:
     let Some(median) = before.get(before.len() / 2) else {
         return;
     };
-    let bound = median * SLOW;
+    let bound = median * SLOW_LATENCY_FACTOR;
     rise.bound = Some(bound);
 
     let after: Vec<&Second> = seconds
@@ -410,14 +410,14 @@ fn latency(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next:
             return;
         }
         let length = rest
-            .windows(CALM)
+            .windows(RECOVERY_SECONDS)
             .position(|row| row.iter().all(|(_, calm)| *calm));
         let back = length.map(|length| rest[length].0);
         // Smoothing can move the beginning by a second.
         if !has_fault(began.saturating_sub(1), began + 1) {
             rise.latency_affected = true;
             rise.latency_masked = has_fault(began, back.unwrap_or(seconds.len() as u64).saturating_sub(1));
-            let back = back.filter(|_| !rise.latency_masked);
+            let back = if rise.latency_masked { None } else { back };
             rise.reach(WorkloadStage::LatencyBack, back.map(|second| second * SECOND));
             return;
         }

@@ -7,9 +7,9 @@ use crate::window::Window;
 use crate::workload::{PodState, WorkloadFact, WorkloadLine, since};
 
 /// Watches of different objects may report simultaneous events out of order by up to this many nanoseconds.
-const SKEW: u64 = 500_000_000;
+const MAX_WATCH_SKEW: u64 = 500_000_000;
 /// A controller creates the first pods of a scale-up within this many nanoseconds of the decision.
-const PROMPT: u64 = 2_000_000_000;
+const MAX_POD_CREATION_DELAY: u64 = 2_000_000_000;
 
 /// When each pod was first seen at each stage.
 #[derive(Debug, Default)]
@@ -48,7 +48,7 @@ impl Pods {
     fn pulled(&mut self, uid: &str, at: u64) {
         let started = self.steps.get(uid).and_then(|steps| steps[2]).unwrap_or(at);
         // A later pull event belongs to a restart, or arrived too late to be a usable time.
-        if at <= started + SKEW {
+        if at <= started + MAX_WATCH_SKEW {
             self.images.insert(uid.to_owned(), at.min(started));
         }
     }
@@ -68,10 +68,11 @@ impl Pods {
             return;
         };
 
-        let is_replacement =
-            |created: u64| created > decision + PROMPT && faults.iter().any(|fault| fault.contains(created));
+        let is_replacement = |created: u64| {
+            created > decision + MAX_POD_CREATION_DELAY && faults.iter().any(|fault| fault.contains(created))
+        };
         let is_new = |steps: &&[Option<u64>; 4]| {
-            steps[0].is_some_and(|created| created + SKEW >= decision && !is_replacement(created))
+            steps[0].is_some_and(|created| created + MAX_WATCH_SKEW >= decision && !is_replacement(created))
         };
         let rank = |steps: &&[Option<u64>; 4]| {
             let [created, scheduled, started, ready] = steps.map(|at| at.unwrap_or(u64::MAX));
