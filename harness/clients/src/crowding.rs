@@ -7,19 +7,19 @@ use std::os::unix::fs::FileExt as _;
 use crate::clock::{process_cpu, thread_cpu};
 
 /// Above this percentage of all CPUs, the sending thread saves wake-ups by sending requests in batches.
-const BUDGET: u64 = 15;
+const BATCH_ABOVE_PERCENT: u64 = 15;
 /// The time between batches changes by this many nanoseconds in each interval, up to the longest.
 const BATCH_STEP: u64 = 10_000;
 const LONGEST_BATCH: u64 = 200_000;
 /// Above this percentage of one CPU, it gives up real-time priority, under which a server on its CPU would get only what it leaves.
-const DEMOTE: u64 = 60;
+const DEMOTE_ABOVE_PERCENT: u64 = 60;
 /// It gets the priority back after this many nanoseconds below that.
-const CALM: u64 = 500_000_000;
+const DEMOTION_NS: u64 = 500_000_000;
 /// Above this percentage of one CPU, responses wait for the sending thread to read them.
 const THREAD_FULL: u64 = 85;
 /// The machine is full if less than this percentage of all CPUs is idle. What Tally uses then is taken from the service, which
 /// matters above the same percentage.
-const MARGIN: u64 = 10;
+const IDLE_MARGIN_PERCENT: u64 = 10;
 /// The machine is looked at less often than the thread, because Linux reports idle time in steps of 10 ms.
 const MACHINE_INTERVAL: u64 = 200_000_000;
 
@@ -88,14 +88,14 @@ impl Crowding {
         let Some(last) = self.thread.replace(now) else {
             return;
         };
-        let used = percent(last, now);
+        let used = cpu_percent(last, now);
         if used > THREAD_FULL {
             self.thread_full_ns += now.0 - last.0;
         }
-        if used > DEMOTE {
-            self.demoted_until = now.0 + CALM;
+        if used > DEMOTE_ABOVE_PERCENT {
+            self.demoted_until = now.0 + DEMOTION_NS;
         }
-        self.batch_ns = if used > BUDGET * self.cpus {
+        self.batch_ns = if used > BATCH_ABOVE_PERCENT * self.cpus {
             (self.batch_ns + BATCH_STEP).min(LONGEST_BATCH)
         } else {
             self.batch_ns.saturating_sub(BATCH_STEP)
@@ -106,15 +106,15 @@ impl Crowding {
         let Some((last, last_idle)) = self.machine.replace((now, idle)) else {
             return;
         };
-        let margin = MARGIN * self.cpus;
-        if percent((last.0, last_idle), (now.0, idle)) < margin && percent(last, now) > margin {
+        let margin = IDLE_MARGIN_PERCENT * self.cpus;
+        if cpu_percent((last.0, last_idle), (now.0, idle)) < margin && cpu_percent(last, now) > margin {
             self.machine_full_ns += now.0 - last.0;
         }
     }
 }
 
 /// The percentage of one CPU between two readings.
-fn percent(from: Reading, to: Reading) -> u64 {
+fn cpu_percent(from: Reading, to: Reading) -> u64 {
     to.1.saturating_sub(from.1) * 100 / (to.0 - from.0).max(1)
 }
 

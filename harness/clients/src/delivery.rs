@@ -12,15 +12,15 @@ use crate::sent::{Exchange, Sent};
 
 /// A batch is handed over with the first response after it is this old, in nanoseconds, or when it reaches one of the limits below.
 /// That is when the server has just finished, and the checks disturb it least.
-const OLD: u64 = 10_000_000;
+const HANDOVER_AGE_NS: u64 = 10_000_000;
 /// If no response comes, it is handed over at this age.
-const OLDEST: u64 = 15_000_000;
+const MAX_BATCH_AGE_NS: u64 = 15_000_000;
 const FULL_BYTES: usize = 256 << 10;
 const FULL_ITEMS: usize = 1_024;
 /// Capacity of the batch channel.
-const BATCHES: usize = 16;
+const CHANNEL_CAPACITY: usize = 16;
 /// The most bytes of responses that may wait for room in that channel.
-const MOST_WAITING: usize = 64 << 20;
+const MAX_WAITING_BYTES: usize = 64 << 20;
 
 /// Takes an exchange; returns false if nobody wants it.
 pub(crate) type Check<'a> = dyn Fn(Exchange) -> bool + Sync + 'a;
@@ -55,8 +55,8 @@ pub(crate) struct ResponseBuilder {
 
 /// Creates both ends.
 pub(crate) fn delivery() -> (Delivery, ResponseBuilder) {
-    let (batches, from) = sync_channel(BATCHES);
-    let (back, empty) = sync_channel(BATCHES);
+    let (batches, from) = sync_channel(CHANNEL_CAPACITY);
+    let (back, empty) = sync_channel(CHANNEL_CAPACITY);
     for _ in 0..4 {
         // Cannot fail: the channel has room for these batches.
         let _ = back.try_send(ResultBatch::default());
@@ -66,7 +66,7 @@ pub(crate) fn delivery() -> (Delivery, ResponseBuilder) {
         empty,
         open: ResultBatch::default(),
         since: 0,
-        waiting: VecDeque::with_capacity(BATCHES),
+        waiting: VecDeque::with_capacity(CHANNEL_CAPACITY),
         waiting_bytes: 0,
     };
     let builder = ResponseBuilder { from, empty: back };
@@ -87,19 +87,19 @@ impl Delivery {
         let response = response.map(|(message, bytes)| message.copy(bytes, &mut self.open.bytes));
         self.open.items.push((*sent, response));
         let is_full = self.open.items.len() >= FULL_ITEMS || self.open.bytes.len() >= FULL_BYTES;
-        if is_full || self.since + OLD <= now {
+        if is_full || self.since + HANDOVER_AGE_NS <= now {
             self.hand_over();
         }
     }
 
     /// Called when the sender is idle: hands over batches that are old enough. Returns when to call again, if the open batch has
     /// items.
-    pub(crate) fn rest(&mut self, now: u64) -> Option<u64> {
-        let is_old = !self.open.items.is_empty() && self.since + OLDEST <= now;
+    pub(crate) fn on_idle(&mut self, now: u64) -> Option<u64> {
+        let is_old = !self.open.items.is_empty() && self.since + MAX_BATCH_AGE_NS <= now;
         if is_old || !self.waiting.is_empty() {
             self.hand_over();
         }
-        (!self.open.items.is_empty()).then_some(self.since + OLDEST)
+        (!self.open.items.is_empty()).then_some(self.since + MAX_BATCH_AGE_NS)
     }
 
     /// Hands over pending batches, as far as the channel has room.
@@ -121,7 +121,7 @@ impl Delivery {
 
     /// Whether there is room for more responses.
     pub(crate) fn has_room(&self) -> bool {
-        self.waiting_bytes < MOST_WAITING
+        self.waiting_bytes < MAX_WAITING_BYTES
     }
 
     /// Hands over everything. This blocks, so call it only after sending has ended.

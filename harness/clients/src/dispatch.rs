@@ -14,35 +14,39 @@ use crate::options::{Loop, Spin};
 use crate::realtime;
 use crate::report::Counters;
 use crate::sender::{IdleWait, Sender};
-use crate::standby::{GENTLE_RELIEF, RELIEF, StandbyReport, Watch, stand_by};
+use crate::standby::{SHARED_MACHINE_TAKEOVER_LAG_NS, StandbyReport, TAKEOVER_LAG_NS, Watch, stand_by};
 
 /// Runs the schedule of the `index`-th sending thread, which is this one, to its end.
 ///
 /// # Errors
-/// When the system gives no second thread.
+/// If the standby thread cannot be started.
 pub(crate) fn dispatch(mut sender: Sender<'_>, index: usize) -> io::Result<Counters> {
     let mut inbox = Inbox::new(Arc::clone(&sender.pool.epoll), sender.clock);
     realtime::tighten_timers();
     let options = sender.options;
     sender.counters.report.realtime = options.realtime && realtime::request_fifo();
-    let wanted = options.standby && options.mode == Loop::Open && options.spin != Spin::Off;
-    let core = wanted.then(realtime::leave_a_core).flatten();
+    let wants_standby = options.standby && options.mode == Loop::Open && options.spin != Spin::Off;
+    let core = if wants_standby {
+        realtime::leave_a_core()
+    } else {
+        None
+    };
     let clock = sender.clock;
     let shared = Mutex::new(sender);
-    let (effort, relief) = match core {
+    let (usage, standby_report) = match core {
         None => (drive(&shared, None, &mut inbox, clock), StandbyReport::default()),
-        Some(core) => drive_relieved(&shared, core, index, &mut inbox, clock)?,
+        Some(core) => drive_with_standby(&shared, core, index, &mut inbox, clock)?,
     };
     let sender = shared.into_inner().unwrap_or_else(PoisonError::into_inner);
     let mut counters = sender.close();
-    counters.report.cpu_seconds = (effort.cpu_ns + relief.cpu_ns) as f64 / 1e9;
-    counters.report.relieved = relief.sent;
-    counters.report.run_delay = Duration::from_nanos(effort.run_delay_ns);
+    counters.report.cpu_seconds = (usage.cpu_ns + standby_report.cpu_ns) as f64 / 1e9;
+    counters.report.relieved = standby_report.sent;
+    counters.report.run_delay = Duration::from_nanos(usage.run_delay_ns);
     Ok(counters)
 }
 
 /// The resources that the first thread used since the start of the run.
-struct Effort {
+struct ThreadUsage {
     cpu_ns: u64,
     run_delay_ns: u64,
 }
@@ -69,31 +73,35 @@ fn warm(sender: &mut Sender<'_>, inbox: &mut Inbox) {
 }
 
 /// Runs `drive` with a standby thread on `core`.
-fn drive_relieved(
+fn drive_with_standby(
     shared: &Mutex<Sender<'_>>,
     core: usize,
     index: usize,
     inbox: &mut Inbox,
     clock: Clock,
-) -> io::Result<(Effort, StandbyReport)> {
+) -> io::Result<(ThreadUsage, StandbyReport)> {
     let watch = Watch::default();
     let shares_machine = lock(shared).options.shares_machine;
-    let lag = if shares_machine { GENTLE_RELIEF } else { RELIEF };
+    let lag = if shares_machine {
+        SHARED_MACHINE_TAKEOVER_LAG_NS
+    } else {
+        TAKEOVER_LAG_NS
+    };
     thread::scope(|scope| {
         let standing_by = thread::Builder::new()
             .name(format!("tally-standby-{index}"))
             .spawn_scoped(scope, || stand_by(core, shared, &watch, clock, lag))?;
-        let shift = watch.by(standing_by.thread().clone());
-        let effort = drive(shared, Some(&watch), inbox, clock);
-        drop(shift);
-        let relief = standing_by.join();
-        let relief = relief.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
-        Ok((effort, relief))
+        let standby_guard = watch.register_standby(standing_by.thread().clone());
+        let usage = drive(shared, Some(&watch), inbox, clock);
+        drop(standby_guard);
+        let standby_report = standing_by.join();
+        let standby_report = standby_report.unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+        Ok((usage, standby_report))
     })
 }
 
 /// Waits for the start, then takes turns until everything is resolved or the run is stopped.
-fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, clock: Clock) -> Effort {
+fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, clock: Clock) -> ThreadUsage {
     let mut sender = lock(shared);
     warm(&mut sender, inbox);
 
@@ -111,12 +119,12 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
             break;
         }
 
-        let rest = sender.turn(inbox);
-        if rest != IdleWait::No {
+        let idle_wait = sender.turn(inbox);
+        if idle_wait != IdleWait::No {
             post(&mut sender);
             drop(sender);
             let began = clock.now();
-            match rest {
+            match idle_wait {
                 IdleWait::No => {}
                 IdleWait::Poll => inbox.poll(0),
                 IdleWait::Spin(due) => spin_until(clock, due),
@@ -128,21 +136,21 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
             }
 
             sender = lock(shared);
-            match rest {
+            match idle_wait {
                 IdleWait::No | IdleWait::Spin(_) => {}
                 IdleWait::Poll => sender.read_arrived(inbox),
                 IdleWait::Sleep(_) | IdleWait::Doze(_) => {
-                    sender.woke(inbox, began, rest);
+                    sender.woke(inbox, began, idle_wait);
                     sender.read_arrived(inbox);
                 }
                 IdleWait::SleepThrough(_) => {
-                    sender.woke(inbox, began, rest);
+                    sender.woke(inbox, began, idle_wait);
                     sender.read_deferred(inbox);
                 }
             }
         }
 
-        if let Some(nap) = sender.keep_limits() {
+        if let Some(nap) = sender.enforce_limits() {
             post(&mut sender);
             drop(sender);
             thread::sleep(Duration::from_nanos(nap));
@@ -150,7 +158,7 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
         }
     }
 
-    Effort {
+    ThreadUsage {
         cpu_ns: thread_cpu() - cpu,
         run_delay_ns: realtime::run_delay().saturating_sub(delay),
     }

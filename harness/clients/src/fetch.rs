@@ -48,7 +48,9 @@ pub fn fetch(endpoint: &Endpoint, request: &[u8], timeout: Duration) -> Result<R
     session
         .exchange(&mut stream, addressed.as_deref().unwrap_or(request))
         .map_err(|error| {
-            if let Some(cancellation) = session.codec.cancellation().filter(|_| !may_be_stale(&error)) {
+            if let Some(cancellation) = session.codec.cancellation()
+                && !may_be_stale(&error)
+            {
                 send_cancellation(endpoint, address, &cancellation, timeout.min(CANCEL_TIMEOUT));
             }
             FetchError::Lost {

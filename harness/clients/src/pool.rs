@@ -24,9 +24,9 @@ use crate::tls::Tls;
 use crate::tls::handshake::Handshakes;
 
 /// A connection that was idle for longer than this many nanoseconds is checked for a close before it is used.
-const STALE: u64 = 1_000_000;
+const STALE_CHECK_AFTER_NS: u64 = 1_000_000;
 /// For how long an address is skipped after a connection to it failed.
-const AVOID: u64 = 1_000_000_000;
+const AVOID_ADDRESS_NS: u64 = 1_000_000_000;
 
 /// The connection for a request.
 #[derive(Clone, Copy, Debug)]
@@ -86,15 +86,16 @@ impl Address {
 pub(crate) struct Pool {
     pub(crate) epoll: Arc<OwnedFd>,
     pub(crate) slots: Vec<Connection>,
-    /// By slot.
+    /// The list that each connection is in, by slot.
     listed: Vec<Option<List>>,
     addresses: Vec<Address>,
     /// How many of them are the endpoint's. Those of [`Options::origins`] follow, as far as they have been used.
-    pub(crate) own: usize,
+    pub(crate) endpoint_address_count: usize,
     owned: owned::Owned,
     codec: crate::codec::CodecFactory,
     /// The index of the address that got the last request.
     turn: usize,
+    /// The slots without a connection.
     vacant: Vec<u32>,
     /// [`Options::life`] in nanoseconds.
     life: Option<u64>,
@@ -109,22 +110,22 @@ pub(crate) struct Pool {
 
 impl Pool {
     pub(crate) fn new(options: &Options, quota: Quota, handshakes: Option<Handshakes>) -> io::Result<Self> {
-        let most = options.connections_max;
+        let max_connections = options.connections_max;
         let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-        reserve_files(most);
+        reserve_files(max_connections);
         if let Some(handshakes) = &handshakes {
             handshakes.register(&epoll)?;
         }
         Ok(Self {
             epoll: Arc::new(epoll),
-            slots: (0..most).map(|_| Connection::default()).collect(),
-            listed: vec![None; most],
-            addresses: Address::all(&options.endpoint, None, most).collect(),
+            slots: (0..max_connections).map(|_| Connection::default()).collect(),
+            listed: vec![None; max_connections],
+            addresses: Address::all(&options.endpoint, None, max_connections).collect(),
             owned: owned::Owned::default(),
-            own: 1 + options.endpoint.others.len(),
+            endpoint_address_count: 1 + options.endpoint.others.len(),
             codec: options.endpoint.codec.clone(),
             turn: 0,
-            vacant: (0..most as u32).rev().collect(),
+            vacant: (0..max_connections as u32).rev().collect(),
             life: options.life.map(|life| life.as_nanos() as u64),
             yielded: None,
             connecting: 0,
@@ -139,25 +140,28 @@ impl Pool {
         let address = self.next_address(now);
         let idle = self.take_idle(address, now);
         let shared = || {
+            // Behind a load balancer, more connections reach more servers.
+            if self.life.is_some() {
+                return None;
+            }
             let unflushed = unflushed.filter(|slot| self.addresses[address].shared.contains(slot));
             unflushed.or_else(|| self.least_busy(address))
         };
 
-        // Behind a load balancer, more connections reach more servers.
-        if let Some(slot) = idle.or_else(|| shared().filter(|_| self.life.is_none())) {
+        if let Some(slot) = idle.or_else(shared) {
             return Some(Choice::Open(slot));
         }
         if !self.vacant.is_empty() && self.quota.acquire(false) {
             return Some(Choice::New(address));
         }
-        let count = self.own;
+        let count = self.endpoint_address_count;
         let mut all = (0..count).map(|step| (address + step) % count);
         if let Some(slot) =
             all.find_map(|other| self.take_idle(other, now).or_else(|| self.least_busy(other)))
         {
             return Some(Choice::Open(slot));
         }
-        if self.own < self.addresses.len() {
+        if self.endpoint_address_count < self.addresses.len() {
             return self.choose_at(address, now);
         }
         (!self.vacant.is_empty() && self.quota.acquire(true)).then_some(Choice::New(address))
@@ -186,7 +190,7 @@ impl Pool {
         true
     }
 
-    /// The connection that has been in `list` longest, as far as one address goes. One without an owner comes first.
+    /// The oldest entry of `list` at the first address that has any. One without an owner comes first.
     fn oldest(&self, list: List) -> Option<u32> {
         let unowned = self.addresses.iter().find_map(|address| match list {
             List::Idle => address.idle.first(),
@@ -208,7 +212,7 @@ impl Pool {
     }
 
     fn next_address(&mut self, now: u64) -> usize {
-        let count = self.own;
+        let count = self.endpoint_address_count;
         let mut following = (1..=count).map(|step| (self.turn + step) % count);
         let usable = following.find(|address| self.addresses[*address].avoided_until <= now);
         self.turn = usable.unwrap_or((self.turn + 1) % count);
@@ -217,7 +221,7 @@ impl Pool {
 
     /// Skips an address for a while; returns whether another one is worth trying.
     pub(crate) fn avoid(&mut self, address: usize, now: u64) -> bool {
-        self.addresses[address].avoided_until = now + AVOID;
+        self.addresses[address].avoided_until = now + AVOID_ADDRESS_NS;
         let origin = self.addresses[address].origin;
         self.addresses
             .iter()
@@ -243,7 +247,8 @@ impl Pool {
     /// Whether the server has closed an idle connection.
     fn is_stale(&self, slot: u32, now: u64) -> bool {
         let connection = &self.slots[slot as usize];
-        now >= connection.idle_since + STALE && connection.stream.as_ref().is_some_and(is_closed)
+        now >= connection.idle_since + STALE_CHECK_AFTER_NS
+            && connection.stream.as_ref().is_some_and(is_closed)
     }
 
     fn least_busy(&self, address: usize) -> Option<u32> {
@@ -263,10 +268,10 @@ impl Pool {
         !self.vacant.is_empty() && !self.quota.is_waiting()
     }
 
-    /// Gives up connections for other pools that are waiting; `needs` says that a request of this one is due.
-    pub(crate) fn yield_connections(&mut self, needs: bool) {
+    /// Gives up connections for other pools that are waiting; `has_due_request` says that a request of this one is due.
+    pub(crate) fn yield_connections(&mut self, has_due_request: bool) {
         while self.room() > 0
-            && self.quota.should_yield(needs)
+            && self.quota.should_yield(has_due_request)
             && let Some(slot) = self.oldest(List::Idle)
         {
             self.close(slot);
@@ -314,11 +319,14 @@ impl Pool {
             self.owned.with_room -= usize::from(from.is_some());
             return;
         }
+        if from == to {
+            return;
+        }
         let address = &mut self.addresses[connection.address];
-        if let Some(list) = from.filter(|_| from != to) {
+        if let Some(list) = from {
             address.list(list).retain(|listed| *listed != slot);
         }
-        if let Some(list) = to.filter(|_| from != to) {
+        if let Some(list) = to {
             address.list(list).push(slot);
         }
     }
@@ -330,6 +338,7 @@ impl Pool {
         // Fibonacci hashing (Knuth, TAOCP 3, 6.4) spreads neighbours evenly.
         let mixed =
             (connection.token(slot) ^ connection.token(slot) >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        // The top ten bits give a factor from 512/1024 to 1535/1024.
         let share = (mixed >> 54) + 512;
         now.saturating_sub(connection.opened) >= life / 1_024 * share
     }
@@ -363,7 +372,7 @@ impl Pool {
             return Err(io::Error::other("the connection pool is full"));
         };
         let connection = &mut self.slots[slot as usize];
-        watch(&self.epoll, &stream, connection.token(slot))?;
+        register_with_epoll(&self.epoll, &stream, connection.token(slot))?;
         self.vacant.pop();
         self.connecting += 1;
         (connection.phase, connection.stream) = (Phase::Connecting, Some(stream));
@@ -395,7 +404,7 @@ impl Pool {
         tls: Option<Box<ClientConnection>>,
     ) -> io::Result<()> {
         let connection = &mut self.slots[slot as usize];
-        watch(&self.epoll, &stream, connection.token(slot))?;
+        register_with_epoll(&self.epoll, &stream, connection.token(slot))?;
         connection.stream = Some(stream);
         connection.tls = tls;
         Ok(())
@@ -450,7 +459,7 @@ impl Pool {
 }
 
 /// Registered once for everything, edge-triggered: no `epoll_ctl` on the send path.
-fn watch(epoll: &OwnedFd, stream: &TcpStream, token: u64) -> io::Result<()> {
+fn register_with_epoll(epoll: &OwnedFd, stream: &TcpStream, token: u64) -> io::Result<()> {
     let flags =
         epoll::EventFlags::IN | epoll::EventFlags::OUT | epoll::EventFlags::RDHUP | epoll::EventFlags::ET;
     Ok(epoll::add(

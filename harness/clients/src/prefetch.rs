@@ -13,13 +13,13 @@ use crate::sent::Sent;
 use crate::source::Source;
 
 /// Requests in a block, unless they are large.
-const BLOCK: usize = 512;
+const MAX_BLOCK_REQUESTS: usize = 512;
 /// Blocks that are ready at once: 8,192 requests, 0.4 s at 20,000 a second.
-const AHEAD: usize = 16;
+const BLOCKS_AHEAD: usize = 16;
 /// The size that a block of large requests aims at, in bytes.
 const BLOCK_BYTES: usize = 8 << 20;
 /// How many requests are written to estimate their size.
-const SAMPLE: usize = 32;
+const SIZE_SAMPLE_REQUESTS: usize = 32;
 
 /// One request.
 #[derive(Clone, Copy, Debug)]
@@ -239,8 +239,8 @@ pub(crate) fn prefetch<'a>(
     part: usize,
     of: usize,
 ) -> (ClaimedRequests, Prefetch<'a>) {
-    let (ready, taken) = sync_channel(AHEAD);
-    let (give_back, used) = sync_channel(AHEAD);
+    let (ready, taken) = sync_channel(BLOCKS_AHEAD);
+    let (give_back, used) = sync_channel(BLOCKS_AHEAD);
     let len = source.len().saturating_sub(part).div_ceil(of);
     let block_len = block_len(source);
     let prefetch = Prefetch {
@@ -264,11 +264,13 @@ pub(crate) fn prefetch<'a>(
 /// How many requests go into a block, a power of two: fewer if they are large, or thousands of uploads would be in memory at once.
 fn block_len(source: &dyn Source) -> usize {
     let (mut bytes, mut count) = (Vec::new(), 0);
-    while count < source.len().min(SAMPLE) && bytes.len() < BLOCK_BYTES {
+    while count < source.len().min(SIZE_SAMPLE_REQUESTS) && bytes.len() < BLOCK_BYTES {
         source.write(count, &mut bytes);
         count += 1;
     }
-    1 << (BLOCK_BYTES * count / bytes.len().max(1)).clamp(1, BLOCK).ilog2()
+    1 << (BLOCK_BYTES * count / bytes.len().max(1))
+        .clamp(1, MAX_BLOCK_REQUESTS)
+        .ilog2()
 }
 
 impl Prefetch<'_> {
@@ -391,6 +393,6 @@ mod tests {
     #[test]
     fn blocks_of_large_requests_are_short() {
         let lengths = [200, 1 << 20, 9 << 20].map(|size| block_len(&Uploads(size)));
-        assert_eq!(lengths, [BLOCK, 8, 1]);
+        assert_eq!(lengths, [MAX_BLOCK_REQUESTS, 8, 1]);
     }
 }

@@ -11,7 +11,7 @@ use crate::sent::{Failure, SendError, Sent};
 use crate::validity::{is_valid, nanos_histogram};
 
 /// A request sent later than this many nanoseconds is late.
-const LATE: u64 = 5_000_000;
+const LATE_AFTER_NS: u64 = 5_000_000;
 
 /// The outcome of a run. Times in nanoseconds unless the type says otherwise.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -229,7 +229,7 @@ pub(crate) struct Counters {
 impl Counters {
     pub(crate) fn record_lag(&mut self, nanos: u64) {
         self.report.lag.saturating_record(nanos.max(1));
-        self.report.late += u64::from(nanos > LATE);
+        self.report.late += u64::from(nanos > LATE_AFTER_NS);
     }
 
     /// Counts a malformed response or a failed TLS handshake; the first reason is kept.

@@ -181,7 +181,7 @@ impl Response {
     /// All headers in the order in which they came.
     pub fn headers(&self) -> impl Iterator<Item = (&str, &str)> {
         let head = std::str::from_utf8(&self.bytes[..self.body]).unwrap_or_default();
-        fields(head.split_once('\n').map_or("", |(_, rest)| rest))
+        header_fields(head.split_once('\n').map_or("", |(_, rest)| rest))
     }
 
     /// The values of its `Set-Cookie` headers. Faster than [`Response::headers`], since scenarios ask every response.
@@ -197,7 +197,7 @@ impl Response {
     /// The first field of this name that followed the body of an HTTP/2 response, in whatever case. It is no header: RFC 9110, section 6.5.1,
     /// keeps the two apart.
     pub fn trailer(&self, name: &str) -> Option<&str> {
-        let mut named = fields(&self.trailers).filter(|(found, _)| found.eq_ignore_ascii_case(name));
+        let mut named = header_fields(&self.trailers).filter(|(found, _)| found.eq_ignore_ascii_case(name));
         named.next().map(|(_, value)| value)
     }
 
@@ -265,7 +265,7 @@ pub fn error_code(response: &Response) -> Option<&str> {
 }
 
 /// Splits header lines into names and values.
-fn fields(lines: &str) -> impl Iterator<Item = (&str, &str)> {
+fn header_fields(lines: &str) -> impl Iterator<Item = (&str, &str)> {
     let fields = lines.lines().filter_map(|line| line.split_once(':'));
     fields.map(|(name, value)| (name.trim_end(), value.trim()))
 }
@@ -297,13 +297,15 @@ pub fn decompress<'a>(coding: &str, body: Cow<'a, [u8]>) -> Result<Cow<'a, [u8]>
     match coding.to_ascii_lowercase().as_str() {
         // Chunked encoding was already removed. Streams often say `none`, to keep proxies from compressing them.
         "identity" | "none" | "chunked" => Ok(body),
-        "gzip" | "x-gzip" => expand(flate2::read::MultiGzDecoder::new(&*body), "gzip"),
+        "gzip" | "x-gzip" => read_decompressed(flate2::read::MultiGzDecoder::new(&*body), "gzip"),
         // `deflate` means the zlib format, but some servers send a raw stream (RFC 9110, section 8.4.1.2).
-        "deflate" => match expand(flate2::read::ZlibDecoder::new(&*body), "deflate") {
-            Err(BodyError::Damaged(_)) => expand(flate2::read::DeflateDecoder::new(&*body), "deflate"),
+        "deflate" => match read_decompressed(flate2::read::ZlibDecoder::new(&*body), "deflate") {
+            Err(BodyError::Damaged(_)) => {
+                read_decompressed(flate2::read::DeflateDecoder::new(&*body), "deflate")
+            }
             expanded => expanded,
         },
-        "br" => expand(brotli_decompressor::Decompressor::new(&*body, 4_096), "br"),
+        "br" => read_decompressed(brotli_decompressor::Decompressor::new(&*body, 4_096), "br"),
         "zstd" => expand_zstd(&body),
         _ => Err(BodyError::Unknown(coding.to_owned())),
     }
@@ -314,7 +316,10 @@ fn expand_zstd(mut frames: &[u8]) -> Result<Cow<'static, [u8]>, BodyError> {
     let mut expanded = Vec::new();
     while !frames.is_empty() {
         let decoder = StreamingDecoder::new_with_max_window_size(&mut frames, ZSTD_WINDOW);
-        expanded.extend_from_slice(&expand(decoder.map_err(|_| BodyError::Damaged("zstd"))?, "zstd")?);
+        expanded.extend_from_slice(&read_decompressed(
+            decoder.map_err(|_| BodyError::Damaged("zstd"))?,
+            "zstd",
+        )?);
         if expanded.len() > BODY_LIMIT {
             return Err(BodyError::TooLong);
         }
@@ -322,7 +327,7 @@ fn expand_zstd(mut frames: &[u8]) -> Result<Cow<'static, [u8]>, BodyError> {
     Ok(Cow::Owned(expanded))
 }
 
-fn expand(decoder: impl Read, coding: &'static str) -> Result<Cow<'static, [u8]>, BodyError> {
+fn read_decompressed(decoder: impl Read, coding: &'static str) -> Result<Cow<'static, [u8]>, BodyError> {
     let mut expanded = Vec::new();
     let read = decoder.take(BODY_LIMIT as u64 + 1).read_to_end(&mut expanded);
     match read {

@@ -7,7 +7,7 @@ use crate::options::Loop;
 use crate::prefetch::ClaimedRequests;
 
 /// How many results that arrived before their ticket are remembered.
-const EARLY: usize = 4096;
+const MAX_EARLY_RESULTS: usize = 4096;
 
 /// The next due request, for either kind of loop.
 #[derive(Debug)]
@@ -45,7 +45,7 @@ impl Schedule {
                 due: BinaryHeap::with_capacity(users as usize + 1),
                 wait_for_result,
                 waiting: Vec::with_capacity(users as usize),
-                early: VecDeque::with_capacity(EARLY),
+                early: VecDeque::with_capacity(MAX_EARLY_RESULTS),
                 busy: 0,
             });
             for _ in 0..users.max(1) {
@@ -98,7 +98,7 @@ impl Schedule {
             users.waiting.swap_remove(at);
             return self.next_of_user(supply, now);
         }
-        if users.early.len() == EARLY {
+        if users.early.len() == MAX_EARLY_RESULTS {
             users.early.pop_front();
         }
         users.early.push_back(id);

@@ -33,23 +33,25 @@ use crate::tls::handshake::{HANDSHAKE_DONE, Handshakes};
 use crate::urgency::Urgency;
 
 /// The most consecutive sends before responses are read, when the thread is behind.
-const BURST: u64 = 16;
+const MAX_BURST: u64 = 16;
 /// A read begins only if the next send is further away than one takes.
-const READ_COST: u64 = 12_000;
+const READ_COST_NS: u64 = 12_000;
 /// The thread spins only if the gap between two requests is this many times as long.
-const SPIN_SHARE: u64 = 10;
+const MIN_GAP_TO_SPIN_RATIO: u64 = 10;
 /// Idle connections kept in reserve if [`Options::connections_min`] asks for any, opened when there is time.
-const SPARE: usize = 4;
-const SPARE_GAP: u64 = 300_000;
-const SPARE_HOLDOFF: u64 = 50_000_000;
+const SPARE_CONNECTIONS: usize = 4;
+/// A spare connection is opened only if the next send is further away than this.
+const SPARE_MIN_GAP_NS: u64 = 300_000;
+/// No spare connection is opened for this long after a connection failed.
+const SPARE_HOLDOFF_NS: u64 = 50_000_000;
 /// How often attempts are checked for having taken too long.
-const SWEEP: u64 = 20_000_000;
+const SWEEP_INTERVAL_NS: u64 = 20_000_000;
 /// How much longer than asked a coarse sleep may take.
-const COARSE: u64 = 2_000_000;
+const COARSE_SLEEP_SLACK_NS: u64 = 2_000_000;
 /// The longest sleep during which responses stay unread.
-const LONGEST_DEFERRAL: u64 = 1_000_000;
+const MAX_READ_DEFERRAL_NS: u64 = 1_000_000;
 /// This many requests can wait for a retry before the sending thread has to allocate.
-const RETRIES: usize = 1 << 16;
+const RETRY_QUEUE_CAPACITY: usize = 1 << 16;
 
 /// How a sending thread waits until it is needed again. Waiting does not need the lock on the state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,12 +97,14 @@ pub(crate) struct Sender<'a> {
     delivery: Option<Delivery>,
     cancellations: Option<Cancellations>,
     pub(crate) counters: Counters,
-    scratch: Box<[u8]>,
-    /// The decrypted content of `scratch`, for TLS connections.
+    /// The bytes of the last read from a socket.
+    read_buffer: Box<[u8]>,
+    /// The decrypted content of `read_buffer`, for TLS connections.
     plain: Box<[u8]>,
     decoded: Decoded,
     /// The connection whose output is held back, so that the requests of one burst share a system call.
     unflushed: Option<u32>,
+    /// When a connection last failed to open; 0 if none has.
     last_refused: u64,
     pub(crate) started: bool,
     /// Since when due requests have been waiting for connections without a break.
@@ -116,7 +120,7 @@ pub(crate) struct Sender<'a> {
     crowding: Option<Crowding>,
     /// Whether the thread has given up its real-time priority for now.
     demoted: bool,
-    window: Window,
+    spin_window: Window,
     arrivals: Arrivals,
     urgency: Urgency,
     next_sweep: u64,
@@ -137,7 +141,7 @@ impl<'a> Sender<'a> {
             control,
             clock: Clock::starting_at(options.start),
             in_flight: 0,
-            retries: Retries::new(RETRIES, options.seed),
+            retries: Retries::new(RETRY_QUEUE_CAPACITY, options.seed),
             redirects: BTreeMap::new(),
             moved: BTreeMap::new(),
             supply,
@@ -145,7 +149,7 @@ impl<'a> Sender<'a> {
             delivery: channels.delivery,
             cancellations: channels.cancellations,
             counters: Counters::default(),
-            scratch: vec![0; 64 * 1024].into_boxed_slice(),
+            read_buffer: vec![0; 64 * 1024].into_boxed_slice(),
             plain: vec![0; if options.has_tls() { PLAIN_TEXT } else { 0 }].into_boxed_slice(),
             decoded: Decoded::default(),
             unflushed: None,
@@ -158,10 +162,10 @@ impl<'a> Sender<'a> {
             next_batch: 0,
             crowding: options.shares_machine.then(Crowding::new),
             demoted: false,
-            window: Window::new(options.spin),
+            spin_window: Window::new(options.spin),
             arrivals: Arrivals::default(),
             urgency: Urgency::new(),
-            next_sweep: SWEEP,
+            next_sweep: SWEEP_INTERVAL_NS,
             results: Vec::with_capacity(64),
         })
     }
@@ -190,11 +194,14 @@ impl<'a> Sender<'a> {
         self.control.is_finishing() && !self.supply.is_scripted()
     }
 
-    /// When the next request is to be sent, if one is known and a connection is to be had for it.
+    /// When the next request is to be sent, if one is known and a connection is available for it.
     pub(crate) fn next_due(&mut self) -> Option<u64> {
         let can_send = self.can_send();
-        let next = self.next_request().filter(|_| can_send);
-        next.map(|(due, _)| due.max(self.next_batch))
+        let (due, _) = self.next_request()?;
+        if !can_send {
+            return None;
+        }
+        Some(due.max(self.next_batch))
     }
 
     fn can_send(&self) -> bool {
@@ -230,7 +237,7 @@ impl<'a> Sender<'a> {
         let now = self.clock.now();
         let upcoming = due.filter(|due| now <= *due);
         if let Some(due) = upcoming
-            && due <= now + READ_COST
+            && due <= now + READ_COST_NS
         {
             return IdleWait::Spin(due);
         }
@@ -240,8 +247,8 @@ impl<'a> Sender<'a> {
         }
 
         let gap = due.map_or(0, |due| due.saturating_sub(self.last_start));
-        let window = self.window.nanos();
-        let spin = if self.urgency.is_service_fast() && window * SPIN_SHARE <= gap {
+        let window = self.spin_window.nanos();
+        let spin = if self.urgency.is_service_fast() && window * MIN_GAP_TO_SPIN_RATIO <= gap {
             window
         } else {
             0
@@ -258,18 +265,22 @@ impl<'a> Sender<'a> {
 
         self.pool.yield_connections(false);
         self.add_spare(due, now);
-        let batch = self.delivery.as_mut().and_then(|delivery| delivery.rest(now));
-        let next_chore = batch.map_or(self.next_sweep, |batch| batch.min(self.next_sweep));
+        let next_handover = self.delivery.as_mut().and_then(|delivery| delivery.on_idle(now));
+        let next_chore = next_handover.map_or(self.next_sweep, |at| at.min(self.next_sweep));
         let sends = [
             due.map(|due| due - spin),
-            self.next_follow_up().filter(|_| self.can_send()),
+            if self.can_send() {
+                self.next_follow_up()
+            } else {
+                None
+            },
             self.supply.earliest_expiry(),
         ];
         let next_send = sends.into_iter().flatten().min().unwrap_or(u64::MAX);
-        if (now + 1..=now + LONGEST_DEFERRAL).contains(&next_send) && self.may_defer_reads() {
+        if (now + 1..=now + MAX_READ_DEFERRAL_NS).contains(&next_send) && self.may_defer_reads() {
             return IdleWait::SleepThrough(next_send);
         }
-        if now < next_chore && next_chore + COARSE < next_send {
+        if now < next_chore && next_chore + COARSE_SLEEP_SLACK_NS < next_send {
             return IdleWait::Doze(next_chore);
         }
         if now < next_chore.min(next_send) {
@@ -305,7 +316,7 @@ impl<'a> Sender<'a> {
             IdleWait::Sleep(wake) | IdleWait::SleepThrough(wake) if inbox.is_empty() => now.checked_sub(wake),
             _ => None,
         };
-        self.window.woke(now - slept_at, overshoot);
+        self.spin_window.woke(now - slept_at, overshoot);
     }
 
     /// Reads what has arrived if there is time.
@@ -316,10 +327,10 @@ impl<'a> Sender<'a> {
 
     /// Opens a connection ahead of need when there is time and the server was not refusing just now.
     fn add_spare(&mut self, due: Option<u64>, now: u64) {
-        let has_time = due.is_none_or(|due| due > now + SPARE_GAP);
-        let calm = self.last_refused == 0 || now > self.last_refused + SPARE_HOLDOFF;
-        let wanted = SPARE.min(self.options.connections_min);
-        if !(has_time && calm && self.pool.may_grow()) || self.supply.finished() {
+        let has_time = due.is_none_or(|due| due > now + SPARE_MIN_GAP_NS);
+        let is_accepting = self.last_refused == 0 || now > self.last_refused + SPARE_HOLDOFF_NS;
+        let wanted = SPARE_CONNECTIONS.min(self.options.connections_min);
+        if !(has_time && is_accepting && self.pool.may_grow()) || self.supply.finished() {
             return;
         }
         let enough = self.pool.room() >= wanted || self.pool.connecting >= wanted;
@@ -336,7 +347,7 @@ impl<'a> Sender<'a> {
             if let Some(due) = due {
                 // Behind schedule, some responses are read all the same: they free the connections that sends need.
                 let now = self.clock.now();
-                if now + READ_COST > due && (now < due || handled >= BURST / 2) {
+                if now + READ_COST_NS > due && (now < due || handled >= MAX_BURST / 2) {
                     return;
                 }
             }
@@ -364,10 +375,10 @@ impl<'a> Sender<'a> {
 
     /// Enforces attempt timeouts and the limit on real-time CPU. Returns the nanoseconds that the thread must sleep for the
     /// latter, if any.
-    pub(crate) fn keep_limits(&mut self) -> Option<u64> {
+    pub(crate) fn enforce_limits(&mut self) -> Option<u64> {
         let now = self.clock.now();
         if now >= self.next_sweep {
-            self.next_sweep = now + SWEEP;
+            self.next_sweep = now + SWEEP_INTERVAL_NS;
             self.sweep(now);
             self.share_cpu(now);
             self.arrivals.run_delay = realtime::run_delay();
@@ -378,10 +389,11 @@ impl<'a> Sender<'a> {
         {
             self.counters.report.unanswered += planned.schedule.expire(&mut planned.requests, now);
         }
-        let nap = self
-            .window
-            .settle(now)
-            .filter(|_| self.counters.report.realtime && !self.demoted)?;
+        let nap = self.spin_window.end_slice(now)?;
+        // The kernel throttles only real-time threads, so no other needs the nap.
+        if !self.counters.report.realtime || self.demoted {
+            return None;
+        }
         self.counters.report.naps += Duration::from_nanos(nap);
         Some(nap)
     }

@@ -3,11 +3,11 @@
 use crate::options::Spin;
 
 /// Beyond 95 % of a second the kernel takes a real-time thread off its CPU for 50 ms; this keeps clear of that.
-const MOST_BUSY: u64 = 88;
-const RELAXED: u64 = 75;
+const MAX_BUSY_PERCENT: u64 = 88;
+const WIDEN_BELOW_BUSY_PERCENT: u64 = 75;
 /// Short enough that a forced nap is short too.
-const SLICE: u64 = 10_000_000;
-const SHORTEST: u64 = 8_000;
+const TIME_SLICE_NS: u64 = 10_000_000;
+const MIN_LEARNED_WINDOW_NS: u64 = 8_000;
 
 /// The spin window, learned from wake-ups and held under the duty limit.
 #[derive(Debug)]
@@ -53,25 +53,26 @@ impl Window {
             let faded = self.learned - self.learned / 512;
             self.learned = faded
                 .max(late + late / 8)
-                .clamp(SHORTEST.min(self.widest), self.widest);
+                .clamp(MIN_LEARNED_WINDOW_NS.min(self.widest), self.widest);
         }
     }
 
     /// Ends the current time slice if it is over. Returns the nanoseconds that a real-time thread must sleep now, if any.
-    pub(crate) fn settle(&mut self, now: u64) -> Option<u64> {
+    pub(crate) fn end_slice(&mut self, now: u64) -> Option<u64> {
         let elapsed = now.saturating_sub(self.slice_start);
-        if elapsed < SLICE {
+        if elapsed < TIME_SLICE_NS {
             return None;
         }
         let busy = 100 - (self.asleep.min(elapsed) * 100 / elapsed);
         self.slice_start = now;
         self.asleep = 0;
-        if busy > MOST_BUSY {
+        if busy > MAX_BUSY_PERCENT {
+            // Spin less first. The thread naps only when there is no spinning left to give up.
             let exhausted = self.cap < 1_000;
             self.cap /= 2;
-            return exhausted.then_some(elapsed * (100 - MOST_BUSY) / 100);
+            return exhausted.then_some(elapsed * (100 - MAX_BUSY_PERCENT) / 100);
         }
-        if busy < RELAXED {
+        if busy < WIDEN_BELOW_BUSY_PERCENT {
             self.cap = (self.cap + self.cap / 4 + 500).min(self.widest);
         }
         None
@@ -90,10 +91,13 @@ mod tests {
         let mut window = Window::new(Spin::Adaptive(Duration::from_micros(60)));
         let mut napped = 0;
         for slice in 1..=100u64 {
-            napped += window.settle(slice * SLICE).unwrap_or(0);
+            napped += window.end_slice(slice * TIME_SLICE_NS).unwrap_or(0);
         }
         assert_eq!(window.nanos(), 0);
-        assert!(napped >= 90 * SLICE / 10, "{napped} ns of naps in 100 slices");
+        assert!(
+            napped >= 90 * TIME_SLICE_NS / 10,
+            "{napped} ns of naps in 100 slices"
+        );
     }
 
     /// The window is as wide as wake-ups are late, never wider than allowed, and narrows when they get better.
@@ -112,11 +116,11 @@ mod tests {
     #[test]
     fn the_window_recovers_when_there_is_room() {
         let mut window = Window::new(Spin::Fixed(Duration::from_micros(60)));
-        window.settle(SLICE);
+        window.end_slice(TIME_SLICE_NS);
         assert_eq!(window.nanos(), 30_000);
         for slice in 2..20u64 {
-            window.woke(SLICE / 2, None);
-            assert_eq!(window.settle(slice * SLICE), None);
+            window.woke(TIME_SLICE_NS / 2, None);
+            assert_eq!(window.end_slice(slice * TIME_SLICE_NS), None);
         }
         assert_eq!(window.nanos(), 60_000);
     }

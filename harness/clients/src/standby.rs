@@ -14,21 +14,21 @@ use crate::realtime;
 use crate::sender::Sender;
 
 /// The lag at which the standby thread takes over; a thread that was spinning is late by less than a microsecond.
-pub(crate) const RELIEF: u64 = 20_000;
+pub(crate) const TAKEOVER_LAG_NS: u64 = 20_000;
 /// The same beside a server on this machine. It is longer than a fast server takes, so that the check does not interrupt it.
-pub(crate) const GENTLE_RELIEF: u64 = 200_000;
+pub(crate) const SHARED_MACHINE_TAKEOVER_LAG_NS: u64 = 200_000;
 /// The least time between two checks that find nothing to do, so that the cost of standing by does not grow with the rate.
 /// It keeps the lag below [what invalidates a trial](crate::LAG_FLOOR).
-const SPACING: u64 = 3_500_000;
+const CHECK_INTERVAL_NS: u64 = 3_500_000;
 /// The same for [`ALERT_PERIOD`] after the first thread was late, because stalls come in series.
-const ALERT_SPACING: u64 = 800_000;
+const ALERT_CHECK_INTERVAL_NS: u64 = 800_000;
 const ALERT_PERIOD: u64 = 100_000_000;
 /// While the first thread is busy, the standby thread backs off between checks, up to this interval.
-const LONGEST: u64 = 1_000_000;
+const MAX_BACKOFF_NS: u64 = 1_000_000;
 /// No request is to be sent.
-const NOTHING: u64 = u64::MAX;
+const NOTHING_DUE: u64 = u64::MAX;
 /// No request will be sent any more.
-const OVER: u64 = u64::MAX - 1;
+const RUN_OVER: u64 = u64::MAX - 1;
 
 /// What the second thread did.
 #[derive(Debug, Default)]
@@ -49,7 +49,7 @@ pub(crate) struct Watch {
 impl Default for Watch {
     fn default() -> Self {
         Self {
-            due: AtomicU64::new(NOTHING),
+            due: AtomicU64::new(NOTHING_DUE),
             thread: OnceLock::new(),
         }
     }
@@ -60,28 +60,28 @@ pub(crate) struct StandbyGuard<'a>(&'a Watch);
 
 impl Drop for StandbyGuard<'_> {
     fn drop(&mut self) {
-        self.0.change(OVER);
+        self.0.change(RUN_OVER);
     }
 }
 
 impl Watch {
     /// Registers `thread` as the standby thread until the returned guard is dropped.
-    pub(crate) fn by(&self, thread: Thread) -> StandbyGuard<'_> {
+    pub(crate) fn register_standby(&self, thread: Thread) -> StandbyGuard<'_> {
         self.thread.get_or_init(|| thread);
         StandbyGuard(self)
     }
 
     /// Publishes the next due time; call it while holding the lock on the state.
     pub(crate) fn post(&self, due: Option<u64>) {
-        self.change(due.unwrap_or(NOTHING));
+        self.change(due.unwrap_or(NOTHING_DUE));
     }
 
-    /// Due times only increase, so a thread that sleeps until one need not be woken for the next. `OVER` is final.
+    /// Due times only increase, so a thread that sleeps until one need not be woken for the next. `RUN_OVER` is final.
     fn change(&self, to: u64) {
-        let change = |from| (from != OVER).then_some(to);
+        let change = |from| (from != RUN_OVER).then_some(to);
         let changed = self.due.fetch_update(Ordering::AcqRel, Ordering::Acquire, change);
         if let (Ok(from), Some(thread)) = (changed, self.thread.get())
-            && (from == NOTHING || to == OVER)
+            && (from == NOTHING_DUE || to == RUN_OVER)
             && from != to
         {
             thread.unpark();
@@ -89,48 +89,48 @@ impl Watch {
     }
 }
 
-/// The standby thread's main loop, pinned to `core`; it sends what is `relief` nanoseconds late.
+/// The standby thread's main loop, pinned to `core`; it sends what is `takeover_lag` nanoseconds late.
 pub(crate) fn stand_by(
     core: usize,
     shared: &Mutex<Sender<'_>>,
     watch: &Watch,
     clock: Clock,
-    relief: u64,
+    takeover_lag: u64,
 ) -> StandbyReport {
     // The scheduling class is that of the first thread, which started this one.
     realtime::tighten_timers();
     realtime::stay_on(core);
 
     let mut sent = 0;
-    let mut seen = NOTHING;
-    let mut backoff = RELIEF;
+    let mut seen = NOTHING_DUE;
+    let mut backoff = TAKEOVER_LAG_NS;
     let mut next_try = 0;
     let mut alert_until = 0;
     loop {
         let due = watch.due.load(Ordering::Acquire);
-        if due == OVER {
+        if due == RUN_OVER {
             break;
         }
-        if due == NOTHING {
+        if due == NOTHING_DUE {
             thread::park();
             continue;
         }
         if due != seen {
             seen = due;
-            backoff = RELIEF;
+            backoff = TAKEOVER_LAG_NS;
         }
 
         let now = clock.now();
-        let until = next_try.max(due.saturating_add(relief));
+        let until = next_try.max(due.saturating_add(takeover_lag));
         if now < until {
             thread::park_timeout(Duration::from_nanos(until - now));
             let woke = clock.now();
-            if watch.due.load(Ordering::Acquire).saturating_add(relief) > woke {
+            if watch.due.load(Ordering::Acquire).saturating_add(takeover_lag) > woke {
                 next_try = woke
                     + if woke < alert_until {
-                        ALERT_SPACING
+                        ALERT_CHECK_INTERVAL_NS
                     } else {
-                        SPACING
+                        CHECK_INTERVAL_NS
                     };
             }
             continue;
@@ -143,7 +143,7 @@ pub(crate) fn stand_by(
                 sent += sender.send_due();
                 watch.post(sender.next_due());
             }
-            Ok(_) | Err(TryLockError::WouldBlock) => backoff = (backoff * 2).min(LONGEST),
+            Ok(_) | Err(TryLockError::WouldBlock) => backoff = (backoff * 2).min(MAX_BACKOFF_NS),
             Err(TryLockError::Poisoned(_)) => break,
         }
 
@@ -200,10 +200,10 @@ mod tests {
             let shared = Mutex::new(sender);
             let watch = Watch::default();
             let relief = thread::scope(|scope| {
-                let second = scope.spawn(|| stand_by(0, &shared, &watch, clock, RELIEF));
-                let shift = watch.by(second.thread().clone());
+                let second = scope.spawn(|| stand_by(0, &shared, &watch, clock, TAKEOVER_LAG_NS));
+                let standby_guard = watch.register_standby(second.thread().clone());
                 first(&shared, &listener, &watch);
-                drop(shift);
+                drop(standby_guard);
                 second.join().unwrap()
             });
             let mut sender = shared.into_inner().unwrap();
@@ -233,7 +233,7 @@ mod tests {
             let _at_work = shared.lock().unwrap();
             watch.post(Some(0));
             thread::sleep(Duration::from_millis(100));
-            watch.change(OVER);
+            watch.change(RUN_OVER);
         });
         assert_eq!((relief.sent, sent), (0, 0));
         assert!(relief.cpu_ns < 50_000_000, "{relief:?}");
@@ -264,9 +264,9 @@ mod tests {
     fn what_is_over_stays_over() {
         let watch = Watch::default();
         watch.post(Some(1));
-        drop(watch.by(thread::current()));
+        drop(watch.register_standby(thread::current()));
         watch.post(None);
         watch.post(Some(2));
-        assert_eq!(watch.due.into_inner(), OVER);
+        assert_eq!(watch.due.into_inner(), RUN_OVER);
     }
 }

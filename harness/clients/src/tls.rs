@@ -22,7 +22,7 @@ use thiserror::Error;
 use verifier::{InsecureVerifier, TrustedVerifier};
 
 /// The largest PEM file; a system's bundle of authorities has about 200 KiB.
-const LONGEST: u64 = 16 << 20;
+const MAX_PEM_BYTES: u64 = 16 << 20;
 /// The header of an encrypted key in OpenSSL's traditional format (RFC 1421, section 4.6.1.1).
 const OLD_ENCRYPTION: &str = "Proc-Type: 4,ENCRYPTED";
 const WRONG_VERSION: &str = "the server does not support the required version of HTTP";
@@ -274,10 +274,10 @@ fn file(path: &Path, problem: String) -> TlsError {
 /// Reads a PEM file, without the byte order mark and the indentation that editors may have added.
 fn read_pem(path: &Path) -> Result<String, TlsError> {
     let mut bytes = Vec::new();
-    let read = File::open(path).and_then(|opened| opened.take(LONGEST + 1).read_to_end(&mut bytes));
+    let read = File::open(path).and_then(|opened| opened.take(MAX_PEM_BYTES + 1).read_to_end(&mut bytes));
     read.map_err(|error| file(path, error.to_string()))?;
     let problem = match bytes[..] {
-        _ if bytes.len() as u64 > LONGEST => "it is larger than 16 MiB, too large for a PEM file",
+        _ if bytes.len() as u64 > MAX_PEM_BYTES => "it is larger than 16 MiB, too large for a PEM file",
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "it is UTF-16; save it as UTF-8",
         // An ASN.1 SEQUENCE with a long or indefinite length, or the short one of an elliptic-curve key.
         [0x30, 0x80..=0x84, ..] | [0x30, _, 0x02, ..] => {

@@ -5,13 +5,13 @@ use std::time::Duration;
 use hdrhistogram::Histogram;
 
 /// An hour in nanoseconds: more lag than a run can have.
-const LONGEST: u64 = 3_600_000_000_000;
+const MAX_LAG_NS: u64 = 3_600_000_000_000;
 /// Lag that is always tolerated.
 pub const LAG_FLOOR: Duration = Duration::from_millis(5);
 
 /// An empty histogram of nanoseconds, three significant digits.
 pub fn nanos_histogram() -> Histogram<u64> {
-    match Histogram::new_with_bounds(1, LONGEST, 3) {
+    match Histogram::new_with_bounds(1, MAX_LAG_NS, 3) {
         Ok(histogram) => histogram,
         Err(error) => unreachable!("constant bounds are valid: {error}"),
     }

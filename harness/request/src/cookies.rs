@@ -177,9 +177,10 @@ fn header<'a>(head: &'a str, name: &str) -> Option<(std::ops::Range<usize>, &'a 
     head.split_inclusive('\n').find_map(|line| {
         end += line.len();
         let (start, rest) = line.split_at_checked(name.len())?;
-        let value = rest
-            .strip_prefix(':')
-            .filter(|_| start.eq_ignore_ascii_case(name))?;
+        let value = rest.strip_prefix(':')?;
+        if !start.eq_ignore_ascii_case(name) {
+            return None;
+        }
         Some((end - line.len()..end, value.trim()))
     })
 }

@@ -115,15 +115,18 @@ impl Generator {
                 parse_time(word)
             };
         };
-        let arguments = rest.strip_suffix(')').and_then(arguments).unwrap_or_default();
+        let arguments = rest
+            .strip_suffix(')')
+            .and_then(split_arguments)
+            .unwrap_or_default();
         let numbers: Option<Vec<i64>> = arguments.iter().map(|text| text.parse().ok()).collect();
         Some(match (function.trim_end(), numbers.as_deref()) {
             ("random", Some(&[least, most])) if least <= most => Ok(Self::Integer(least, most)),
             ("random", _) => {
-                decimal(&arguments).ok_or("give two numbers, the lower one first: `random(1, 100)`")
+                decimal_generator(&arguments).ok_or("give two numbers, the lower one first: `random(1, 100)`")
             }
             ("text", _) if rest.contains(['\'', '"']) => {
-                characters(&arguments).ok_or("give a length and the characters: `text(6, '0123456789')`")
+                text_generator(&arguments).ok_or("give a length and the characters: `text(6, '0123456789')`")
             }
             ("text", Some(&[length @ 0..=MAX_TEXT])) => Ok(Self::Text(length, length)),
             ("text", Some(&[least @ 0..=MAX_TEXT, most @ 0..=MAX_TEXT])) if least <= most => {
@@ -209,7 +212,7 @@ fn parse_time(word: &str) -> Option<Result<Generator, &'static str>> {
 }
 
 /// `random(0.5, 9.99)`, with as many decimals as the more precise end.
-fn decimal(arguments: &[String]) -> Option<Generator> {
+fn decimal_generator(arguments: &[String]) -> Option<Generator> {
     let [least, most] = arguments else { return None };
     let ends = [least, most].map(|end| end.split_once('.').unwrap_or((end, "")));
     let places = Some(ends[0].1.len().max(ends[1].1.len())).filter(|places| (1..=18).contains(places))?;
@@ -218,7 +221,7 @@ fn decimal(arguments: &[String]) -> Option<Generator> {
 }
 
 /// `text(6, '0123456789')`.
-fn characters(arguments: &[String]) -> Option<Generator> {
+fn text_generator(arguments: &[String]) -> Option<Generator> {
     let [length, all] = arguments else { return None };
     let length = length
         .parse()
@@ -228,7 +231,7 @@ fn characters(arguments: &[String]) -> Option<Generator> {
 }
 
 /// Splits a list of numbers and quoted strings.
-fn arguments(mut list: &str) -> Option<Vec<String>> {
+fn split_arguments(mut list: &str) -> Option<Vec<String>> {
     let mut all = Vec::new();
     loop {
         list = list.trim_start();

@@ -31,7 +31,7 @@ fn outside_strings(path: &str) -> Vec<u8> {
 }
 
 /// How deeply brackets and parentheses are nested.
-fn depth(syntax: &[u8]) -> usize {
+fn nesting_depth(syntax: &[u8]) -> usize {
     let (mut depth, mut deepest) = (0_usize, 0);
     for byte in syntax {
         match byte {
@@ -97,14 +97,14 @@ impl Path {
     /// If it is nested too deeply, or what the library says is wrong with it.
     pub fn parse(text: &str) -> Result<Self, String> {
         let syntax = outside_strings(text);
-        if depth(&syntax) > MAX_DEPTH {
+        if nesting_depth(&syntax) > MAX_DEPTH {
             return Err(format!("it is nested more than {MAX_DEPTH} levels deep"));
         }
         let full = JsonPath::parse(text).map_err(|error| error.to_string())?;
         Ok(Self {
             text: text.to_owned(),
             form: Form::of(&syntax),
-            plain: plain(text),
+            plain: parse_plain_steps(text),
             full,
         })
     }
@@ -132,7 +132,7 @@ impl Path {
                 }
             });
             if found.is_none() && view.is_message() && last.member(UNDECODED).is_some() {
-                return Err(undecoded());
+                return Err(undecoded_error());
             }
             return Ok(Vec::from_iter(found));
         }
@@ -142,7 +142,7 @@ impl Path {
         let mut objects: HashMap<*const u8, BTreeMap<Cow<'a, str>, Json<'a>>> = HashMap::new();
         let matches = self.full.query_located(view.tree()?);
         if matches.is_empty() && view.is_message() && root.text().contains(UNDECODED) {
-            return Err(undecoded());
+            return Err(undecoded_error());
         }
         let found = matches.locations().filter_map(|location| {
             location.iter().try_fold(root, |at, step| {
@@ -172,7 +172,7 @@ impl Call {
                 return None;
             }
             let Some(field) = inside.get_field_by_json_name(key) else {
-                return Some(without(&inside, key));
+                return Some(missing_field_message(&inside, key));
             };
             match field.kind() {
                 // A map can have any key.
@@ -184,7 +184,7 @@ impl Call {
     }
 }
 
-fn without(inside: &MessageDescriptor, key: &str) -> String {
+fn missing_field_message(inside: &MessageDescriptor, key: &str) -> String {
     let help = match inside.get_field_by_name(key) {
         Some(field) => format!("in JSON it is `{}`", field.json_name()),
         None => {
@@ -196,12 +196,12 @@ fn without(inside: &MessageDescriptor, key: &str) -> String {
     format!("`{}` has no `{}`: {help}", inside.full_name(), key.escape_debug())
 }
 
-fn undecoded() -> Unreadable {
+fn undecoded_error() -> Unreadable {
     Unreadable::Undecided("the path leads into an `Any` whose type is not in the schema".to_owned())
 }
 
 /// The steps of a path that has only keys and indices.
-fn plain(text: &str) -> Option<Vec<Step>> {
+fn parse_plain_steps(text: &str) -> Option<Vec<Step>> {
     let mut rest = text.strip_prefix('$')?;
     let mut steps = Vec::new();
     while !rest.is_empty() {

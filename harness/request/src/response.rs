@@ -196,7 +196,10 @@ impl<'a> ResponseView<'a> {
     pub(crate) fn unquoted(&self) -> Option<&Self> {
         let build = || {
             let is_reply = matches!(self.status, Status::Named(..));
-            let text = unquote_documents(self.raw_json().ok().filter(|_| is_reply)?.text())?;
+            if !is_reply {
+                return None;
+            }
+            let text = unquote_documents(self.raw_json().ok()?.text())?;
             Some(Box::new(Self {
                 json: OnceCell::from(Ok(Cow::Owned(text))),
                 unquoted: OnceCell::from(None),

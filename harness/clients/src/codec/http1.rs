@@ -13,7 +13,7 @@ use super::decompressor::Coding;
 use super::events::{StreamEnd, StreamSyntax};
 use super::{Codec, DecodeError, Decoded, Event, Link, Message};
 
-const HEADERS: usize = 128;
+const MAX_HEADERS: usize = 128;
 
 /// One connection, with one request at a time.
 #[derive(Debug)]
@@ -242,7 +242,7 @@ impl Parser {
     /// The first head that is not only informational.
     fn read_head(&mut self, bytes: &[u8], headless: bool) -> Result<Option<(Message, Ending)>, &'static str> {
         loop {
-            let mut headers = [const { MaybeUninit::uninit() }; HEADERS];
+            let mut headers = [const { MaybeUninit::uninit() }; MAX_HEADERS];
             let mut head = httparse::Response::new(&mut []);
             // What curl and browsers accept, too (RFC 9112, sections 4, 5.1 and 5.2).
             let mut config = httparse::ParserConfig::default();
@@ -257,7 +257,7 @@ impl Parser {
                 Err(httparse::Error::TooManyHeaders) => return Err("more than 128 headers"),
                 Err(_) => return Err("not an HTTP/1.x response"),
             };
-            let found = describe(&head, self.at, self.at + length, headless)?;
+            let found = interpret_head(&head, self.at, self.at + length, headless)?;
             // 101 is final: the connection no longer speaks HTTP (RFC 9110, section 15.2.2).
             if matches!(found.0.status, 100 | 102..=199) {
                 self.at += length;
@@ -293,7 +293,7 @@ pub(crate) fn chunk(bytes: &[u8], at: usize) -> Result<Option<(Range<usize>, usi
     };
     let start = at + line;
     if size == 0 {
-        return Ok(trailers(bytes, start).map(|end| (start..start, end)));
+        return Ok(end_of_trailers(bytes, start).map(|end| (start..start, end)));
     }
     let end = start.saturating_add(usize::try_from(size).unwrap_or(usize::MAX));
     match bytes.get(end..end.saturating_add(2)) {
@@ -304,7 +304,7 @@ pub(crate) fn chunk(bytes: &[u8], at: usize) -> Result<Option<(Range<usize>, usi
 }
 
 /// The end of the lines from `at` on, of which the last is empty.
-fn trailers(bytes: &[u8], mut at: usize) -> Option<usize> {
+fn end_of_trailers(bytes: &[u8], mut at: usize) -> Option<usize> {
     loop {
         let length = bytes[at..].iter().position(|byte| *byte == b'\n')?;
         let line = &bytes[at..at + length];
@@ -316,7 +316,7 @@ fn trailers(bytes: &[u8], mut at: usize) -> Option<usize> {
 }
 
 /// What a head says of its message, which begins at `start` and has its body at `body`.
-fn describe(
+fn interpret_head(
     head: &httparse::Response<'_, '_>,
     start: usize,
     body: usize,
@@ -334,7 +334,7 @@ fn describe(
         if name.eq_ignore_ascii_case("content-length") {
             // A list of equal numbers is one number (RFC 9110, section 8.6).
             for part in value.split(|byte| *byte == b',') {
-                match decimal(part.trim_ascii()) {
+                match parse_decimal(part.trim_ascii()) {
                     Some(value) if length.is_none_or(|before| before == value) => length = Some(value),
                     _ => return Err("Content-Length is not one number"),
                 }
@@ -354,7 +354,7 @@ fn describe(
         } else if name.eq_ignore_ascii_case("content-type") {
             syntax = StreamSyntax::of(value);
         } else if name.eq_ignore_ascii_case("retry-after") {
-            retry_after = decimal(value).and_then(|seconds| u32::try_from(seconds).ok());
+            retry_after = parse_decimal(value).and_then(|seconds| u32::try_from(seconds).ok());
         }
     }
 
@@ -384,7 +384,7 @@ fn describe(
     Ok((message, ending))
 }
 
-fn decimal(text: &[u8]) -> Option<usize> {
+fn parse_decimal(text: &[u8]) -> Option<usize> {
     if !text.iter().all(u8::is_ascii_digit) {
         return None;
     }

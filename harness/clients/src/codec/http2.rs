@@ -28,7 +28,7 @@ const WINDOW: u32 = 0x7fff_ffff;
 /// The length of a frame header.
 const FRAME_HEADER: usize = 9;
 /// Connection-specific headers, which HTTP/2 does not allow (section 8.2.2).
-const DROPPED: [&str; 6] = [
+const CONNECTION_HEADERS: [&str; 6] = [
     "connection",
     "keep-alive",
     "proxy-connection",
@@ -115,7 +115,7 @@ impl Codec for Http2 {
 
     fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
         const UNFIT: &str = "the request cannot be sent over HTTP/2";
-        let (head, body) = translate(request, self.link.is_secure).ok_or(UNFIT)?;
+        let (head, body) = parse_http1_request(request, self.link.is_secure).ok_or(UNFIT)?;
         let has_upload = !body.is_empty();
         let (response, mut upload) = self.sender.send_request(head, !has_upload).map_err(|_| UNFIT)?;
         if has_upload {
@@ -269,7 +269,7 @@ impl Stream {
             }
         };
 
-        while let Some(data) = ready!(body.poll_data(cx)).transpose().map_err(aborted)? {
+        while let Some(data) = ready!(body.poll_data(cx)).transpose().map_err(event_for_error)? {
             self.incoming.push(&data, now).map_err(Event::Invalid)?;
             // This fails only for more than was received.
             let _ = body.flow_control().release_capacity(data.len());
@@ -278,7 +278,7 @@ impl Stream {
             }
         }
 
-        if let Some(trailers) = ready!(body.poll_trailers(cx)).map_err(aborted)? {
+        if let Some(trailers) = ready!(body.poll_trailers(cx)).map_err(event_for_error)? {
             let end = self.incoming.bytes.len();
             write_fields(&trailers, &mut self.incoming.bytes);
             self.incoming.message.trailers = self.incoming.bytes.len() - end;
@@ -322,11 +322,11 @@ fn before_response(error: h2::Error) -> Event {
     if error.is_remote() && (error.is_go_away() || error.reason() == Some(Reason::REFUSED_STREAM)) {
         Event::Unprocessed
     } else {
-        aborted(error)
+        event_for_error(error)
     }
 }
 
-fn aborted(error: h2::Error) -> Event {
+fn event_for_error(error: h2::Error) -> Event {
     if error.is_library() {
         Event::Invalid(VIOLATION.into())
     } else {
@@ -343,7 +343,7 @@ fn write_fields(fields: &HeaderMap, out: &mut Vec<u8>) {
 }
 
 /// The head and body of a request in HTTP/1.1 format.
-fn translate(request: &[u8], is_secure: bool) -> Option<(Request<()>, Bytes)> {
+fn parse_http1_request(request: &[u8], is_secure: bool) -> Option<(Request<()>, Bytes)> {
     // One copy, which the path, the header values and the body share.
     let request = Bytes::copy_from_slice(request);
     let mut fields = [const { std::mem::MaybeUninit::uninit() }; 128];
@@ -378,7 +378,7 @@ fn translate(request: &[u8], is_secure: bool) -> Option<(Request<()>, Bytes)> {
                 uri.authority = Some(Authority::from_maybe_shared(value).ok()?);
             }
             "te" if value != "trailers" => {}
-            name if DROPPED.contains(&name) => {}
+            name if CONNECTION_HEADERS.contains(&name) => {}
             _ => {
                 let value = HeaderValue::from_maybe_shared(value).ok()?;
                 head.headers_mut().append(name, value);

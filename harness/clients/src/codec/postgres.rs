@@ -109,7 +109,7 @@ impl Postgres {
 
         // After a commit, a request could not start over if the statement turned out to be lost.
         let may_prepare = !self.server.is_pooled() && !self.progress.may_have_committed;
-        let prepared = self.prepared.get(sql).filter(|_| may_prepare);
+        let prepared = if may_prepare { self.prepared.get(sql) } else { None };
         self.progress.awaits_binding = prepared.is_some();
         let name = if let Some(prepared) = prepared {
             self.statement = Arc::clone(prepared);
@@ -358,7 +358,9 @@ impl Codec for Postgres {
             self.progress.received += if self.is_starting() { 0 } else { length };
             self.on_message(message, decoded).map_err(|_| MALFORMED)?;
         }
-        if let Some(id) = self.progress.id.filter(|_| self.progress.has_begun) {
+        if let Some(id) = self.progress.id
+            && self.progress.has_begun
+        {
             decoded.event(id, Event::Partial);
         }
         self.flush(out);

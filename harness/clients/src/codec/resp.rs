@@ -434,7 +434,9 @@ impl Codec for Resp {
             buffer.drain(..buffer.len() - rest.len());
             self.input = buffer;
         }
-        if let Some(id) = self.id.filter(|_| is_reply) {
+        if let Some(id) = self.id
+            && is_reply
+        {
             decoded.event(id, Event::Partial);
         }
         Ok(())

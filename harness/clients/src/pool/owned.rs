@@ -43,7 +43,8 @@ impl Pool {
     fn owned_with_room(&self, owner: u32, address: Option<usize>) -> Option<u32> {
         self.owned.of(owner).iter().copied().find(|slot| {
             let at = self.slots[*slot as usize].address;
-            self.listed[*slot as usize].is_some() && address.map_or(at < self.own, |wanted| at == wanted)
+            self.listed[*slot as usize].is_some()
+                && address.map_or(at < self.endpoint_address_count, |wanted| at == wanted)
         })
     }
 

@@ -1,6 +1,6 @@
 //! Starts the requests that are due, as far as the rate limit and the connections allow.
 
-use super::{BURST, READ_COST, Sender};
+use super::{MAX_BURST, READ_COST_NS, Sender};
 use crate::connection::InFlight;
 use crate::limits::Priority;
 use crate::options::Loop;
@@ -29,8 +29,9 @@ impl Sender<'_> {
     pub(super) fn admit(&mut self) {
         let clock = self.clock;
         let is_due = |due: Option<u64>| due.is_some_and(|due| due <= clock.now());
-        let needs = is_due(self.next_request().map(|(due, _)| due)) || is_due(self.next_follow_up());
-        self.pool.yield_connections(needs);
+        let has_due_request =
+            is_due(self.next_request().map(|(due, _)| due)) || is_due(self.next_follow_up());
+        self.pool.yield_connections(has_due_request);
         // While connections are short, requests that have begun go first, or they would never get one.
         if self.blocked_since.is_some() {
             while self.send_follow_up() {}
@@ -45,14 +46,14 @@ impl Sender<'_> {
         }
     }
 
-    /// Sends the requests that are due, at most [`BURST`]; returns how many.
+    /// Sends the requests that are due, at most [`MAX_BURST`]; returns how many.
     pub(crate) fn send_due(&mut self) -> u64 {
         if self.next_batch > 0 && self.clock.now() < self.next_batch {
             return 0;
         }
 
         let mut sent = 0;
-        for _ in 0..BURST {
+        for _ in 0..MAX_BURST {
             let next = self.next_request();
             let now = self.clock.now();
             let Some((due, id)) = next.filter(|(due, _)| *due <= now) else {
@@ -113,13 +114,17 @@ impl Sender<'_> {
             sent += 1;
             self.counters.report.cold += u64::from(matches!(choice, Choice::New(_)));
             // Under a limit that the user chose, a request counts as sent from when it began to wait for a connection.
-            let queued = self.blocked_since.filter(|_| self.options.queues);
-            let began = queued.map_or(now, |since| since.max(due));
+            let queued_since = if self.options.queues {
+                self.blocked_since
+            } else {
+                None
+            };
+            let began = queued_since.map_or(now, |since| since.max(due));
             self.supply.slot_mut(id).queued = now - began;
             self.begin_attempt(id, began);
             self.start(choice, id, now);
-            let is_scheduled = self.options.mode == Loop::Open && queued.is_none();
-            self.spend(if is_scheduled { due } else { now });
+            let is_scheduled = self.options.mode == Loop::Open && queued_since.is_none();
+            self.charge_rate_limit(if is_scheduled { due } else { now });
         }
 
         self.flush_held();
@@ -132,7 +137,7 @@ impl Sender<'_> {
         self.begin_attempt(id, now);
         if let Some(choice) = self.choose(id, now) {
             self.start(choice, id, now);
-            self.spend(now);
+            self.charge_rate_limit(now);
         } else {
             self.counters.mark_starved(id);
             self.supply.slot_mut(id).continues = true;
@@ -146,7 +151,7 @@ impl Sender<'_> {
             return false;
         };
         let now = self.clock.now();
-        let is_near = self.next_due().is_some_and(|due| due < now + READ_COST);
+        let is_near = self.next_due().is_some_and(|due| due < now + READ_COST_NS);
         if is_near && self.pool.room() < 2 && self.blocked_since.is_none() {
             return false;
         }
@@ -174,7 +179,7 @@ impl Sender<'_> {
             Some(choice) => {
                 self.begin_attempt(id, now);
                 self.start(choice, id, now);
-                self.spend(now);
+                self.charge_rate_limit(now);
             }
             None => self.give_up_waiting(id, Failure::NoConnection, now),
         }
@@ -227,7 +232,7 @@ impl Sender<'_> {
         if let (Some(Routing::Spread), Some(membership)) = (&self.options.routing, &self.options.membership) {
             node = membership.next_live(node, count);
         }
-        let node = self.owner(id).unwrap_or(node);
+        let node = self.shard_owner(id).unwrap_or(node);
         self.supply.slot_mut(id).sent.node = Some(node as u16);
         Some(node)
     }
@@ -271,11 +276,13 @@ impl Sender<'_> {
         }
     }
 
+    /// When the rate limit allows the next request of this priority.
     fn ready_at(&self, priority: Priority) -> u64 {
         self.clock.relative(self.options.limits.ready_at(priority))
     }
 
-    fn spend(&self, at: u64) {
+    /// Counts a request that is sent `at` against the rate limit.
+    fn charge_rate_limit(&self, at: u64) {
         self.options.limits.spend(self.clock.absolute(at));
     }
 }

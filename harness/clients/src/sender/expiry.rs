@@ -17,10 +17,12 @@ impl Sender<'_> {
             let connection = &self.pool.slots[slot as usize];
             match connection.phase {
                 Phase::Open => self.cancel_expired(slot, now),
-                Phase::HalfClosed(since) if now >= since + RESET_DELAY => self.lose(slot, Failure::Reset),
+                Phase::HalfClosed(since) if now >= since + RESET_DELAY => {
+                    self.on_connection_lost(slot, Failure::Reset);
+                }
                 Phase::Connecting
                     if self.is_timed_out(connection.opened, now)
-                        || self.expired(connection, now).is_some() =>
+                        || self.find_expired(connection, now).is_some() =>
                 {
                     // Without a stream, the handshake thread has the socket.
                     let failure = if connection.stream.is_none() {
@@ -28,7 +30,7 @@ impl Sender<'_> {
                     } else {
                         Failure::Refused
                     };
-                    self.lose(slot, failure);
+                    self.on_connection_lost(slot, failure);
                 }
                 _ => {}
             }
@@ -40,7 +42,7 @@ impl Sender<'_> {
     }
 
     /// The index of a request in flight whose time is up.
-    fn expired(&self, connection: &Connection, now: u64) -> Option<usize> {
+    fn find_expired(&self, connection: &Connection, now: u64) -> Option<usize> {
         connection.in_flight.iter().position(|request| {
             // A stream with a duration of its own times out only by falling silent.
             if let Some(ends) = request.ends {
@@ -53,7 +55,7 @@ impl Sender<'_> {
     }
 
     fn cancel_expired(&mut self, slot: u32, now: u64) {
-        while let Some(index) = self.expired(&self.pool.slots[slot as usize], now) {
+        while let Some(index) = self.find_expired(&self.pool.slots[slot as usize], now) {
             let connection = &mut self.pool.slots[slot as usize];
             let request = connection.in_flight[index].clone();
             let partial = connection
@@ -62,7 +64,7 @@ impl Sender<'_> {
                 .and_then(|codec| codec.take_partial(request.id, now));
             let is_cancelled = connection.cancel(request.id);
             if !is_cancelled && partial.is_none() {
-                return self.lose(slot, Failure::Timeout);
+                return self.on_connection_lost(slot, Failure::Timeout);
             }
 
             connection.in_flight.remove(index);

@@ -15,7 +15,7 @@ const MAX_ABANDONED: u32 = 1_000_000;
 
 impl Sender<'_> {
     /// A complete response came; it resolves the request unless it is a redirect to follow, or asks for a retry that the policy allows.
-    /// It `arrived` from its first byte to its last.
+    /// `arrived` spans the times of its first and last byte.
     pub(super) fn on_response(
         &mut self,
         id: u32,
@@ -97,9 +97,9 @@ impl Sender<'_> {
     /// Resends a request that the server did not process. This cannot make the server do anything twice.
     pub(super) fn resend(&mut self, id: u32) {
         let now = self.clock.now();
-        let until = self.deadline(id);
+        let deadline = self.deadline(id);
         let sent = &mut self.supply.slot_mut(id).sent;
-        if sent.resent >= MAX_RESENDS || now >= until {
+        if sent.resent >= MAX_RESENDS || now >= deadline {
             return self.attempt_failed(id, Failure::Reset);
         }
         sent.resent += 1;
@@ -158,7 +158,7 @@ impl Sender<'_> {
     }
 
     fn resolve(&mut self, id: u32, response: Option<(Message, &[u8])>, now: u64) {
-        let until = self.deadline(id);
+        let deadline = self.deadline(id);
         self.forget_moves(id);
         let is_queued = self.options.queues && self.blocked_since.is_some();
         let slot = self.supply.slot_mut(id);
@@ -174,7 +174,7 @@ impl Sender<'_> {
             }
             delivery.resolved(&slot.sent, response, now);
         }
-        self.supply.resolved(id, redirected, response, until, now);
+        self.supply.resolved(id, redirected, response, deadline, now);
 
         if self.options.connects_per_user
             && let Supply::Scripted(scripted) = &mut self.supply

@@ -25,7 +25,7 @@ impl<'a> Sender<'a> {
     }
 
     /// The node that the next attempt of `id` must go to, if its key decides that.
-    pub(super) fn owner(&self, id: u32) -> Option<usize> {
+    pub(super) fn shard_owner(&self, id: u32) -> Option<usize> {
         let shards = self.shards()?;
         match self.moved.get(&id) {
             Some(moved) if self.supply.slot(id).continues => Some(moved.node),
@@ -35,9 +35,10 @@ impl<'a> Sender<'a> {
 
     /// If `message` sends `id` to another node, and none of its commands has had an effect: when to go there.
     pub(super) fn follow_slot(&mut self, id: u32, message: &Message, bytes: &[u8], now: u64) -> Option<u64> {
-        let shards = self
-            .shards()
-            .filter(|_| message.error == Some(CommandError::Definite))?;
+        let shards = self.shards()?;
+        if message.error != Some(CommandError::Definite) {
+            return None;
+        }
         let redirect = shards.redirect(&Response::new(bytes, message), self.supply.slot(id).sent.node)?;
         let hops = self.moved.get(&id).map_or(0, |moved| moved.hops) + 1;
         let at = now + u64::from(hops.saturating_sub(2)) * BACKOFF;

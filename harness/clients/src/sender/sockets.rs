@@ -20,9 +20,9 @@ use crate::tls;
 use crate::tls::handshake::Handshakes;
 
 /// A close that comes later than this after a request, beyond the round trip, did not race with it: the server had the request.
-const RACE: u64 = 100_000_000;
+const CLOSE_RACE_WINDOW_NS: u64 = 100_000_000;
 /// Keep-alive timeouts are a second or more; the client sees a little less.
-const KEEP_ALIVE: u64 = 900_000_000;
+const MIN_KEEP_ALIVE_NS: u64 = 900_000_000;
 /// A response of up to this many bytes fits TCP's first receive window, so its server does not wait for it to be read.
 const SMALL_RESPONSE: usize = 16 << 10;
 
@@ -46,7 +46,7 @@ impl Sender<'_> {
     /// Goes on to the server's next address, as other clients do; the attempt has failed if there is none.
     fn connect_failed(&mut self, address: usize, id: u32) {
         let now = self.clock.now();
-        let is_routed = self.options.routing.is_some() && address < self.pool.own;
+        let is_routed = self.options.routing.is_some() && address < self.pool.endpoint_address_count;
         if !is_routed && self.pool.avoid(address, now) && now < self.deadline(id) {
             self.supply.slot_mut(id).continues = true;
             self.retries.push(now, id);
@@ -60,15 +60,15 @@ impl Sender<'_> {
         let stream = self.pool.slots[slot as usize].stream.as_ref();
         if flags.intersects(EventFlags::ERR | EventFlags::HUP) {
             self.last_refused = self.clock.now();
-            self.lose(slot, Failure::Refused);
+            self.on_connection_lost(slot, Failure::Refused);
         } else if stream.is_some_and(is_self_connected) {
-            self.lose(slot, Failure::Refused);
+            self.on_connection_lost(slot, Failure::Refused);
         } else if !flags.contains(EventFlags::OUT) {
             // Not connected yet.
         } else if self.options.server(self.pool.origin(slot)).security.is_none() {
             self.on_established(slot);
         } else if !self.pool.start_handshake(slot) {
-            self.lose(slot, Failure::NoConnection);
+            self.on_connection_lost(slot, Failure::NoConnection);
         }
     }
 
@@ -88,7 +88,7 @@ impl Sender<'_> {
                 Err(reason) => {
                     self.counters.malformed(reason);
                     self.last_refused = self.clock.now();
-                    self.lose(slot, Failure::Tls);
+                    self.on_connection_lost(slot, Failure::Tls);
                 }
             }
         }
@@ -208,7 +208,7 @@ impl Sender<'_> {
                 self.read(slot, flags);
             }
             Phase::HalfClosed(_) if flags.intersects(EventFlags::ERR | EventFlags::HUP) => {
-                self.lose(slot, Failure::Reset);
+                self.on_connection_lost(slot, Failure::Reset);
             }
             Phase::HalfClosed(_) | Phase::Closed => {}
         }
@@ -222,23 +222,23 @@ impl Sender<'_> {
             let Some(stream) = &self.pool.slots[slot as usize].stream else {
                 return;
             };
-            match read_timestamped(stream, &mut self.scratch) {
+            match read_timestamped(stream, &mut self.read_buffer) {
                 Ok((0, _)) => return self.on_eof(slot),
                 Ok((count, timestamp)) => {
                     self.receive(slot, count, timestamp, is_ending);
-                    has_more = is_ending || count == self.scratch.len();
+                    has_more = is_ending || count == self.read_buffer.len();
                 }
                 Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) => return,
-                Err(error) if error == Errno::PIPE || self.raced(slot, 0) => {
+                Err(error) if error == Errno::PIPE || self.raced_with_close(slot, 0) => {
                     return self.disconnect(slot, true, Failure::Reset);
                 }
-                Err(_) => return self.lose(slot, Failure::Reset),
+                Err(_) => return self.on_connection_lost(slot, Failure::Reset),
             }
         }
     }
 
-    /// Decodes the first `count` bytes of `scratch`; `is_ending` says that the server is closing the connection.
+    /// Decodes the first `count` bytes of `read_buffer`; `is_ending` says that the server is closing the connection.
     fn receive(&mut self, slot: u32, count: usize, timestamp: Option<i64>, is_ending: bool) {
         let moment = self.clock.moment();
         let now = moment.at;
@@ -246,11 +246,11 @@ impl Sender<'_> {
         let arrived = timestamp.map_or(now, |timestamp| self.arrivals.time(timestamp, moment, run_delay));
         // Timestamps are out of order if segments were.
         let arrived = arrived.max(connection.last_read);
-        let input = match connection.decrypt(&self.scratch[..count], &mut self.plain) {
+        let input = match connection.decrypt(&self.read_buffer[..count], &mut self.plain) {
             Ok(input) => input,
             Err(error) => {
                 self.counters.malformed(tls::explain(&error));
-                return self.lose(slot, Failure::Tls);
+                return self.on_connection_lost(slot, Failure::Tls);
             }
         };
         connection.is_draining |= is_ending || connection.tls_closed;
@@ -349,9 +349,12 @@ impl Sender<'_> {
             .in_flight
             .back()
             .filter(|last| !connection.is_blocked && connection.is_last_word(last));
-        let is_unread = last.is_some() && (connection.was_closed_before() || self.raced(slot, KEEP_ALIVE));
-        let is_decisive = last.is_some_and(|last| last.id != UNSCHEDULED && self.is_last_attempt(last.id));
-        if is_decisive && !is_unread && connection.in_flight.len() == 1 {
+        let is_unread = last.is_some()
+            && (connection.was_closed_before() || self.raced_with_close(slot, MIN_KEEP_ALIVE_NS));
+        let is_last_attempt =
+            last.is_some_and(|last| last.id != UNSCHEDULED && self.is_last_attempt(last.id));
+        if is_last_attempt && !is_unread && connection.in_flight.len() == 1 {
+            // Wait before failing the request: a reset may still follow, and show that the server never read it.
             self.pool.slots[slot as usize].phase = Phase::HalfClosed(now);
             return self.pool.update(slot, now);
         }
@@ -362,13 +365,13 @@ impl Sender<'_> {
     /// timing can tell. That is no proof, so it applies only to safe requests (RFC 9110, section 9.2.2). A reset shows unread
     /// bytes. An orderly close usually means that the server read the request and dropped it; only after a keep-alive timeout can
     /// it be a proxy passing on the server's close.
-    fn raced(&self, slot: u32, idle: u64) -> bool {
+    fn raced_with_close(&self, slot: u32, idle: u64) -> bool {
         let connection = &self.pool.slots[slot as usize];
         let (Some(request), Some(codec)) = (connection.in_flight.back(), &connection.codec) else {
             return false;
         };
         request.idled.is_some_and(|idled| idled >= idle)
-            && self.clock.now() <= request.started + connection.round_trip + RACE
+            && self.clock.now() <= request.started + connection.round_trip + CLOSE_RACE_WINDOW_NS
             && codec.is_safe(Self::bytes(
                 self.options,
                 &self.supply,
@@ -388,7 +391,7 @@ impl Sender<'_> {
     }
 
     /// Handles a lost connection; its requests are retried if the policy allows.
-    pub(super) fn lose(&mut self, slot: u32, failure: Failure) {
+    pub(super) fn on_connection_lost(&mut self, slot: u32, failure: Failure) {
         let is_unread = self.pool.slots[slot as usize].was_closed_before();
         self.disconnect(slot, is_unread, failure);
     }

@@ -16,17 +16,16 @@ pub(super) fn of_request(request: &[u8]) -> Option<usize> {
     for command in Commands(request) {
         let mut words = command.flatten();
         let name = words.next()?;
-        let is = |names: &[&str]| {
+        let is_one_of = |names: &[&str]| {
             names
                 .iter()
                 .any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
         };
-        if is(&["READONLY"]) {
+        if is_one_of(&["READONLY"]) {
             return None;
         }
-        if let Some(key) = words
-            .nth(if is(SCRIPTS) { 2 } else { 0 })
-            .filter(|_| !is(KEYLESS))
+        if let Some(key) = words.nth(if is_one_of(SCRIPTS) { 2 } else { 0 })
+            && !is_one_of(KEYLESS)
         {
             return Some(usize::from(crc16(hash_tag(key).unwrap_or(key))) % SLOTS);
         }

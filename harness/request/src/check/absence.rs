@@ -9,7 +9,7 @@ use crate::response::ResponseView;
 use crate::scope::{Bound, Values};
 
 /// The most keys that a hint lists.
-const LISTED: usize = 8;
+const MAX_LISTED_KEYS: usize = 8;
 
 /// A path that a condition reads.
 #[derive(Debug)]
@@ -69,7 +69,7 @@ impl JsonField {
         let mut words = self.text()[parent.len()..].split(['.', '[', ']', '\'', '"']);
         let wanted = words.find(|word| !word.is_empty()).unwrap_or_default();
         let similar = closest(wanted, keys.iter().copied());
-        let listed: Vec<&str> = similar.into_iter().chain(keys).take(LISTED).collect();
+        let listed: Vec<&str> = similar.into_iter().chain(keys).take(MAX_LISTED_KEYS).collect();
         Presence::Other {
             hint: suggest(wanted, &listed, &format!("the path ends at `{parent}`")),
             is_similar: similar.is_some(),
@@ -113,12 +113,17 @@ impl BoundCheck {
 
     /// Whether `view` would fail the condition whatever values the headers or fields `unknown` had.
     pub fn fails_regardless(&self, unknown: &[String], view: &ResponseView<'_>, values: &Values<'_>) -> bool {
-        fails(&self.root, unknown, view, values)
+        fails_on_known_values(&self.root, unknown, view, values)
     }
 }
 
-fn fails(node: &Node<Bound>, unknown: &[String], view: &ResponseView<'_>, values: &Values<'_>) -> bool {
-    let side = |side| fails(side, unknown, view, values);
+fn fails_on_known_values(
+    node: &Node<Bound>,
+    unknown: &[String],
+    view: &ResponseView<'_>,
+    values: &Values<'_>,
+) -> bool {
+    let side = |side| fails_on_known_values(side, unknown, view, values);
     let mut is_unknown = |node: &Node<Bound>| match node {
         Node::Header(name) => unknown.contains(name),
         Node::Json(path) | Node::Count(path) => unknown.iter().any(|text| text == path.text()),

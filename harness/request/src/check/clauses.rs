@@ -5,7 +5,7 @@ use super::{BoundCheck, CheckOutcome, Node};
 use crate::response::ResponseView;
 use crate::scope::{Bound, Values};
 
-/// What a response makes of one of the parts that `&&` joins.
+/// The result, for one response, of one of the parts that `&&` joins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Clause {
     /// Whether it is true.
@@ -49,6 +49,7 @@ fn operands(root: &Node<Bound>, view: &ResponseView<'_>) -> Vec<String> {
             }
             _ => {}
         }
+        // Never a match, so that `any` visits every node.
         false
     });
     all

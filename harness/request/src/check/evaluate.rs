@@ -36,7 +36,7 @@ pub(super) fn judge(root: &Node<Bound>, answer: &ResponseView<'_>, values: &Valu
                 Ok(Some(why)) if is_gone(&why) => {
                     CheckOutcome::Gone(format!("the status is {}, and {}", answer.status(), why.text))
                 }
-                _ => CheckOutcome::NotJson(describe(unreadable, answer)),
+                _ => CheckOutcome::NotJson(explain_unreadable(unreadable, answer)),
             }
         }
     }
@@ -54,7 +54,7 @@ pub(super) fn extract<'a>(
     };
     match context.single(root) {
         Ok(value) => Ok((!value.is_absent()).then_some(value)),
-        Err(unreadable) => Err(describe(unreadable, answer)),
+        Err(unreadable) => Err(explain_unreadable(unreadable, answer)),
     }
 }
 
@@ -71,7 +71,7 @@ pub(super) fn capture(
         Ok(value) if value.is_absent() && !matches!(root, Node::Apply(Function::Optional, _)) => Ok(None),
         Ok(value) => Ok(Some(functions::cell(root, &value))),
         Err(Unreadable::NotJson) if matches!(root, Node::Json(_) | Node::Apply(..)) => Ok(None),
-        Err(unreadable) => Err(describe(unreadable, view)),
+        Err(unreadable) => Err(explain_unreadable(unreadable, view)),
     }
 }
 
@@ -92,7 +92,7 @@ pub(super) fn sample(
             // The value is not shown, because it is often a token.
             _ => Err(format!(
                 "{} is not a number; `!= null` counts whether it is there",
-                message(root)
+                display_name(root)
             )),
         },
     }
@@ -115,11 +115,11 @@ pub(super) fn extract_all(
 ) -> Result<String, String> {
     match Context::new(answer, values).value(root) {
         Ok(value) => Ok(value.text().into_owned()),
-        Err(unreadable) => Err(describe(unreadable, answer)),
+        Err(unreadable) => Err(explain_unreadable(unreadable, answer)),
     }
 }
 
-fn describe(unreadable: Unreadable, answer: &ResponseView<'_>) -> String {
+fn explain_unreadable(unreadable: Unreadable, answer: &ResponseView<'_>) -> String {
     match unreadable {
         Unreadable::Undecided(why) => why,
         Unreadable::NotJson if answer.size() == 0 => "the body is empty, not JSON".to_owned(),
@@ -173,7 +173,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 },
             },
             Node::Not(inner) => Ok(self.holds(inner)?.is_none().then(|| Why {
-                text: format!("{} holds, and should not", message(inner)),
+                text: format!("{} holds, and should not", display_name(inner)),
                 gone: false,
             })),
             Node::Compare {
@@ -186,7 +186,11 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 self.require_utf8(left, pattern.as_str())?;
                 let gone = matches!(value, Value::Missing);
                 Ok((gone || !pattern.is_match(&value.text())).then(|| Why {
-                    text: format!("{} is {}, which does not match", message(left), value.shown()),
+                    text: format!(
+                        "{} is {}, which does not match",
+                        display_name(left),
+                        value.shown()
+                    ),
                     gone,
                 }))
             }
@@ -206,7 +210,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                     return self.list_holds(node, &flags);
                 }
                 Ok((!value.is_true()).then(|| Why {
-                    text: format!("{} is {}", message(node), value.shown()),
+                    text: format!("{} is {}", display_name(node), value.shown()),
                     gone: value.is_absent(),
                 }))
             }
@@ -292,7 +296,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
         Ok(Some(Why {
             text: format!(
                 "{} is {}, {word} {}",
-                message(seen),
+                display_name(seen),
                 value.shown(),
                 wanted.shown()
             ),
@@ -315,7 +319,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
         match self.value(node)? {
             Value::Several(all) => Err(Unreadable::Undecided(format!(
                 "{} matches {} values where one is needed; use `contains` or `count`",
-                message(node),
+                display_name(node),
                 all.len()
             ))),
             value => Ok(value),
@@ -428,19 +432,19 @@ pub(super) fn is_given(node: &Node<Bound>) -> bool {
 }
 
 /// The name of a value in failure messages.
-fn message(node: &Node<Bound>) -> String {
+fn display_name(node: &Node<Bound>) -> String {
     match node {
         Node::Status => "the status".into(),
         Node::Body => "the body".into(),
         Node::Size => "the size".into(),
         Node::Url => "the URL".into(),
-        Node::Apply(Function::Count, inner) => format!("the count of {}", message(inner)),
-        Node::Apply(_, inner) => message(inner),
+        Node::Apply(Function::Count, inner) => format!("the count of {}", display_name(inner)),
+        Node::Apply(_, inner) => display_name(inner),
         Node::Took => "the duration".into(),
         Node::Header(name) => format!("header `{name}`"),
         Node::Json(path) => format!("`{}`", path.text()),
         Node::Count(path) => format!("the count of `{}`", path.text()),
-        Node::Base64(inner) => format!("{} in base64", message(inner)),
+        Node::Base64(inner) => format!("{} in base64", display_name(inner)),
         Node::Regex(pattern) => format!("the match of `{pattern}`"),
         Node::Name {
             name: Bound::Cookie(name),

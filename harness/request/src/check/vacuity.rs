@@ -38,7 +38,7 @@ pub(super) fn check(root: &Node<Name>, text: &str, statuses: Statuses) -> Result
             "use `status`, `body` or `json('$.x')`",
         );
     }
-    if let Some((message, help)) = impossible(root, statuses) {
+    if let Some((message, help)) = find_constant_comparison(root, statuses) {
         return whole(&message, &help);
     }
     Ok(())
@@ -76,21 +76,23 @@ fn is_of_the_answer(node: &Node<Name>) -> bool {
 }
 
 /// A comparison that can never hold or never fail, and what to write.
-fn impossible(node: &Node<Name>, statuses: Statuses) -> Option<(String, String)> {
+fn find_constant_comparison(node: &Node<Name>, statuses: Statuses) -> Option<(String, String)> {
     match node {
-        Node::And(left, right) => impossible(left, statuses)
-            .or_else(|| impossible(right, statuses))
-            .or_else(|| contrary(left, right)),
-        Node::Or(left, right) => impossible(left, statuses).or_else(|| impossible(right, statuses)),
-        Node::Not(inner) => impossible(inner, statuses),
+        Node::And(left, right) => find_constant_comparison(left, statuses)
+            .or_else(|| find_constant_comparison(right, statuses))
+            .or_else(|| conflicting_statuses(left, right)),
+        Node::Or(left, right) => {
+            find_constant_comparison(left, statuses).or_else(|| find_constant_comparison(right, statuses))
+        }
+        Node::Not(inner) => find_constant_comparison(inner, statuses),
         Node::Compare {
             left,
             operator,
             right,
         } => {
             let one = |left: &Node<Name>, operator, right: &Node<Name>| match left {
-                Node::Status if statuses == Statuses::Grpc => coded(right),
-                Node::Status if matches!(statuses, Statuses::Named(_)) => named(right),
+                Node::Status if statuses == Statuses::Grpc => grpc_status_problem(right),
+                Node::Status if matches!(statuses, Statuses::Named(_)) => command_status_problem(right),
                 Node::Status
                     if statuses == Statuses::HttpOrNone
                         && matches!(right, Node::Number(number) if [0.0, 200.0].contains(&number.to_f64())) =>
@@ -103,7 +105,7 @@ fn impossible(node: &Node<Name>, statuses: Statuses) -> Option<(String, String)>
                         "use `json('$.value')` for the first column of the first row".into(),
                     ))
                 }
-                _ => compared(left, operator, right),
+                _ => comparison_problem(left, operator, right),
             };
             one(left, *operator, right).or_else(|| one(right, operator.flipped(), left))
         }
@@ -112,7 +114,7 @@ fn impossible(node: &Node<Name>, statuses: Statuses) -> Option<(String, String)>
 }
 
 /// Two statuses that one response would have to have.
-fn contrary(left: &Node<Name>, right: &Node<Name>) -> Option<(String, String)> {
+fn conflicting_statuses(left: &Node<Name>, right: &Node<Name>) -> Option<(String, String)> {
     let [one, other] = [left, right].map(status);
     let (one, other) = (one?, other?);
     (one != other).then(|| {
@@ -152,7 +154,7 @@ fn is_beyond(operator: Operator, wanted: f64, least: f64, most: f64) -> bool {
 }
 
 /// Rejects a value that the status of commands cannot be compared with.
-fn named(wanted: &Node<Name>) -> Option<(String, String)> {
+fn command_status_problem(wanted: &Node<Name>) -> Option<(String, String)> {
     match wanted {
         Node::Text(name) if !name.contains(char::is_lowercase) => None,
         Node::Name { .. } => None,
@@ -164,7 +166,7 @@ fn named(wanted: &Node<Name>) -> Option<(String, String)> {
 }
 
 /// Rejects a value that a gRPC status cannot be compared with.
-fn coded(wanted: &Node<Name>) -> Option<(String, String)> {
+fn grpc_status_problem(wanted: &Node<Name>) -> Option<(String, String)> {
     let help = "write `status == 'OK'`, or a number from 0 to 16";
     match wanted {
         Node::Number(number) if !(0.0..=16.0).contains(&number.to_f64()) => Some((
@@ -182,7 +184,7 @@ fn coded(wanted: &Node<Name>) -> Option<(String, String)> {
     }
 }
 
-fn compared(left: &Node<Name>, operator: Operator, right: &Node<Name>) -> Option<(String, String)> {
+fn comparison_problem(left: &Node<Name>, operator: Operator, right: &Node<Name>) -> Option<(String, String)> {
     let same = matches!(operator, Operator::Equal | Operator::Unequal);
     match (left, right) {
         // 101 is final too: it ends the handshake of a WebSocket.

@@ -39,7 +39,9 @@ pub(super) fn separate_lines(text: &str, is_command: &dyn Fn(&str) -> bool) -> R
             _ if is_in_word => {}
             _ => {
                 let mut words = text[start..].split([' ', '\t', '\r', '\n', ';']);
-                if let Some(place) = line_break.take().filter(|_| words.next().is_some_and(is_command)) {
+                if let Some(place) = line_break.take()
+                    && words.next().is_some_and(is_command)
+                {
                     separated.replace_range(place..=place, ";");
                 }
                 if matches!(next, "\"" | "'") {

@@ -17,9 +17,10 @@ pub struct Binary(pub(super) Arc<[u8]>);
 /// The content of a body file as text, or none if it is binary.
 pub fn body_text(bytes: &[u8]) -> Option<&str> {
     let is_binary = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
-    str::from_utf8(bytes)
-        .ok()
-        .filter(|_| !bytes.iter().any(is_binary))
+    if bytes.iter().any(is_binary) {
+        return None;
+    }
+    str::from_utf8(bytes).ok()
 }
 
 impl Binary {

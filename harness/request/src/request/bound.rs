@@ -71,7 +71,7 @@ impl Message {
                 0,
                 json.len(),
                 format!("the body does not fit: {why}"),
-                FITTING,
+                BODY_MISMATCH_HELP,
             )),
         }
     }
@@ -84,7 +84,7 @@ fn is_json_document(body: &[u8]) -> bool {
 }
 
 /// Help text for a body that does not match the message type.
-const FITTING: &str = "write the message as JSON, with the fields of its type";
+const BODY_MISMATCH_HELP: &str = "write the message as JSON, with the fields of its type";
 
 impl crate::response::HasUrl for BoundRequest {
     fn url(&self, values: &Values<'_>, redirected: Option<&str>) -> Option<String> {
@@ -258,7 +258,14 @@ impl BoundRequest {
         };
         let mut json = String::new();
         body.write(values, &mut json);
-        let wrong = |why| ParseError::new(0, json.len(), format!("the body does not fit: {why}"), FITTING);
+        let wrong = |why| {
+            ParseError::new(
+                0,
+                json.len(),
+                format!("the body does not fit: {why}"),
+                BODY_MISMATCH_HELP,
+            )
+        };
         call.write(&json, &mut Vec::new()).map_err(wrong)
     }
 

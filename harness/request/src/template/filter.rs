@@ -191,10 +191,11 @@ impl Filter {
                 Some((name, at)) => name.bind(scope, *at, at + self.argument.len())?,
                 None => Bound::Text(self.argument.clone()),
             },
-            field: Name::split_field(&self.argument)
-                .1
-                .filter(|_| self.name.is_some())
-                .map(str::to_owned),
+            field: if self.name.is_some() {
+                Name::split_field(&self.argument).1.map(str::to_owned)
+            } else {
+                None
+            },
             seed: if self.operation == Operation::Pick {
                 scope.draws.next_seed()
             } else {

@@ -1,6 +1,6 @@
 //! Conditions on lists. A list means the same with no element, with one and with many.
 
-use super::{Context, Truth, Why, message};
+use super::{Context, Truth, Why, display_name};
 use crate::check::value::Value;
 use crate::check::{Function, Node};
 use crate::path::Form;
@@ -32,11 +32,11 @@ impl<'a> Context<'a, '_, '_> {
             return Err(Unreadable::Undecided(format!(
                 "{true_count} of the {} values of {} are true; write `all(...)` to need each, or `count` with a filter",
                 elements.len(),
-                message(node),
+                display_name(node),
             )));
         }
         Ok(Some(Why {
-            text: format!("{} is {}", message(node), self.value(node)?.shown()),
+            text: format!("{} is {}", display_name(node), self.value(node)?.shown()),
             gone: elements.iter().all(Value::is_absent),
         }))
     }
@@ -65,7 +65,7 @@ impl<'a> Context<'a, '_, '_> {
         {
             return Err(Unreadable::Undecided(format!(
                 "{} is {}, which has {} only as a part; write `matches` to search a text, or `==` to compare it",
-                message(list),
+                display_name(list),
                 only.shown(),
                 wanted.shown()
             )));
@@ -75,7 +75,7 @@ impl<'a> Context<'a, '_, '_> {
         Ok(Some(Why {
             text: format!(
                 "{} is {}, {} {}",
-                message(list),
+                display_name(list),
                 self.value(list)?.shown(),
                 if is_empty { "and should contain" } else { "without" },
                 wanted.shown()
