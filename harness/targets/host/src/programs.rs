@@ -122,8 +122,8 @@ impl Deployment for RunningPrograms<'_> {
 
     fn sample(&self, mut sample: Sample, peaks: &mut Memory) -> Option<Sample> {
         let states = self.cluster.programs.states();
-        sample.rss[0] = states.iter().map(|state| state.resident).max().unwrap_or(0);
-        peaks.observe("largest program", sample.rss[0]);
+        sample.set_primary_rss(states.iter().map(|state| state.resident).max().unwrap_or(0));
+        peaks.observe("largest program", sample.primary_rss());
         for state in states {
             let usage = tally_history::UsageSample {
                 at: sample.at,
