@@ -2,9 +2,10 @@
 
 use crate::history::{History, Operation, Outcome};
 
-pub(crate) const LONGER: &str = "raise `rate` or lengthen the run, and check the causes of the failures";
-pub(crate) const CONCURRENT: &str = "raise `rate`, or use several `users` with little `think` time";
-const HIDDEN: &str = "writes with an unknown outcome could hide a loss: leave more time before the fault, use fewer `users`, or test a `set`";
+pub(crate) const LONGER_RUN_REMEDY: &str =
+    "raise `rate` or lengthen the run, and check the causes of the failures";
+pub(crate) const CONCURRENCY_REMEDY: &str = "raise `rate`, or use several `users` with little `think` time";
+const UNKNOWN_OUTCOMES_REMEDY: &str = "writes with an unknown outcome could hide a loss: leave more time before the fault, use fewer `users`, or test a `set`";
 
 /// What a history has put to the test.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,7 +43,7 @@ impl Exposure {
         Self {
             retained: Vec::new(),
             name,
-            remedy: LONGER,
+            remedy: LONGER_RUN_REMEDY,
             across: "writes from before FAULT read after it",
             across_remedy: "leave more time before and after the fault, or raise `rate`",
             situations: Vec::new(),
@@ -66,14 +67,14 @@ impl Exposure {
                 .count() as u64;
         }
         if read_your_writes {
-            found.require("reads soon after an add", early, LONGER);
+            found.require("reads soon after an add", early, LONGER_RUN_REMEDY);
         }
         found
     }
 
     /// Notes that some acknowledged writes prove nothing, because of others with an unknown outcome.
     pub(crate) const fn blame_unknown_outcomes(&mut self) {
-        (self.remedy, self.across_remedy) = (HIDDEN, HIDDEN);
+        (self.remedy, self.across_remedy) = (UNKNOWN_OUTCOMES_REMEDY, UNKNOWN_OUTCOMES_REMEDY);
     }
 
     pub(crate) fn require(&mut self, name: &'static str, count: u64, remedy: &'static str) {
@@ -100,7 +101,7 @@ impl Exposure {
         self.situations.push(Situation {
             name,
             count: own.count() as u64,
-            remedy: LONGER,
+            remedy: LONGER_RUN_REMEDY,
             operation: Some(verb),
         });
     }

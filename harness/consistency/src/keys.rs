@@ -9,7 +9,7 @@ use crate::generator::{Draw, Workload};
 /// How often an operation of the opening is tried, before it is left to the mix.
 const MAX_TRIES: u8 = 8;
 /// How many of the most recently written keys are remembered.
-const RECENT: usize = 8;
+const MAX_RECENT_KEYS: usize = 8;
 
 /// An operation that has to be applied once, or to be declined if the flag is false.
 pub(crate) type Goal = (&'static Function, bool);
@@ -104,7 +104,7 @@ impl<S: Default> Keys<S> {
         if self.is_active(key) {
             self.written.retain(|other| *other != key);
             self.written.push_front(key);
-            self.written.truncate(RECENT);
+            self.written.truncate(MAX_RECENT_KEYS);
         }
     }
 

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 /// How many violations of one kind are explained. All are counted.
-const EXPLAINED: u64 = 8;
+const MAX_EXPLAINED: u64 = 8;
 
 /// A kind of violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -155,7 +155,7 @@ impl Report {
     pub(crate) fn count(&mut self, anomaly: Anomaly) -> bool {
         let count = self.counts.entry(anomaly).or_default();
         *count += 1;
-        *count <= EXPLAINED
+        *count <= MAX_EXPLAINED
     }
 
     /// Counts a violation; `explain` returns its sentence and operations.

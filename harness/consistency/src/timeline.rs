@@ -3,7 +3,7 @@
 pub(crate) const MILLISECOND: u64 = 1_000_000;
 
 /// A fault is imminent from this long before its start: several requests even at a low rate.
-const LEAD: u64 = 2_000 * MILLISECOND;
+const FAULT_LEAD_TIME: u64 = 2_000 * MILLISECOND;
 
 /// A fault of the plan. Times are nanoseconds since the start of the trial.
 #[derive(Clone, Copy, Debug)]
@@ -38,11 +38,11 @@ impl Timeline {
 
     /// Whether a fault is about to start.
     pub(crate) fn is_imminent(&self, now: u64) -> bool {
-        self.started(now + LEAD) > self.started(now)
+        self.started(now + FAULT_LEAD_TIME) > self.started(now)
     }
 
     /// Whether a fault is about to start, or has not ended.
     pub(crate) fn is_near(&self, now: u64) -> bool {
-        self.started(now + LEAD) > self.ended
+        self.started(now + FAULT_LEAD_TIME) > self.ended
     }
 }

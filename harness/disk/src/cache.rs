@@ -10,7 +10,7 @@ use fuser::{INodeNo, Notifier};
 use crate::volume::Volume;
 
 /// The write may hold the lock of its last page until it has its reply, so the reply waits only this long.
-const PATIENCE: Duration = Duration::from_millis(5);
+const EVICTION_TIMEOUT: Duration = Duration::from_millis(5);
 
 /// Drops every cached page, after those that were changed through a mapping have been written back.
 pub(crate) fn flush(kernel: &Notifier, volume: &Volume) -> io::Result<()> {
@@ -43,7 +43,7 @@ pub(crate) fn evict(
 
         // Nobody can read beyond the end of the file yet.
         if start < length {
-            let _still_locked = evicted.recv_timeout(PATIENCE);
+            let _still_locked = evicted.recv_timeout(EVICTION_TIMEOUT);
         }
         reply();
     });

@@ -21,26 +21,26 @@ use crate::journal::Change;
 use crate::volume::Volume;
 
 /// How long the kernel may cache a reply. It sees every change except those of a power loss, which invalidates its caches.
-const VALID: Duration = Duration::from_hours(1);
+const REPLY_TTL: Duration = Duration::from_hours(1);
 
 /// The notifier is set once the volume is mounted.
 pub(crate) struct Calls(pub(crate) Arc<Volume>, pub(crate) Arc<OnceLock<Notifier>>);
 
-fn entry(reply: ReplyEntry, found: io::Result<FileAttr>) {
+fn reply_with_entry(reply: ReplyEntry, found: io::Result<FileAttr>) {
     match found {
-        Ok(attributes) => reply.entry(&VALID, &attributes, Generation(0)),
+        Ok(attributes) => reply.entry(&REPLY_TTL, &attributes, Generation(0)),
         Err(error) => reply.error(error.into()),
     }
 }
 
-fn attributes(reply: ReplyAttr, found: io::Result<FileAttr>) {
+fn reply_with_attributes(reply: ReplyAttr, found: io::Result<FileAttr>) {
     match found {
-        Ok(attributes) => reply.attr(&VALID, &attributes),
+        Ok(attributes) => reply.attr(&REPLY_TTL, &attributes),
         Err(error) => reply.error(error.into()),
     }
 }
 
-fn empty(reply: ReplyEmpty, done: io::Result<()>) {
+fn reply_with_status(reply: ReplyEmpty, done: io::Result<()>) {
     match done {
         Ok(()) => reply.ok(),
         Err(error) => reply.error(error.into()),
@@ -48,7 +48,7 @@ fn empty(reply: ReplyEmpty, done: io::Result<()>) {
 }
 
 /// Replies with the length if `size` is 0, as getxattr(2) and listxattr(2) do.
-fn xattr(reply: ReplyXattr, size: u32, found: io::Result<Vec<u8>>) {
+fn reply_with_xattr(reply: ReplyXattr, size: u32, found: io::Result<Vec<u8>>) {
     match found {
         Ok(bytes) if size == 0 => reply.size(bytes.len() as u32),
         Ok(bytes) if bytes.len() <= size as usize => reply.data(&bytes),
@@ -57,7 +57,7 @@ fn xattr(reply: ReplyXattr, size: u32, found: io::Result<Vec<u8>>) {
     }
 }
 
-fn time(given: TimeOrNow) -> SystemTime {
+fn system_time(given: TimeOrNow) -> SystemTime {
     match given {
         TimeOrNow::SpecificTime(time) => time,
         TimeOrNow::Now => SystemTime::now(),
@@ -72,7 +72,7 @@ impl Filesystem for Calls {
     }
 
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        entry(reply, self.0.tree().look_up(parent, name));
+        reply_with_entry(reply, self.0.tree().look_up(parent, name));
     }
 
     fn forget(&self, _: &Request, number: INodeNo, lookups: u64) {
@@ -80,7 +80,7 @@ impl Filesystem for Calls {
     }
 
     fn getattr(&self, _: &Request, number: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
-        attributes(reply, self.0.tree().inode(number).map(|inode| inode.stat()));
+        reply_with_attributes(reply, self.0.tree().inode(number).map(|inode| inode.stat()));
     }
 
     fn setattr(
@@ -112,13 +112,13 @@ impl Filesystem for Calls {
                 perm: mode.map_or(old.perm, |mode| (mode & 0o7777) as u16),
                 uid: uid.unwrap_or(old.uid),
                 gid: gid.unwrap_or(old.gid),
-                atime: atime.map_or(old.atime, time),
-                mtime: mtime.map_or(old.mtime, time),
+                atime: atime.map_or(old.atime, system_time),
+                mtime: mtime.map_or(old.mtime, system_time),
                 ..old
             };
             Ok(inode.stat())
         });
-        attributes(reply, changed);
+        reply_with_attributes(reply, changed);
     }
 
     fn readlink(&self, _: &Request, number: INodeNo, reply: ReplyData) {
@@ -145,7 +145,7 @@ impl Filesystem for Calls {
             Kind::Socket => FileType::Socket,
             _ => return reply.error(Errno::EPERM),
         };
-        entry(
+        reply_with_entry(
             reply,
             self.0.add(parent, name, |tree| Ok(tree.make(kind, mode, owner))),
         );
@@ -161,7 +161,7 @@ impl Filesystem for Calls {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        entry(
+        reply_with_entry(
             reply,
             // Unlike an empty file, a directory needs a block.
             self.0.health.before_write().and_then(|()| {
@@ -186,11 +186,11 @@ impl Filesystem for Calls {
             link.target = target.to_owned();
             Ok(link)
         });
-        entry(reply, made);
+        reply_with_entry(reply, made);
     }
 
     fn link(&self, _: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        entry(reply, self.0.add(parent, name, |tree| tree.inode(number)));
+        reply_with_entry(reply, self.0.add(parent, name, |tree| tree.inode(number)));
     }
 
     fn create(
@@ -209,14 +209,14 @@ impl Filesystem for Calls {
         match self.0.add(parent, name, |tree| Ok(tree.make(kind, mode, owner))) {
             Ok(made) => {
                 let handle = self.0.tree().sync_errors.open().unwrap_or(FileHandle(0));
-                reply.created(&VALID, &made, Generation(0), handle, FopenFlags::empty());
+                reply.created(&REPLY_TTL, &made, Generation(0), handle, FopenFlags::empty());
             }
             Err(error) => reply.error(error.into()),
         }
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        empty(
+        reply_with_status(
             reply,
             self.0
                 .change_name(DiskCall::Remove, parent, name, |tree| tree.remove(parent, name)),
@@ -224,7 +224,7 @@ impl Filesystem for Calls {
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        empty(
+        reply_with_status(
             reply,
             self.0
                 .change_name(DiskCall::Remove, parent, name, |tree| tree.remove(parent, name)),
@@ -245,7 +245,7 @@ impl Filesystem for Calls {
         if !RenameFlags::RENAME_NOREPLACE.contains(flags) {
             return reply.error(Errno::EINVAL);
         }
-        empty(
+        reply_with_status(
             reply,
             self.0
                 .change_name(DiskCall::Rename, new_parent, new_name, |tree| {
@@ -358,7 +358,7 @@ impl Filesystem for Calls {
             mode if mode.is_empty() => self.0.allocate(number, least),
             _ => return reply.error(Errno::EOPNOTSUPP),
         };
-        empty(reply, done);
+        reply_with_status(reply, done);
     }
 
     fn setxattr(
@@ -373,14 +373,14 @@ impl Filesystem for Calls {
     ) {
         let flags = XattrFlags::from_bits_retain(flags as u32);
         let tree = self.0.health.before_write().and_then(|()| self.0.writable());
-        empty(
+        reply_with_status(
             reply,
             tree.and_then(|mut tree| tree.inode(number)?.xattrs.set(name.as_bytes(), value, flags)),
         );
     }
 
     fn getxattr(&self, _: &Request, number: INodeNo, name: &OsStr, size: u32, reply: ReplyXattr) {
-        xattr(
+        reply_with_xattr(
             reply,
             size,
             self.0
@@ -391,7 +391,7 @@ impl Filesystem for Calls {
     }
 
     fn listxattr(&self, _: &Request, number: INodeNo, size: u32, reply: ReplyXattr) {
-        xattr(
+        reply_with_xattr(
             reply,
             size,
             self.0.tree().inode(number).map(|inode| inode.xattrs.list()),
@@ -400,7 +400,7 @@ impl Filesystem for Calls {
 
     fn removexattr(&self, _: &Request, number: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let tree = self.0.writable();
-        empty(
+        reply_with_status(
             reply,
             tree.and_then(|mut tree| tree.inode(number)?.xattrs.remove(name.as_bytes())),
         );
@@ -420,14 +420,14 @@ impl Filesystem for Calls {
         is_data_only: bool,
         reply: ReplyEmpty,
     ) {
-        empty(
+        reply_with_status(
             reply,
             self.0.sync_file(number, handle, request.pid(), is_data_only),
         );
     }
 
     fn fsyncdir(&self, request: &Request, number: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        empty(reply, self.0.sync(number, request.pid(), false));
+        reply_with_status(reply, self.0.sync(number, request.pid(), false));
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {

@@ -81,11 +81,12 @@ impl Content {
 
     /// The allocated size in units of 512 bytes.
     pub(crate) fn blocks(&self) -> u64 {
-        let real = self
-            .has_holes
-            .then(|| statat(&self.directory, &self.name, AtFlags::empty()).ok());
-        real.flatten()
-            .map_or(self.length.div_ceil(512), |real| real.st_blocks as u64)
+        if self.has_holes
+            && let Ok(backing) = statat(&self.directory, &self.name, AtFlags::empty())
+        {
+            return backing.st_blocks as u64;
+        }
+        self.length.div_ceil(512)
     }
 
     /// Whether write-back has anything to write. It skips the pages of a failed sync.
@@ -142,8 +143,8 @@ impl Content {
         format!("{}.undo", self.name)
     }
 
-    pub(crate) fn read(&self, offset: u64, most: u64) -> io::Result<Vec<u8>> {
-        let mut bytes = vec![0; most.min(self.length.saturating_sub(offset)) as usize];
+    pub(crate) fn read(&self, offset: u64, max_bytes: u64) -> io::Result<Vec<u8>> {
+        let mut bytes = vec![0; max_bytes.min(self.length.saturating_sub(offset)) as usize];
         self.open(&self.name)?.read_exact_at(&mut bytes, offset)?;
         Ok(bytes)
     }
@@ -153,7 +154,7 @@ impl Content {
             return Ok(());
         }
         let (file, end) = (self.open(&self.name)?, offset + bytes.len() as u64);
-        self.save(&file, offset..end)?;
+        self.save_for_undo(&file, offset..end)?;
         file.write_all_at(bytes, offset)?;
         self.length = self.length.max(end);
         self.extension.insert(offset.max(self.intact_length)..end);
@@ -172,7 +173,7 @@ impl Content {
         let file = self.open(&self.name)?;
         let parts = without_large_holes(&file, offset..end)?;
         for part in &parts {
-            self.save(&file, part.clone())?;
+            self.save_for_undo(&file, part.clone())?;
         }
         fallocate(
             &file,
@@ -210,7 +211,7 @@ impl Content {
     pub(crate) fn resize(&mut self, length: u64) -> io::Result<()> {
         let file = self.open(&self.name)?;
         for part in without_large_holes(&file, length..self.length)? {
-            self.save(&file, part)?;
+            self.save_for_undo(&file, part)?;
         }
         file.set_len(length)?;
         if length < self.length {
@@ -229,8 +230,8 @@ impl Content {
         Ok(())
     }
 
-    /// Keeps the synced pages of these bytes, which are about to change.
-    fn save(&mut self, file: &File, bytes: Range<u64>) -> io::Result<()> {
+    /// Copies the synced pages of `bytes` to the undo file, before they change.
+    fn save_for_undo(&mut self, file: &File, bytes: Range<u64>) -> io::Result<()> {
         let (from, to) = (bytes.start, bytes.end.min(self.synced_length));
         if from >= to {
             return Ok(());
@@ -263,7 +264,7 @@ impl Content {
     pub(crate) fn sync(&mut self) -> io::Result<()> {
         // A dropped page keeps what the disk had: its synced bytes, and zeros beyond the synced length.
         for &page in self.dropped.keys() {
-            self.save_start(page, self.synced_length)?;
+            self.save_intact_prefix(page, self.synced_length)?;
         }
         self.saved = self.dropped.keys().copied().collect();
         self.settle_metadata(self.length);
@@ -304,7 +305,7 @@ impl Content {
                 } else {
                     self.intact_length
                 };
-                self.save_start(page, intact)?;
+                self.save_intact_prefix(page, intact)?;
                 self.saved.insert(page);
             } else {
                 self.saved.remove(&page);
@@ -324,7 +325,7 @@ impl Content {
     }
 
     /// Makes the undo file's copy of a page its synced bytes below the offset `intact`, and zeros from there on.
-    fn save_start(&self, page: u64, intact: u64) -> io::Result<()> {
+    fn save_intact_prefix(&self, page: u64, intact: u64) -> io::Result<()> {
         let known = intact.saturating_sub(page * PAGE).min(PAGE) as usize;
         let is_saved = self.saved.contains(&page);
         if is_saved && known == PAGE as usize {

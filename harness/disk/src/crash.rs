@@ -84,9 +84,9 @@ pub(crate) fn crash(
     let last_kept = numbers.last().map_or(tree.names.latest, |oldest| oldest - 1);
     let is_journal_order = last_kept >= names_before.committed && last_kept + loss.names == tree.names.latest;
 
-    let mut names = Vec::new();
+    let mut name_damage = Vec::new();
     for operation in &undone {
-        names.push(describe(tree, operation));
+        name_damage.push(damage_from_undoing(tree, operation));
         tree.undo(operation)?;
     }
     tree.collect_garbage()?;
@@ -113,9 +113,10 @@ pub(crate) fn crash(
             .max(changes.iter().map(|change| change.written() as u64).sum());
         let synced = content.length();
         let call = struck.and_then(|(call, inode, _)| (*inode == number).then_some(*call));
-        let kept = match state.tear.filter(|_| call.is_some()) {
-            Some(tear) => redo_with_tear(&changes, content, state.data, tear)?,
-            None => redo(&changes, content, state.data, call, &mut random)?,
+        let kept = match state.tear {
+            // A numbered tear applies only to the file whose call triggered the power loss.
+            Some(tear) if call.is_some() => redo_with_tear(&changes, content, state.data, tear)?,
+            _ => redo(&changes, content, state.data, call, &mut random)?,
         };
         content.sync()?;
         let (bytes, after) = (unsynced - kept.bytes, content.length());
@@ -141,7 +142,9 @@ pub(crate) fn crash(
             _ => format!("{bytes} of {unsynced} unsynced bytes"),
         }];
         details.extend(kept.detail);
-        details.extend((before != after).then(|| format!("its size went from {before} to {after}")));
+        if before != after {
+            details.push(format!("its size went from {before} to {after}"));
+        }
         loss.bytes += bytes;
         loss.files += 1;
         loss.damage.push(Damage {
@@ -151,7 +154,7 @@ pub(crate) fn crash(
         });
     }
 
-    loss.damage.extend(names.into_iter().rev());
+    loss.damage.extend(name_damage.into_iter().rev());
     loss.damage.truncate(MAX_LISTED);
     Ok((
         loss,
@@ -170,7 +173,8 @@ struct FileOutcome<'a> {
 }
 
 impl FileOutcome<'_> {
-    /// Whether it has a witness, given the last directory operation that survived and the transaction that was running.
+    /// Whether ext4 has been seen to leave such a file. `last_kept` is the last directory operation that survived, and `running`
+    /// the journal transaction that was open.
     fn is_observed_on_ext4(&self, last_kept: u64, running: u64) -> bool {
         let Self { history, kept, .. } = self;
         let has_new_length = self.length_after != self.synced_length;
@@ -194,7 +198,7 @@ impl FileOutcome<'_> {
     }
 }
 
-fn describe(tree: &Tree, operation: &Operation) -> Damage {
+fn damage_from_undoing(tree: &Tree, operation: &Operation) -> Damage {
     let path = |(parent, name): &Entry| tree.path(INodeNo(*parent)).join(name).display().to_string();
     let (path, detail) = match (operation.from.as_ref().map(path), operation.to.as_ref().map(path)) {
         (Some(from), Some(to)) => (to, format!("its rename from {from}")),

@@ -16,7 +16,7 @@ const I386: u32 = 0x4000_0003;
 const ARM: u32 = 0x4000_0028;
 
 /// Each call with an architecture, and its number there.
-const NUMBERS: [(HeldCall, u32, libc::c_long); 11] = [
+const SYSCALL_NUMBERS: [(HeldCall, u32, libc::c_long); 11] = [
     (HeldCall::Sync, NATIVE, libc::SYS_sync),
     (HeldCall::Syncfs, NATIVE, libc::SYS_syncfs),
     (HeldCall::Msync, NATIVE, libc::SYS_msync),
@@ -44,7 +44,7 @@ pub(crate) enum HeldCall {
 impl HeldCall {
     pub(crate) fn of(call: &SeccompNotif) -> Option<Self> {
         let wanted = (call.data.arch, libc::c_long::from(call.data.nr));
-        let row = NUMBERS
+        let row = SYSCALL_NUMBERS
             .iter()
             .find(|(_, architecture, number)| (*architecture, *number) == wanted);
         row.map(|(held, ..)| *held)
@@ -63,7 +63,7 @@ impl HeldCall {
 /// None if a jump is too long.
 fn compile(holds_execve: bool) -> Option<Vec<BpfInstruction>> {
     let mut code = Vec::new();
-    for (call, architecture, number) in NUMBERS {
+    for (call, architecture, number) in SYSCALL_NUMBERS {
         if call == HeldCall::Execve && !holds_execve {
             continue;
         }

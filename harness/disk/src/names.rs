@@ -56,8 +56,10 @@ impl Names {
     pub(crate) fn record(&mut self, operation: Operation) -> Option<Operation> {
         self.latest += 1;
         self.pending.push_back((self.latest, operation));
-        let oldest = (self.pending.len() > self.capacity).then(|| self.pending.pop_front());
-        oldest.flatten().map(|(_, operation)| operation)
+        if self.pending.len() <= self.capacity {
+            return None;
+        }
+        self.pending.pop_front().map(|(_, oldest)| oldest)
     }
 
     /// Commits the running transaction, which holds every operation so far.
@@ -66,8 +68,10 @@ impl Names {
         self.transaction += 1;
     }
 
-    /// Whether the names ever were as `is_present` finds them. It gives none for an entry whose directory is gone.
+    /// Whether some prefix of the pending operations leaves exactly the entries that `is_present` reports. `is_present` returns
+    /// none for an entry whose directory is gone.
     pub(crate) fn ever_were(&self, is_present: impl Fn(&Entry) -> Option<bool>) -> bool {
+        // Going backwards leaves each entry as it was before its first pending operation.
         let mut before: BTreeMap<&Entry, bool> = BTreeMap::new();
         for (_, operation) in self.pending.iter().rev() {
             before.extend(
@@ -80,6 +84,7 @@ impl Names {
         }
         before.retain(|entry, was_present| is_present(entry) == Some(!*was_present));
 
+        // Replay the operations until no entry differs.
         let mut differing: BTreeSet<&Entry> = before.into_keys().collect();
         for (_, operation) in &self.pending {
             if differing.is_empty() {
@@ -144,6 +149,7 @@ impl Names {
     fn persist(&mut self, mut is_chosen: impl FnMut(u64, &Operation) -> bool) -> Vec<Operation> {
         let (mut entries, mut inodes, mut has_barrier) = (BTreeSet::new(), BTreeSet::new(), false);
         let mut durable = Vec::new();
+        // Newest first, because an operation depends only on earlier ones.
         for (number, operation) in std::mem::take(&mut self.pending).into_iter().rev() {
             let is_needed = has_barrier
                 || operation.entries().any(|entry| entries.contains(entry))

@@ -19,9 +19,9 @@ const SECTOR: u64 = 512;
 const MAX_GAP_PAGES: u64 = 64;
 
 /// In how many places [`redo_with_tear`] can tear a change.
-pub(crate) fn tears(change: &Change) -> usize {
+pub(crate) fn tear_count(change: &Change) -> usize {
     match change {
-        Change::Write { offset, bytes } => cuts(*offset, bytes.len(), PAGE).len(),
+        Change::Write { offset, bytes } => cut_points(*offset, bytes.len(), PAGE).len(),
         Change::Punch { .. } | Change::Resize(_) | Change::Allocate(_) => 0,
     }
 }
@@ -40,7 +40,7 @@ pub(crate) fn redo(
     if state == DataState::Kept {
         return Ok(Kept {
             is_all: true,
-            ..keep(changes, content)?
+            ..keep_whole(changes, content)?
         });
     }
 
@@ -57,14 +57,16 @@ pub(crate) fn redo(
     };
     let mut kept = match state {
         DataState::Reordered => {
-            let share = if dice.chance(0.5) { 0.5 } else { 0.125 };
-            reorder(&changes[..reached], content, unit, |_| dice.chance(share))?
+            let loss_probability = if dice.chance(0.5) { 0.5 } else { 0.125 };
+            reorder(&changes[..reached], content, unit, |_| {
+                dice.chance(loss_probability)
+            })?
         }
         // A trigger on a write asks for that write to be torn.
         _ if changes.len() > 1 && struck != Some(DiskCall::Write) && dice.chance(1.0 / 3.0) => {
-            keep(&changes[..=dice.below(changes.len() - 1)], content)?
+            keep_whole(&changes[..=dice.below(changes.len() - 1)], content)?
         }
-        _ => tear(&changes[..reached], content, unit, dice)?,
+        _ => tear_last_change(&changes[..reached], content, unit, dice)?,
     };
     kept.is_all &= reached == changes.len();
     Ok(kept)
@@ -93,9 +95,9 @@ pub(crate) fn redo_with_tear(
     let Some((last, earlier)) = changes.split_last() else {
         return Ok(Kept::default());
     };
-    let mut kept = keep(earlier, content)?;
+    let mut kept = keep_whole(earlier, content)?;
     if let Change::Write { offset, bytes } = last {
-        let cuts = cuts(*offset, bytes.len(), PAGE);
+        let cuts = cut_points(*offset, bytes.len(), PAGE);
         if !cuts.is_empty() {
             keep_start(*offset, bytes, cuts[index % cuts.len()], content, &mut kept)?;
         }
@@ -104,9 +106,9 @@ pub(crate) fn redo_with_tear(
 }
 
 /// Where a write can end: at the multiples of `unit`, or between sectors if it spans none.
-fn cuts(offset: u64, length: usize, unit: u64) -> Vec<usize> {
-    let spans_unit = boundaries(offset, length, unit).next().is_some();
-    boundaries(offset, length, if spans_unit { unit } else { SECTOR }).collect()
+fn cut_points(offset: u64, length: usize, unit: u64) -> Vec<usize> {
+    let spans_unit = inner_boundaries(offset, length, unit).next().is_some();
+    inner_boundaries(offset, length, if spans_unit { unit } else { SECTOR }).collect()
 }
 
 /// Keeps the first `cut` bytes of a write.
@@ -128,12 +130,12 @@ fn keep_start(
 }
 
 /// The multiples of `unit` strictly inside a write, counted from its start.
-fn boundaries(offset: u64, length: usize, unit: u64) -> impl Iterator<Item = usize> {
+fn inner_boundaries(offset: u64, length: usize, unit: u64) -> impl Iterator<Item = usize> {
     ((unit - offset % unit) as usize..length).step_by(unit as usize)
 }
 
 /// Keeps `changes` whole.
-fn keep(changes: &[Change], content: &mut Content) -> io::Result<Kept> {
+fn keep_whole(changes: &[Change], content: &mut Content) -> io::Result<Kept> {
     let mut kept = Kept::default();
     for change in changes {
         change.apply(content)?;
@@ -143,11 +145,16 @@ fn keep(changes: &[Change], content: &mut Content) -> io::Result<Kept> {
 }
 
 /// Keeps all but the last change, and the first sectors of that one.
-fn tear(changes: &[Change], content: &mut Content, unit: u64, dice: &mut dyn Dice) -> io::Result<Kept> {
+fn tear_last_change(
+    changes: &[Change],
+    content: &mut Content,
+    unit: u64,
+    dice: &mut dyn Dice,
+) -> io::Result<Kept> {
     let Some((last, earlier)) = changes.split_last() else {
         return Ok(Kept::default());
     };
-    let mut kept = keep(earlier, content)?;
+    let mut kept = keep_whole(earlier, content)?;
     if let Change::Write { offset, bytes } = last {
         // File systems grow a file page by page.
         let unit = if offset + bytes.len() as u64 > content.length() {
@@ -155,14 +162,14 @@ fn tear(changes: &[Change], content: &mut Content, unit: u64, dice: &mut dyn Dic
         } else {
             unit
         };
-        let cuts = cuts(*offset, bytes.len(), unit);
+        let cuts = cut_points(*offset, bytes.len(), unit);
         if !cuts.is_empty() {
             let cut = cuts[dice.below(cuts.len())];
             keep_start(*offset, bytes, cut, content, &mut kept)?;
             return Ok(kept);
         }
     }
-    // It is atomic.
+    // The last change cannot be torn, so it is kept whole or lost.
     if dice.chance(0.5) {
         last.apply(content)?;
         kept.bytes += last.written() as u64;
@@ -377,7 +384,7 @@ mod tests {
             (100, 0, [0; 4]),
         ] {
             let changes = [write(0, length, 1)];
-            assert_eq!(tears(&changes[0]), places);
+            assert_eq!(tear_count(&changes[0]), places);
             assert_eq!(
                 [1, 2, 3, 4].map(|number| with_tear(&changes, DataState::Torn, number).len()),
                 expected

@@ -15,7 +15,7 @@ pub const MAX_SITES: usize = 512;
 /// The most times that are kept for a site.
 const MAX_TIMES: usize = 32;
 /// Calls within this many milliseconds are one occurrence.
-const BURST: u64 = 50;
+const BURST_MILLIS: u64 = 50;
 
 /// One type of call, for one family of files, at one moment of a program's life.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -32,8 +32,10 @@ impl Site {
     /// Whether `other` is this site under one temporary name. A run that ends before its third such name reports it so.
     pub fn includes(&self, other: &Self) -> bool {
         // A bare `*` would include every file of its directory.
-        let is_shape = self.file.contains('*') && !self.file.ends_with("/*");
-        is_shape && (self.during, self.on) == (other.during, other.on) && ends_with(&other.file, &self.file)
+        let is_name_pattern = self.file.contains('*') && !self.file.ends_with("/*");
+        is_name_pattern
+            && (self.during, self.on) == (other.during, other.on)
+            && ends_with(&other.file, &self.file)
     }
 }
 
@@ -62,7 +64,8 @@ impl SiteStats {
 
         self.times.extend(other.times);
         self.times.sort_unstable();
-        self.times.dedup_by(|later, earlier| *later < *earlier + BURST);
+        self.times
+            .dedup_by(|later, earlier| *later < *earlier + BURST_MILLIS);
         self.times.truncate(MAX_TIMES);
     }
 }
@@ -83,7 +86,7 @@ pub(crate) struct Sites {
     /// A call has failed since the program started. What it does now would not recur without that error.
     pub(crate) has_failed: bool,
     /// When the load began, until the first restart.
-    origin: Option<Instant>,
+    load_start: Option<Instant>,
     table: BTreeMap<Site, SiteStats>,
     temporary: TemporaryNames,
     is_truncated: bool,
@@ -91,7 +94,7 @@ pub(crate) struct Sites {
 
 impl Sites {
     pub(crate) fn enter(&mut self, moment: Option<Moment>) {
-        self.origin = (self.moment.is_none() && moment == Some(Moment::Load)).then(Instant::now);
+        self.load_start = (self.moment.is_none() && moment == Some(Moment::Load)).then(Instant::now);
         self.has_failed &= moment != Some(Moment::Recovery);
         self.moment = moment;
     }
@@ -104,7 +107,10 @@ impl Sites {
         tears: usize,
         is_struck: bool,
     ) {
-        let (Some(during), false) = (self.moment, self.has_failed) else {
+        if self.has_failed {
+            return;
+        }
+        let Some(during) = self.moment else {
             return;
         };
         let site = Site {
@@ -123,9 +129,11 @@ impl Sites {
         stats.tears = stats.tears.max(tears);
         stats.is_struck |= is_struck;
 
-        if let Some(origin) = self.origin.filter(|_| stats.times.len() < MAX_TIMES) {
-            let now = origin.elapsed().as_millis() as u64;
-            if stats.times.last().is_none_or(|last| now >= last + BURST) {
+        if let Some(load_start) = self.load_start
+            && stats.times.len() < MAX_TIMES
+        {
+            let now = load_start.elapsed().as_millis() as u64;
+            if stats.times.last().is_none_or(|last| now >= last + BURST_MILLIS) {
                 stats.times.push(now);
             }
         }

@@ -9,12 +9,12 @@ use rustix::fs::{SeekFrom, seek};
 use rustix::io::Errno;
 
 /// A range of at most this many bytes is not searched for holes.
-const SMALL: u64 = 64 << 10;
+const MAX_UNSEARCHED_BYTES: u64 = 64 << 10;
 
 /// The parts of `bytes` that may hold data.
 pub(crate) fn without_large_holes(file: &File, mut bytes: Range<u64>) -> io::Result<Vec<Range<u64>>> {
     let mut parts = Vec::new();
-    while bytes.end.saturating_sub(bytes.start) > SMALL {
+    while bytes.end.saturating_sub(bytes.start) > MAX_UNSEARCHED_BYTES {
         let start = match seek(file, SeekFrom::Data(bytes.start)) {
             Ok(start) if start < bytes.end => start,
             Ok(_) | Err(Errno::NXIO) => return Ok(parts),

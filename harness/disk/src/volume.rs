@@ -14,7 +14,7 @@ use tally_core::DiskCall;
 use crate::fault::{Health, Power, Refusal};
 use crate::interference::Interference;
 use crate::journal::Change;
-use crate::redo::tears;
+use crate::redo::tear_count;
 use crate::scope::Scope;
 use crate::trace::Fate;
 use crate::tree::{Inode, Tree};
@@ -172,12 +172,12 @@ impl Volume {
         self.count(&mut tree, call, parent, &path, fate, 0);
         drop(tree);
 
-        // It has happened, and the kernel's cache of names must agree.
+        // The operation took effect, so it succeeds even after a strike: the kernel's cache of names must agree with the tree.
         let _killed = self.require_unstruck();
         Ok(result)
     }
 
-    /// Changes a file's content. `call` is what triggers know it as, with the path.
+    /// Changes a file's content. `call` is the call and path that triggers match; without it, none can strike.
     pub(crate) fn change(
         &self,
         number: INodeNo,
@@ -189,7 +189,7 @@ impl Volume {
         let has_power = strike.struck.is_none() || strike.keeps_cache;
         drop(strike);
 
-        let tears = tears(&change);
+        let tears = tear_count(&change);
         if let Err(error) = tree.change(number, change, has_power) {
             if matches!(Errno::from_io_error(&error), Some(Errno::NOSPC | Errno::DQUOT)) {
                 tree.note_interference(Interference::RealDiskFull);
@@ -237,16 +237,16 @@ impl Volume {
         Ok(length)
     }
 
-    /// Extends a file to at least `least` bytes. The kernel holds the inode's lock meanwhile.
-    pub(crate) fn allocate(&self, number: INodeNo, least: u64) -> io::Result<()> {
+    /// Extends a file to at least `min_length` bytes. The kernel holds the inode's lock meanwhile.
+    pub(crate) fn allocate(&self, number: INodeNo, min_length: u64) -> io::Result<()> {
         self.health.before_write()?;
         let mut tree = self.tree();
         tree.join_transaction(number, true)?;
         let content = &tree.inode(number)?.content;
-        let change = if least > content.length() {
-            Change::Resize(least)
-        } else if least > content.intact_length() {
-            Change::Allocate(least)
+        let change = if min_length > content.length() {
+            Change::Resize(min_length)
+        } else if min_length > content.intact_length() {
+            Change::Allocate(min_length)
         } else {
             return Ok(());
         };
@@ -335,9 +335,14 @@ impl Volume {
         FileHandle(handle)
     }
 
-    /// The names in a directory; `anew` rereads them, for when a listing begins or is rewound.
-    pub(crate) fn listing(&self, directory: INodeNo, handle: FileHandle, anew: bool) -> io::Result<Listing> {
-        if anew {
+    /// The names in a directory; `refreshes` takes a new snapshot, for when a listing begins or is rewound.
+    pub(crate) fn listing(
+        &self,
+        directory: INodeNo,
+        handle: FileHandle,
+        refreshes: bool,
+    ) -> io::Result<Listing> {
+        if refreshes {
             let mut tree = self.tree();
             let inode = tree.inode(directory)?;
             let dots = [(".".into(), directory), ("..".into(), inode.parent)];

@@ -55,14 +55,14 @@ impl Watch {
             kernel,
         };
 
-        // It stays, because a program may ask to be killed when the thread that started it ends.
+        // The thread lives as long as the watch, because a program may ask to be killed when the thread that started it ends.
         std::thread::Builder::new()
             .name("launcher".into())
             .spawn(move || {
                 let _abandoned = report.send(listener.start());
                 for (mut command, reply) in requests {
                     let child = command.spawn();
-                    // It holds the child's ends of its pipes.
+                    // The command holds the child's ends of its pipes.
                     drop(command);
                     let _abandoned = reply.send(child);
                 }
@@ -140,7 +140,7 @@ impl Listener {
     fn respond(&self, call: SeccompNotif) -> SeccompNotifResponse {
         let [first, second, third, ..] = call.data.args;
         match HeldCall::of(&call) {
-            // With other arguments it syncs nothing.
+            // msync(address, length, flags) syncs nothing without `MS_SYNC` and an aligned address.
             Some(HeldCall::Msync)
                 if third as i32 & !libc::MS_INVALIDATE == libc::MS_SYNC && first.is_multiple_of(PAGE) =>
             {

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::flows::Path;
 
 /// A link of limited bandwidth queues what it can send in this time, but at least [`MIN_BACKLOG`]. It drops the rest, as a router does.
-const BACKLOG: Duration = Duration::from_millis(200);
+const MAX_BACKLOG_TIME: Duration = Duration::from_millis(200);
 /// In bytes: more than TCP's initial window of ten packets.
 const MIN_BACKLOG: u64 = 1 << 20;
 /// The flows of a link are spread over this many lanes, in each of which jitter keeps the order.
@@ -184,7 +184,7 @@ impl Line {
         let mut sent = now;
         if let Some(rate) = slow.bandwidth {
             let time_for = |bytes: u64| Duration::from_nanos(bytes * 1_000_000_000 / rate);
-            if self.free > now + BACKLOG.max(time_for(MIN_BACKLOG)) {
+            if self.free > now + MAX_BACKLOG_TIME.max(time_for(MIN_BACKLOG)) {
                 return None;
             }
             self.free = self.free.max(now) + time_for(bytes);

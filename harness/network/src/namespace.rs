@@ -34,9 +34,9 @@ pub const NAMESPACES_NEED: &str = "allow unprivileged user namespaces (Ubuntu: `
     or run as root";
 
 /// The environment variable that marks a holder.
-const HOLDER: &str = "TALLY_NAMESPACE_HOLDER";
+const HOLDER_VARIABLE: &str = "TALLY_NAMESPACE_HOLDER";
 /// Sockets per request to the holder, so that few connections wait for it.
-const BATCH: usize = 16;
+const SOCKETS_PER_REQUEST: usize = 16;
 
 /// A request for sockets.
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -62,7 +62,7 @@ impl Namespace {
         let holder = Command::new("/proc/self/exe")
             .arg0("tally")
             .args(["serve", "keeper"])
-            .env(HOLDER, "1")
+            .env(HOLDER_VARIABLE, "1")
             // Ctrl-C must reach only Tally, which still needs the network to stop the nodes.
             .process_group(0)
             .stdin(OwnedFd::from(input))
@@ -163,7 +163,7 @@ impl Namespace {
     }
 
     fn receive(&self) -> io::Result<Vec<OwnedFd>> {
-        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(BATCH))];
+        let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(SOCKETS_PER_REQUEST))];
         let mut control = RecvAncillaryBuffer::new(&mut space);
         let received = retry_on_intr(|| {
             recvmsg(
@@ -194,7 +194,7 @@ impl Drop for Namespace {
 
 /// Whether this process was started to hold a namespace. It must then call [`serve`].
 pub fn is_holder() -> bool {
-    std::env::var_os(HOLDER).is_some()
+    std::env::var_os(HOLDER_VARIABLE).is_some()
 }
 
 /// Holds a namespace until standard input closes. The process must have only one thread.
@@ -220,7 +220,7 @@ pub fn serve() -> io::Result<()> {
         } else {
             SocketType::STREAM
         };
-        let sockets: Vec<_> = (0..BATCH)
+        let sockets: Vec<_> = (0..SOCKETS_PER_REQUEST)
             .map_while(|_| socket(family, kind, None).ok())
             .collect();
         hand_over(&sockets)?;
@@ -230,7 +230,7 @@ pub fn serve() -> io::Result<()> {
 
 fn hand_over(sockets: &[OwnedFd]) -> io::Result<()> {
     let borrowed: Vec<_> = sockets.iter().map(OwnedFd::as_fd).collect();
-    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(BATCH))];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(SOCKETS_PER_REQUEST))];
     let mut control = SendAncillaryBuffer::new(&mut space);
     control.push(SendAncillaryMessage::ScmRights(&borrowed));
     sendmsg(

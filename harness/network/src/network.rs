@@ -27,10 +27,10 @@ use crate::{sockets, wire};
 /// More than the largest frame.
 const FRAME_BYTES: usize = 128 << 10;
 /// Frames that are read from one node before the others get their turn.
-const BURST: usize = 32;
+const FRAMES_PER_TURN: usize = 32;
 /// The keys of events. Those of wires are twice their node, plus their index.
-const STOP: u64 = u64::MAX;
-const TIMER: u64 = u64::MAX - 1;
+const STOP_KEY: u64 = u64::MAX;
+const TIMER_KEY: u64 = u64::MAX - 1;
 
 /// The switch's sockets in one namespace.
 #[derive(Debug)]
@@ -116,7 +116,7 @@ impl Network {
         let wires = (0..)
             .zip(shared.ports.iter())
             .flat_map(|(node, port)| (node * 2..).zip(&port.wires));
-        for (key, source) in wires.chain([(STOP, &shared.stop), (TIMER, &shared.timer)]) {
+        for (key, source) in wires.chain([(STOP_KEY, &shared.stop), (TIMER_KEY, &shared.timer)]) {
             epoll::add(
                 &shared.events,
                 source,
@@ -225,8 +225,8 @@ impl Shared {
             };
             for key in ready.iter().map(|event| { event.data }.u64()) {
                 match key {
-                    STOP => return Ok(()),
-                    TIMER => {}
+                    STOP_KEY => return Ok(()),
+                    TIMER_KEY => {}
                     _ => self.read(key as usize / 2, key as usize % 2, &mut buffer, start),
                 }
             }
@@ -247,7 +247,7 @@ impl Shared {
     }
 
     fn read(&self, node: usize, wire: usize, buffer: &mut [u8], start: Instant) {
-        for _ in 0..BURST {
+        for _ in 0..FRAMES_PER_TURN {
             match recv(&self.ports[node].wires[wire], &mut *buffer, RecvFlags::empty()) {
                 Ok((length, _)) => self
                     .switch()

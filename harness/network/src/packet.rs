@@ -7,7 +7,7 @@ use std::ops::Range;
 pub(crate) const DESTINATION_MAC: Range<usize> = 10..16;
 const ETHER_TYPE: usize = 22;
 /// Where the IP packet begins.
-pub(crate) const IP: usize = 24;
+pub(crate) const IP_OFFSET: usize = 24;
 const IPV4: [u8; 2] = [0x08, 0x00];
 const IPV6: [u8; 2] = [0x86, 0xdd];
 
@@ -82,7 +82,7 @@ impl Packet {
         if !matches!(field(frame, ETHER_TYPE)?, IPV4 | IPV6) {
             return None;
         }
-        let (mut flow, payload) = parse_ip(frame.get(IP..)?)?;
+        let (mut flow, payload) = parse_ip(frame.get(IP_OFFSET..)?)?;
         let (mut segment, mut is_icmp_error) = (None, false);
         match (flow.protocol, payload.first()) {
             // Destination unreachable (RFC 792, RFC 4443).
@@ -138,9 +138,11 @@ fn parse_ip(packet: &[u8]) -> Option<(Flow, &[u8])> {
         )
     };
     let port = |offset| {
-        field(payload, offset)
-            .filter(|_| matches!(protocol, TCP | UDP))
-            .map_or(0, u16::from_be_bytes)
+        if matches!(protocol, TCP | UDP) {
+            field(payload, offset).map_or(0, u16::from_be_bytes)
+        } else {
+            0
+        }
     };
     let flow = Flow {
         protocol,

@@ -11,7 +11,7 @@ use crate::packet::{Flow, RST, Segment};
 /// The most bytes in each of the two stores.
 pub(crate) const MAX_BYTES: usize = 256 << 20;
 /// Bytes that a packet takes besides its frame.
-const OVERHEAD: usize = 256;
+const PACKET_OVERHEAD: usize = 256;
 
 #[derive(Debug)]
 pub(crate) struct Waiting {
@@ -22,7 +22,7 @@ pub(crate) struct Waiting {
 
 impl Waiting {
     const fn size(&self) -> usize {
-        self.frame.len() + OVERHEAD
+        self.frame.len() + PACKET_OVERHEAD
     }
 }
 
@@ -111,7 +111,7 @@ impl Stalled {
         let is_later =
             kept.is_some_and(|kept| segment.sequence.wrapping_sub(kept.sequence).cast_signed() > 0);
         let supersedes = segment.is_bare_ack() || segment.has(RST) || segment.opens();
-        if (supersedes || !is_later) && self.bytes + frame.len() + OVERHEAD <= MAX_BYTES {
+        if (supersedes || !is_later) && self.bytes + frame.len() + PACKET_OVERHEAD <= MAX_BYTES {
             let packet = Waiting {
                 path,
                 segment: Some(segment),

@@ -16,32 +16,32 @@ use crate::{sockets, wire};
 
 const LOOPBACK: &str = "lo";
 /// The node's end of its veth pair.
-const NEAR: &str = "eth0";
+const NODE_DEVICE: &str = "eth0";
 /// The switch's end.
-const FAR: &str = "switch";
+const SWITCH_DEVICE: &str = "switch";
 /// As large as the loopback's, so that no IPv4 datagram is fragmented: fragments have no ports to route by.
 const MTU: u32 = 65_535;
 /// The kernel's table of the node's own addresses.
-const LOCAL: u8 = 255;
+const LOCAL_TABLE: u8 = 255;
 /// The table that leads loopback addresses to the switch.
-const SWITCHED: u8 = 10;
+const SWITCH_TABLE: u8 = 10;
 
 /// Configures the namespace of this process. Returns its socket for lookups, its wire and, if it has IPv6, the wire for `::1`.
 pub(crate) fn configure(layout: &Layout, node: usize) -> io::Result<Vec<OwnedFd>> {
     let netlink = Netlink::open()?;
-    netlink.add_veth(NEAR, mac(node), FAR, MTU)?;
+    netlink.add_veth(NODE_DEVICE, mac(node), SWITCH_DEVICE, MTU)?;
     set_parameters(layout, node)?;
     netlink.bring_up(LOOPBACK, LinkFlags::empty())?;
     // The device that comes up last can send at once; the other must wait for the kernel to notice its carrier.
-    netlink.bring_up(FAR, LinkFlags::Noarp)?;
-    netlink.bring_up(NEAR, LinkFlags::Noarp)?;
+    netlink.bring_up(SWITCH_DEVICE, LinkFlags::Noarp)?;
+    netlink.bring_up(NODE_DEVICE, LinkFlags::Noarp)?;
     route_ipv4(&netlink, layout, node)?;
-    let mut all = vec![sockets::open()?, wire::open_veth(FAR)?];
+    let mut all = vec![sockets::open()?, wire::open_veth(SWITCH_DEVICE)?];
     // These two fail on a kernel without IPv6, or without policy routing for it.
     if netlink
-        .add_address(layout.hosts[node].ipv6().into(), 64, NEAR)
+        .add_address(layout.hosts[node].ipv6().into(), 64, NODE_DEVICE)
         .is_ok()
-        && netlink.add_rule(Inet6, 100, &[], LOCAL).is_ok()
+        && netlink.add_rule(Inet6, 100, &[], LOCAL_TABLE).is_ok()
     {
         route_ipv6(&netlink)?;
         all.push(wire::open_loopback(LOOPBACK)?);
@@ -74,13 +74,13 @@ fn set_parameters(layout: &Layout, node: usize) -> io::Result<()> {
     set("ipv4/ip_unprivileged_port_start", "0")?;
     // As on the loopback, every datagram to a closed port is refused.
     set("ipv4/icmp_ratemask", "0")?;
-    for device in ["all", NEAR] {
+    for device in ["all", NODE_DEVICE] {
         for (name, value) in [("route_localnet", "1"), ("accept_local", "1"), ("rp_filter", "0")] {
             set(&format!("ipv4/conf/{device}/{name}"), value)?;
         }
     }
     let _without_ipv6 = (
-        set(&format!("ipv6/conf/{FAR}/disable_ipv6"), "1"),
+        set(&format!("ipv6/conf/{SWITCH_DEVICE}/disable_ipv6"), "1"),
         set("ipv6/icmp/ratelimit", "0"),
     );
     Ok(())
@@ -96,12 +96,12 @@ fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()>
     };
     let outgoing = || Iifname(LOOPBACK.to_owned());
 
-    netlink.add_address(host.address.into(), 24, NEAR)?;
+    netlink.add_address(host.address.into(), 24, NODE_DEVICE)?;
     netlink.add_route(
         Ipv4Addr::new(127, 0, 0, 0).into(),
         8,
-        NEAR,
-        SWITCHED,
+        NODE_DEVICE,
+        SWITCH_TABLE,
         Some(Ipv4Addr::LOCALHOST.into()),
     )?;
 
@@ -111,12 +111,12 @@ fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()>
         .chain(&layout.relayed)
         .filter(|port| **port < u16::MAX)
     {
-        netlink.add_rule(Inet, 10, &[DestinationPortRange(range(port..=port))], LOCAL)?;
+        netlink.add_rule(Inet, 10, &[DestinationPortRange(range(port..=port))], LOCAL_TABLE)?;
         let replies = [
             SourcePortRange(range(port..=port)),
             DestinationPortRange(range(ephemeral.clone())),
         ];
-        netlink.add_rule(Inet, 30, &replies, LOCAL)?;
+        netlink.add_rule(Inet, 30, &replies, LOCAL_TABLE)?;
     }
 
     // A packet to another node's declared port is no reply, even if that port is in this node's range.
@@ -130,20 +130,20 @@ fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()>
             Inet,
             20,
             &[outgoing(), DestinationPortRange(range(port..=port))],
-            SWITCHED,
+            SWITCH_TABLE,
         )?;
     }
 
-    netlink.add_rule(Inet, 40, &[outgoing()], SWITCHED)?;
-    netlink.add_rule(Inet, 100, &[], LOCAL)?;
-    netlink.delete_rule(Inet, 0, LOCAL)
+    netlink.add_rule(Inet, 40, &[outgoing()], SWITCH_TABLE)?;
+    netlink.add_rule(Inet, 100, &[], LOCAL_TABLE)?;
+    netlink.delete_rule(Inet, 0, LOCAL_TABLE)
 }
 
 /// The kernel accepts `::1` only on the loopback device. So these packets cross that device, where the switch reads them, on a route
 /// that does not deliver them. Those that the switch writes there are marked, and are delivered.
 fn route_ipv6(netlink: &Netlink) -> io::Result<()> {
-    netlink.add_route(Ipv6Addr::LOCALHOST.into(), 128, LOOPBACK, SWITCHED, None)?;
-    netlink.add_rule(Inet6, 10, &[FwMark(wire::MARK)], LOCAL)?;
-    netlink.add_rule(Inet6, 40, &[], SWITCHED)?;
-    netlink.delete_rule(Inet6, 0, LOCAL)
+    netlink.add_route(Ipv6Addr::LOCALHOST.into(), 128, LOOPBACK, SWITCH_TABLE, None)?;
+    netlink.add_rule(Inet6, 10, &[FwMark(wire::MARK)], LOCAL_TABLE)?;
+    netlink.add_rule(Inet6, 40, &[], SWITCH_TABLE)?;
+    netlink.delete_rule(Inet6, 0, LOCAL_TABLE)
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::fault::{Action, Counts, Fault};
 use crate::flows::{End, Flows, Path, State};
 use crate::layout::Layout;
-use crate::packet::{ACK, Flow, IP, Packet, RST, SYN, Segment, empty_segment};
+use crate::packet::{ACK, Flow, IP_OFFSET, Packet, RST, SYN, Segment, empty_segment};
 use crate::queue::{Delayed, Stalled, Waiting};
 
 /// The switch's access to the nodes.
@@ -79,7 +79,7 @@ impl<W: Wires> Switch<W> {
             return;
         }
 
-        let bytes = frame.len() - IP;
+        let bytes = frame.len() - IP_OFFSET;
         let due = self
             .faults
             .values_mut()
@@ -95,7 +95,9 @@ impl<W: Wires> Switch<W> {
             }
             Some(_) => self.deliver(path, frame),
             None => {
-                if let Some(segment) = segment.filter(|_| !path.is_probe()) {
+                if let Some(segment) = segment
+                    && !path.is_probe()
+                {
                     self.stalled.replace(path, segment, frame);
                 }
             }
@@ -231,7 +233,10 @@ impl<W: Wires> Switch<W> {
             fault.count(path, |counts| &mut counts.dropped);
             is_cut = true;
         }
-        if let Some(segment) = segment.filter(|_| is_cut && !path.is_probe()) {
+        if let Some(segment) = segment
+            && is_cut
+            && !path.is_probe()
+        {
             self.stalled.offer(path, segment, frame);
         }
         is_cut

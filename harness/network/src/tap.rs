@@ -18,17 +18,17 @@ use socket2::{Domain, Socket, Type};
 
 use crate::fault::{Action, Counts, Fault, Rule};
 use crate::layout::{Host, Layout};
-use crate::packet::{Flow, IP, Packet, SYN, TCP, empty_segment, framed};
+use crate::packet::{Flow, IP_OFFSET, Packet, SYN, TCP, empty_segment, framed};
 use crate::switch::{Switch, Wires};
 use netfilter::Queue;
 pub use redirect::{Redirect, Redirection};
 
 /// How soon the thread notices that the fault is to end.
-const TICK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// Packets that are read before the delayed ones get their turn.
-const BURST: usize = 64;
+const PACKETS_PER_TURN: usize = 64;
 /// More than the largest packet with its netlink headers.
-const BUFFER: usize = 128 << 10;
+const READ_BUFFER_BYTES: usize = 128 << 10;
 
 /// The part of a fault that one namespace carries out.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -65,7 +65,7 @@ pub struct Tap {
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// Ends the fault: the addresses that their nodes have lost.
+    /// Setting it ends the fault. It holds the addresses that no longer belong to their nodes.
     end: OnceLock<Vec<IpAddr>>,
     report: Mutex<TapReport>,
 }
@@ -99,7 +99,7 @@ impl Tap {
             switch: Switch::new(layout.clone(), RawSockets::open(queue.mark())?),
             layout,
             queue,
-            buffer: vec![0; BUFFER],
+            buffer: vec![0; READ_BUFFER_BYTES],
             start: Instant::now(),
         };
         if matches!(spec.action, Action::Refuse | Action::Reset | Action::HalfOpen) {
@@ -171,7 +171,7 @@ impl Wires for RawSockets {
             .as_ref()
             .is_some_and(|socket| {
                 // A container that has been killed has no routes.
-                socket.send_to(&frame[IP..], &to.into()).map_or_else(
+                socket.send_to(&frame[IP_OFFSET..], &to.into()).map_or_else(
                     |error| error.kind() == io::ErrorKind::NetworkUnreachable,
                     |_| true,
                 )
@@ -201,8 +201,9 @@ impl Worker {
         };
         while shared.end.get().is_none() && self.start.elapsed() < limit {
             let due = self.switch.advance(self.start.elapsed());
-            self.queue
-                .wait(due.map_or(TICK, |due| due.saturating_sub(self.start.elapsed()).min(TICK)))?;
+            self.queue.wait(due.map_or(POLL_INTERVAL, |due| {
+                due.saturating_sub(self.start.elapsed()).min(POLL_INTERVAL)
+            }))?;
             self.forward()?;
             publish(&self.switch.faults[&id].counts, self.switch.overflows);
         }
@@ -216,7 +217,7 @@ impl Worker {
 
     /// Passes waiting packets through the switch, and returns whether there may be more.
     fn forward(&mut self) -> io::Result<bool> {
-        for _ in 0..BURST {
+        for _ in 0..PACKETS_PER_TURN {
             let Some((id, packet)) = self.queue.next(&mut self.buffer, &mut self.switch.overflows)? else {
                 return Ok(false);
             };
@@ -234,6 +235,7 @@ impl Worker {
                 self.switch.adopt(from, &packet);
                 self.switch.receive(self.start.elapsed(), from, &mut frame);
             }
+            // If the packet is still pending, the switch has dropped it or holds a copy, so the kernel must drop it.
             self.queue
                 .decide(id, self.switch.wires.pending.take().is_none())?;
         }
@@ -267,12 +269,12 @@ fn open_connections() -> Vec<Flow> {
         .iter()
         .flatten()
         .flat_map(|text| text.lines())
-        .filter_map(established)
+        .filter_map(established_flow)
         .collect()
 }
 
 /// The incoming flow of a line of `/proc/net/tcp`, if its connection is established.
-fn established(line: &str) -> Option<Flow> {
+fn established_flow(line: &str) -> Option<Flow> {
     let address = |text: &str| {
         let (host, port) = text.split_once(':')?;
         let word = |at| Some(u32::from_str_radix(host.get(at..at + 8)?, 16).ok()?.to_ne_bytes());
@@ -289,6 +291,7 @@ fn established(line: &str) -> Option<Flow> {
             u16::from_str_radix(port, 16).ok()?,
         ))
     };
+    // State 01 is `TCP_ESTABLISHED`.
     let [_, own, peer, "01", ..] = line.split_whitespace().collect::<Vec<_>>()[..] else {
         return None;
     };

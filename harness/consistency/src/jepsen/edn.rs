@@ -267,7 +267,10 @@ fn key_text(key: Value) -> String {
 
 fn code_unit(digits: &str) -> Option<u16> {
     let is_hex = digits.len() == 4 && digits.bytes().all(|digit| digit.is_ascii_hexdigit());
-    u16::from_str_radix(digits, 16).ok().filter(|_| is_hex)
+    if !is_hex {
+        return None;
+    }
+    u16::from_str_radix(digits, 16).ok()
 }
 
 /// A constant, a number or a symbol.

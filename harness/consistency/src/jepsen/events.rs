@@ -165,12 +165,12 @@ impl<'a> Events<'a> {
     fn advance(&mut self) -> Result<Option<Event>, String> {
         let offset = self.text.len() - self.rest.len();
         let brackets = if self.is_in_list { [']', ')'] } else { ['[', '('] };
-        let (fields, rest) = match self.rest.strip_prefix(brackets).filter(|_| !self.is_log) {
-            Some(rest) => {
+        let (fields, rest) = match self.rest.strip_prefix(brackets) {
+            Some(rest) if !self.is_log => {
                 self.is_in_list = !self.is_in_list;
                 (None, rest)
             }
-            None => (self.parse)(self.rest)?,
+            _ => (self.parse)(self.rest)?,
         };
         self.rest = skip_blank(rest);
         fields.map(|fields| fields.into_event(offset)).transpose()

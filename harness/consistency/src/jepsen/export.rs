@@ -110,9 +110,13 @@ struct Processes<'a> {
     unused: u64,
 }
 
-/// The client, where it matters.
+/// The client of an operation, if the model has holders, as a lock does.
 fn holder(history: &History, op: &Operation) -> Option<u64> {
-    op.client.filter(|_| history.model.kind().has_holders)
+    if history.model.kind().has_holders {
+        op.client
+    } else {
+        None
+    }
 }
 
 impl<'a> Processes<'a> {

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::budget::Budget;
 use crate::call::{Call, Ended, Reply};
-use crate::exposure::{CONCURRENT, Exposure};
+use crate::exposure::{CONCURRENCY_REMEDY, Exposure};
 use crate::function::{Function, Returns};
 use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
 use crate::history::{Action, Entry, History, MicroOp, Outcome, element, list};
@@ -168,7 +168,7 @@ impl Model for Append {
         // Transactions of one step cannot interleave.
         let has_steps = history.operations.iter().any(|op| op.micro_ops().len() > 1);
         if has_steps {
-            found.require("concurrent transactions on a key", races, CONCURRENT);
+            found.require("concurrent transactions on a key", races, CONCURRENCY_REMEDY);
         }
         found
     }

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::budget::Budget;
 use crate::call::{Call, Ended, Reply};
-use crate::exposure::{CONCURRENT, Exposure, races};
+use crate::exposure::{CONCURRENCY_REMEDY, Exposure, races};
 use crate::function::{Function, Returns};
 use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
 use crate::history::{Action, Entry, History, Numeric, Operation, Outcome, integer};
@@ -54,7 +54,7 @@ const ACCOUNTS: u64 = 5;
 const OPENING_BALANCE: u64 = 1_000_000;
 const MAX_AMOUNT: u64 = 100;
 /// The most transfers that are shown with a bad read.
-const CITED: usize = 4;
+const MAX_CITED_TRANSFERS: usize = 4;
 
 /// Each key is a group of accounts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -195,11 +195,11 @@ impl Model for Bank {
                     .iter()
                     .any(|account| b.numbers()[1..].contains(account))
         });
-        found.require("concurrent transfers on an account", sharing, CONCURRENT);
+        found.require("concurrent transfers on an account", sharing, CONCURRENCY_REMEDY);
         let reading = races(history, |a, b| {
             a.is_write() != b.is_write() && (is_transfer(a) || is_transfer(b))
         });
-        found.require("reads during a transfer", reading, CONCURRENT);
+        found.require("reads during a transfer", reading, CONCURRENCY_REMEDY);
         found
     }
 
@@ -283,7 +283,7 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
                     ),
                     [read]
                         .into_iter()
-                        .chain(latest.take(CITED).map(|(at, _)| at))
+                        .chain(latest.take(MAX_CITED_TRANSFERS).map(|(at, _)| at))
                         .collect(),
                 )
             });
@@ -332,10 +332,8 @@ struct Clients {
 
 impl Clients {
     fn send(&mut self, call: Call) -> Call {
-        if let Some((_, transfers)) = self
-            .banks
-            .get_mut(&call.key)
-            .filter(|_| call.function == TRANSFER)
+        if call.function == TRANSFER
+            && let Some((_, transfers)) = self.banks.get_mut(&call.key)
         {
             transfers.send();
         }
@@ -357,9 +355,12 @@ impl Clients {
 impl Generator for Clients {
     fn next(&mut self, at: Moment<'_>, draw: &mut Draw<'_>) -> Call {
         let opens = self.open.len() < self.wanted && draw(1) == 0;
-        let Some(transfer) = self.transfer(draw).filter(|_| !opens) else {
-            self.next_key += 1;
-            return Call::new(WRITE, self.next_key - 1, OPENING_BALANCE);
+        let transfer = match self.transfer(draw) {
+            Some(transfer) if !opens => transfer,
+            _ => {
+                self.next_key += 1;
+                return Call::new(WRITE, self.next_key - 1, OPENING_BALANCE);
+            }
         };
         if self.banks[&transfer.key].1.must_stop(at) {
             self.open.retain(|key| *key != transfer.key);

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::budget::Budget;
 use crate::call::{Call, Ended, Reply};
-use crate::exposure::{CONCURRENT, Exposure, races};
+use crate::exposure::{CONCURRENCY_REMEDY, Exposure, races};
 use crate::function::{Function, Returns};
 use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
 use crate::history::{Action, Entry, History, Operation, Outcome, integer};
@@ -109,7 +109,7 @@ impl Model for Counter {
         found.require(
             "concurrent adds",
             races(history, |a, b| a.is_write() && b.is_write()),
-            CONCURRENT,
+            CONCURRENCY_REMEDY,
         );
         found
     }

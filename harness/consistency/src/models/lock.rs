@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use self::contention::{Attempt, Contention, Settings};
 use crate::budget::Budget;
 use crate::call::{Call, Ended};
-use crate::exposure::{CONCURRENT, Exposure};
+use crate::exposure::{CONCURRENCY_REMEDY, Exposure};
 use crate::function::{Function, Returns};
 use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
 use crate::history::{Action, Entry, History, Outcome};
@@ -147,7 +147,7 @@ impl Model for Lock {
             remedy: if self.lease.is_some() {
                 "send several requests per `lease`: raise `rate`, or use several `users`"
             } else {
-                CONCURRENT
+                CONCURRENCY_REMEDY
             },
             across: "acquires of a lock held across FAULT",
             ..Exposure::new("acquires while another client held the lock")

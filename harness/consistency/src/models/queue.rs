@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::budget::Budget;
 use crate::call::{Call, Ended, Reply};
-use crate::exposure::{Exposure, LONGER};
+use crate::exposure::{Exposure, LONGER_RUN_REMEDY};
 use crate::function::{Function, Returns};
 use crate::generator::{Draw, Generator, Moment, Refusal, Workload};
 use crate::history::{Action, Entry, History, Operation, element, list};
@@ -119,7 +119,7 @@ impl Model for Queue {
             .map(|ops| expose(&ops, &mut found))
             .sum();
         if self.fifo {
-            found.require("deliveries ahead of a younger element", races, LONGER);
+            found.require("deliveries ahead of a younger element", races, LONGER_RUN_REMEDY);
         }
         found
     }

@@ -179,7 +179,7 @@ fn more_flows_than_are_tracked_still_pass() {
 #[test]
 fn a_frame_without_whole_headers_is_not_parsed_as_a_segment() {
     let whole = frame(40_000, 0, 40);
-    for length in 0..IP + 34 {
+    for length in 0..IP_OFFSET + 34 {
         assert!(Packet::parse(&whole[..length]).is_none_or(|packet| packet.segment.is_none()));
     }
 }

@@ -11,29 +11,30 @@ use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::{Errno, retry_on_intr};
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketType, netlink, recv, send, socket, sockopt};
 
-const ERROR: u16 = 2;
-const BATCH: [u16; 2] = [16, 17];
-const PACKET: u16 = 0x300;
-const VERDICT: u16 = 0x301;
-const CONFIG: u16 = 0x302;
+// Types of netlink messages.
+const ERROR_MESSAGE: u16 = 2;
+const BATCH_BEGIN_AND_END: [u16; 2] = [16, 17];
+const QUEUE_PACKET: u16 = 0x300;
+const QUEUE_VERDICT: u16 = 0x301;
+const QUEUE_CONFIG: u16 = 0x302;
 const NEW_TABLE: u16 = 0xa00;
 const NEW_CHAIN: u16 = 0xa03;
 const NEW_RULE: u16 = 0xa06;
 const DELETE_RULES: u16 = 0xa08;
 /// The sizes of `nlmsghdr` and `nfgenmsg`.
-const HEADERS: usize = 20;
+const HEADER_BYTES: usize = 20;
 /// The most faults in one namespace at a time. A packet passes them in the order of their slots.
 const SLOTS: u8 = 32;
 const FIRST_QUEUE: u16 = 0x7a00;
 /// Bytes that may wait in the queue.
-const BUFFER: usize = 32 << 20;
+const QUEUE_BYTES: usize = 32 << 20;
 /// The flag of a table that the kernel removes with the socket that made it.
 const OWNED_BY_SOCKET: u32 = 2;
-// Keys of `meta`.
-const MARK: u32 = 3;
-const FAMILY: u32 = 15;
-const PROTOCOL: u32 = 16;
-// Where the offset of `payload` counts from.
+// Keys of `load_meta`.
+const META_MARK: u32 = 3;
+const META_FAMILY: u32 = 15;
+const META_PROTOCOL: u32 = 16;
+// Where the offset of `load_payload` counts from.
 const NETWORK_HEADER: u32 = 1;
 const TRANSPORT_HEADER: u32 = 2;
 // Operators of `cmp`.
@@ -57,16 +58,17 @@ impl Queue {
             packets: open()?,
             slot: 0,
         };
-        sockopt::set_socket_recv_buffer_size_force(&queue.packets, BUFFER)
-            .or_else(|_| sockopt::set_socket_recv_buffer_size(&queue.packets, BUFFER))?;
+        sockopt::set_socket_recv_buffer_size_force(&queue.packets, QUEUE_BYTES)
+            .or_else(|_| sockopt::set_socket_recv_buffer_size(&queue.packets, QUEUE_BYTES))?;
 
         let bind = attribute(1, &[1, 0, 0, 0]);
         let copy_whole_packets = attribute(2, &[0, 0, 0xff, 0xff, 2]);
         let max_length = number(3, 1 << 20);
         let settings = [bind, copy_whole_packets, max_length];
+        // Other faults in this namespace may hold the first queues, so take the first that can be bound.
         while let Err(error) = request(
             &queue.packets,
-            &message(CONFIG, NLM_F_ACK, queue.number(), &settings),
+            &message(QUEUE_CONFIG, NLM_F_ACK, queue.number(), &settings),
         ) {
             queue.slot += 1;
             if queue.slot == SLOTS {
@@ -128,16 +130,16 @@ impl Queue {
             ));
 
             for peer in peers {
-                let (family, source, length, address) = match peer {
+                let (family, source_offset, length, address) = match peer {
                     IpAddr::V4(address) => (2, 12, 4, address.octets().to_vec()),
                     IpAddr::V6(address) => (10, 8, 16, address.octets().to_vec()),
                 };
                 let rule = [
-                    meta(FAMILY),
+                    load_meta(META_FAMILY),
                     compare(EQUAL, &[family]),
-                    payload(NETWORK_HEADER, source + address_index * length, length),
+                    load_payload(NETWORK_HEADER, source_offset + address_index * length, length),
                     compare(if peer.is_unspecified() { NOT_EQUAL } else { EQUAL }, &address),
-                    meta(MARK),
+                    load_meta(META_MARK),
                     compare(LESS, &self.mark().to_ne_bytes()),
                     enqueue.to_vec(),
                 ];
@@ -168,14 +170,16 @@ impl Queue {
     ) -> io::Result<Option<([u8; 4], &'a [u8])>> {
         let length = loop {
             match recv(&self.packets, &mut *buffer, RecvFlags::DONTWAIT) {
-                Ok((length, _)) if length > HEADERS && buffer[4..6] == PACKET.to_ne_bytes() => break length,
+                Ok((length, _)) if length > HEADER_BYTES && buffer[4..6] == QUEUE_PACKET.to_ne_bytes() => {
+                    break length;
+                }
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(Errno::NOBUFS) => *overflows += 1,
                 Err(Errno::AGAIN) => return Ok(None),
                 Err(error) => return Err(error.into()),
             }
         };
-        let [header, payload] = [1, 10].map(|kind| find(&buffer[HEADERS..length], kind));
+        let [header, payload] = [1, 10].map(|kind| find_attribute(&buffer[HEADER_BYTES..length], kind));
         Ok(header
             .and_then(|header| header.first_chunk().copied())
             .zip(payload))
@@ -186,7 +190,7 @@ impl Queue {
         let verdict = attribute(2, &[u32::from(passes).to_be_bytes(), id].concat());
         send(
             &self.packets,
-            &message(VERDICT, 0, self.number(), &[verdict]),
+            &message(QUEUE_VERDICT, 0, self.number(), &[verdict]),
             SendFlags::empty(),
         )?;
         Ok(())
@@ -226,13 +230,13 @@ impl NatTable {
         for (client, port, to_port) in rules {
             let new_port = nested(2, &[attribute(1, &to_port.to_be_bytes())]);
             let rule = [
-                meta(FAMILY),
+                load_meta(META_FAMILY),
                 compare(EQUAL, &[IPV4]),
-                payload(NETWORK_HEADER, 12, 4),
+                load_payload(NETWORK_HEADER, 12, 4),
                 compare(EQUAL, &client.octets()),
-                meta(PROTOCOL),
+                load_meta(META_PROTOCOL),
                 compare(EQUAL, &[TCP]),
-                payload(TRANSPORT_HEADER, 2, 2),
+                load_payload(TRANSPORT_HEADER, 2, 2),
                 compare(EQUAL, &port.to_be_bytes()),
                 expression("immediate", &[number(1, 1), new_port]),
                 expression("redir", &[number(1, 1), number(3, PORT_IS_GIVEN)]),
@@ -247,12 +251,12 @@ impl NatTable {
 }
 
 /// Loads a property of the packet into the first register.
-fn meta(key: u32) -> Vec<u8> {
+fn load_meta(key: u32) -> Vec<u8> {
     expression("meta", &[number(1, 1), number(2, key)])
 }
 
 /// Loads bytes of a header into the first register.
-fn payload(header: u32, offset: u32, length: u32) -> Vec<u8> {
+fn load_payload(header: u32, offset: u32, length: u32) -> Vec<u8> {
     expression(
         "payload",
         &[
@@ -278,7 +282,7 @@ fn compare(operator: u32, value: &[u8]) -> Vec<u8> {
 
 /// Makes all changes or none.
 fn commit(socket: &OwnedFd, changes: &[(u16, Vec<Vec<u8>>)], flags: u16) -> io::Result<()> {
-    let [mut batch, end] = BATCH.map(|kind| message(kind, 0, NEW_TABLE >> 8, &[]));
+    let [mut batch, end] = BATCH_BEGIN_AND_END.map(|kind| message(kind, 0, NEW_TABLE >> 8, &[]));
     for (number, (kind, attributes)) in (1..).zip(changes) {
         let ack = if number == changes.len() { NLM_F_ACK } else { 0 };
         batch.extend(message(*kind, flags | ack, 0, attributes));
@@ -289,10 +293,10 @@ fn commit(socket: &OwnedFd, changes: &[(u16, Vec<Vec<u8>>)], flags: u16) -> io::
 /// Sends messages, of which one asks for an acknowledgement. The kernel has replied when `send` returns.
 fn request(socket: &OwnedFd, messages: &[u8]) -> io::Result<()> {
     send(socket, messages, SendFlags::empty())?;
-    let (mut reply, mut codes) = ([0; HEADERS], Vec::new());
+    let (mut reply, mut codes) = ([0; HEADER_BYTES], Vec::new());
     loop {
         match recv(socket, &mut reply, RecvFlags::DONTWAIT) {
-            Ok(_) if reply[4..6] == ERROR.to_ne_bytes() => {
+            Ok(_) if reply[4..6] == ERROR_MESSAGE.to_ne_bytes() => {
                 codes.extend(reply.last_chunk().copied().map(i32::from_ne_bytes));
             }
             Ok(_) | Err(Errno::NOBUFS) => {}
@@ -309,7 +313,7 @@ fn request(socket: &OwnedFd, messages: &[u8]) -> io::Result<()> {
 fn message(kind: u16, flags: u16, resource: u16, attributes: &[Vec<u8>]) -> Vec<u8> {
     let (body, sequence_and_sender, both_ip_versions) = (attributes.concat(), [0; 8], [1, 0]);
     [
-        &((HEADERS + body.len()) as u32).to_ne_bytes()[..],
+        &((HEADER_BYTES + body.len()) as u32).to_ne_bytes()[..],
         &kind.to_ne_bytes(),
         &(NLM_F_REQUEST | flags).to_ne_bytes(),
         &sequence_and_sender,
@@ -348,7 +352,7 @@ fn expression(name: &str, attributes: &[Vec<u8>]) -> Vec<u8> {
 }
 
 /// The value of an attribute.
-fn find(mut attributes: &[u8], kind: u16) -> Option<&[u8]> {
+fn find_attribute(mut attributes: &[u8], kind: u16) -> Option<&[u8]> {
     loop {
         let length = usize::from(u16::from_ne_bytes(*attributes.first_chunk()?));
         let value = attributes.get(4..length)?;

@@ -67,11 +67,15 @@ fn add_real_time(history: &History, edges: &mut Vec<Edge>) {
     let edge = |from, to| Edge::new(from, to, Kind::RealTime, Symbol::NIL, Symbol::NIL);
     for (place, (_, at)) in commits.iter().enumerate() {
         edges.push(edge(*at, ops.len() + place));
-        edges.extend((place > 0).then(|| edge(ops.len() + place - 1, ops.len() + place)));
+        if place > 0 {
+            edges.push(edge(ops.len() + place - 1, ops.len() + place));
+        }
     }
     for (at, op) in ops.iter().enumerate() {
         let before = commits.partition_point(|(end, _)| *end < op.start);
-        edges.extend((before > 0).then(|| edge(ops.len() + before - 1, at)));
+        if before > 0 {
+            edges.push(edge(ops.len() + before - 1, at));
+        }
     }
 }
 

@@ -201,7 +201,11 @@ impl Graph {
             }
         }
         let back = std::iter::successors(parents.get(&start), |(vertex, _)| {
-            parents.get(vertex).filter(|_| *vertex != start)
+            if *vertex == start {
+                None
+            } else {
+                parents.get(vertex)
+            }
         });
         let mut cycle: Vec<_> = back
             .map(|(_, edge)| *edge)

@@ -241,7 +241,11 @@ impl Contention {
             (0, holder.granted + GUARD_LIMIT)
         };
         let patience = PATIENCE[role].max(self.fastest.saturating_mul(4));
-        let blocked = self.waiting_for(holder.key).next().filter(|_| !self.declines);
+        let blocked = if self.declines {
+            None
+        } else {
+            self.waiting_for(holder.key).next()
+        };
         let wanted = holder
             .contended
             .filter(|at| *at >= opens)

@@ -181,11 +181,12 @@ impl<'a> Queue<'a> {
 
     /// Until when every first delivery is known. Where duplicates are allowed, a dequeue without a response may have been one.
     fn certain_until(&self, promise: Promise) -> i64 {
-        let unknown = self
-            .unknown
-            .first()
-            .filter(|_| promise.delivery == Delivery::AtLeastOnce);
-        unknown.map_or(i64::MAX, |index| self.history.operations[*index].start)
+        if promise.delivery == Delivery::AtLeastOnce
+            && let Some(index) = self.unknown.first()
+        {
+            return self.history.operations[*index].start;
+        }
+        i64::MAX
     }
 
     /// Reports that the dequeue `first` delivered `new` before the dequeue `second` delivered the older element `old`.

@@ -57,7 +57,7 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
             Decision::Stopped { limit, ordered } => undecided.push((calls, limit, ordered)),
         }
     }
-    declared::blame(history, bad_reads, report);
+    declared::report_violations(history, bad_reads, report);
 
     for calls in hard {
         match solver.decide(&calls, u64::MAX) {
@@ -162,11 +162,11 @@ fn check_unique(
         history.declared.unwrap_or_default(),
     );
     if let Some((at, problem)) = checked.problem {
-        declared::doubt(history, calls[at as usize].index, problem, report);
+        declared::report_doubt(history, calls[at as usize].index, problem, report);
     }
     for violation in checked.violations {
         if history.declared.is_some() {
-            bad_reads.push(declared::locate(violation, &calls));
+            bad_reads.push(declared::with_history_indices(violation, &calls));
             continue;
         }
         report.add(Anomaly::Nonlinearizable, || {

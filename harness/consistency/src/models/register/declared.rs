@@ -7,7 +7,7 @@ use crate::report::{Anomaly, Report};
 use crate::symbol::Symbol;
 
 /// The key and the value of an operation, in backticks.
-fn access(history: &History, index: usize) -> (String, String) {
+fn quoted_key_and_value(history: &History, index: usize) -> (String, String) {
     let (op, quoted) = (&history.operations[index], |symbol| {
         format!("`{}`", history.symbols.text(symbol))
     });
@@ -19,7 +19,7 @@ fn access(history: &History, index: usize) -> (String, String) {
 }
 
 /// Turns the ids of `violation` from places in `calls` into places in the history.
-pub(super) fn locate(mut violation: unique::Violation, calls: &[Call]) -> unique::Violation {
+pub(super) fn with_history_indices(mut violation: unique::Violation, calls: &[Call]) -> unique::Violation {
     let newer = match &mut violation.anomaly {
         unique::Anomaly::Stale { newer } => Some(newer),
         _ => None,
@@ -31,14 +31,18 @@ pub(super) fn locate(mut violation: unique::Violation, calls: &[Call]) -> unique
 }
 
 /// Reports the violations of all keys, so that the earliest are explained.
-pub(super) fn blame(history: &History, mut violations: Vec<unique::Violation>, report: &mut Report) {
+pub(super) fn report_violations(
+    history: &History,
+    mut violations: Vec<unique::Violation>,
+    report: &mut Report,
+) {
     violations.sort_by_key(|violation| violation.read);
     for violation in &violations {
-        add(history, violation, report);
+        report_violation(history, violation, report);
     }
 }
 
-fn add(history: &History, violation: &unique::Violation, report: &mut Report) {
+fn report_violation(history: &History, violation: &unique::Violation, report: &mut Report) {
     let index = |at: &u64| *at as usize;
     let is_stale = matches!(violation.anomaly, unique::Anomaly::Stale { .. });
     report.add(
@@ -53,10 +57,10 @@ fn add(history: &History, violation: &unique::Violation, report: &mut Report) {
                 unique::Anomaly::Early => "before that value was written".to_owned(),
                 unique::Anomaly::Stale { newer } => format!(
                     "although the key had since held {}: a stale read, or a lost write",
-                    access(history, index(&newer)).1
+                    quoted_key_and_value(history, index(&newer)).1
                 ),
             };
-            let (key, value) = access(history, index(&violation.read));
+            let (key, value) = quoted_key_and_value(history, index(&violation.read));
             let cited = [&violation.read].into_iter().chain(&violation.ops);
             (
                 format!("a read of key {key} returned {value}, {why}"),
@@ -66,8 +70,8 @@ fn add(history: &History, violation: &unique::Violation, report: &mut Report) {
     );
 }
 
-pub(super) fn doubt(history: &History, index: usize, problem: Problem, report: &mut Report) {
-    let ((key, value), id) = (access(history, index), history.operations[index].id);
+pub(super) fn report_doubt(history: &History, index: usize, problem: Problem, report: &mut Report) {
+    let ((key, value), id) = (quoted_key_and_value(history, index), history.operations[index].id);
     let (cause, remedy) = match problem {
         Problem::RepeatedValue => (
             format!(

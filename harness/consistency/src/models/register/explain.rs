@@ -14,7 +14,7 @@ const MAX_UNDECIDED: u32 = 32;
 /// How many operations are shown if shrinking ends early.
 const MAX_SHOWN: usize = 16;
 /// How many of the operations before a read are tried as its only partner.
-const PARTNERS: usize = 8;
+const MAX_PARTNERS: usize = 8;
 
 struct Shrinker<'a> {
     solver: &'a Solver<'a>,
@@ -72,7 +72,7 @@ pub(super) fn shrink(solver: &Solver<'_>, calls: &[Call]) -> Vec<Call> {
         }
     }
     // Most violations need only one more, which halving could miss. A write is the clearest partner.
-    let mut partners: Vec<_> = (0..valid).rev().take(PARTNERS).collect();
+    let mut partners: Vec<_> = (0..valid).rev().take(MAX_PARTNERS).collect();
     partners.sort_by_key(|at| shrinker.core[*at].effect.is_pure());
     for partner in partners {
         if shrinker.try_keeping(|at| at == partner || at == valid) {
@@ -102,7 +102,7 @@ pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>)
         unreachable!("writes alone are always linearizable");
     };
 
-    let (source, is_possible) = source(history, blamed, value);
+    let (source, is_possible) = likeliest_source(history, blamed, value);
     let is_mismatch = matches!(blamed.effect, Effect::Differs(_));
     if !is_possible && !is_mismatch {
         return history.unexpected(blamed.index, value, source);
@@ -146,18 +146,16 @@ pub(super) fn describe(history: &History, core: &[Call]) -> (String, Vec<usize>)
     }
 
     let shown = core.iter().rev().take(MAX_SHOWN).map(|call| call.index);
-    (
-        sentence,
-        [blamed.index]
-            .into_iter()
-            .chain(shown)
-            .chain(source.filter(|_| is_possible && value != Symbol::NIL))
-            .collect(),
-    )
+    let mut cited = vec![blamed.index];
+    cited.extend(shown);
+    if is_possible && value != Symbol::NIL {
+        cited.extend(source);
+    }
+    (sentence, cited)
 }
 
 /// The write of `value` that `reader` most likely saw, and whether the register can have held that value by then.
-fn source(history: &History, reader: &Call, value: Symbol) -> (Option<usize>, bool) {
+fn likeliest_source(history: &History, reader: &Call, value: Symbol) -> (Option<usize>, bool) {
     let ops = &history.operations;
     let others = || (0..ops.len()).filter(|at| ops[*at].key == ops[reader.index].key && *at != reader.index);
     let writes = || {

@@ -193,7 +193,9 @@ fn sources(
     };
     let first = accesses.iter().find(is_unexplained);
     let first = first.filter(|read| initial != InitialState::Empty && read.value.is_some());
-    if let Some(read) = first.filter(|_| initial == InitialState::PresumedEmpty) {
+    if let Some(read) = first
+        && initial == InitialState::PresumedEmpty
+    {
         problem = problem.or(Some((read.id, Problem::NotEmpty)));
     }
 
@@ -247,11 +249,11 @@ pub(super) fn check_key(accesses: &[Access], initial: InitialState) -> Checked {
 
         let Some(source) = sources.get_mut(&access.value) else {
             // The key has vanished, or has a value out of nowhere.
-            match groups.between(0, access.start).filter(|_| access.value.is_none()) {
+            match groups.between(0, access.start) {
                 Some(Group {
                     first: (_, Some(newer)),
                     ..
-                }) => blame(Anomaly::Stale { newer }, &[Some(newer)]),
+                }) if access.value.is_none() => blame(Anomaly::Stale { newer }, &[Some(newer)]),
                 _ => blame(Anomaly::Unwritten, &[]),
             }
             continue;
