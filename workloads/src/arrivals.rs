@@ -61,9 +61,11 @@ impl Iterator for Arrivals {
         loop {
             let piece = *self.pieces.get(self.piece)?;
             let due = match piece {
-                Piece::Even { start, end, rate } => even(start, rate, self.made).filter(|due| *due < end),
+                Piece::Even { start, end, rate } => {
+                    evenly_spaced_due(start, rate, self.made).filter(|due| *due < end)
+                }
                 Piece::Slope { start, end, from, to } => {
-                    slope(start, end, from, to, self.made).filter(|due| *due < end)
+                    due_on_slope(start, end, from, to, self.made).filter(|due| *due < end)
                 }
                 Piece::Random { start, end, rate } => {
                     let from = if self.made == 0 { start } else { self.last };
@@ -90,7 +92,7 @@ impl Iterator for Arrivals {
 }
 
 /// Due time of request `i`, computed from the start every time so that no error accumulates.
-fn even(start: u64, rate: Rate, i: u64) -> Option<u64> {
+fn evenly_spaced_due(start: u64, rate: Rate, i: u64) -> Option<u64> {
     let offset = (u128::from(i) * SCALE).checked_div(u128::from(rate.micro()))?;
     start.checked_add(u64::try_from(offset).ok()?)
 }
@@ -104,7 +106,7 @@ fn gap(rate: Rate, stream: &mut Stream) -> Option<u64> {
 ///
 /// Solved for `t` in the numerically stable form `t = 2i / (from + sqrt(from^2 + 2i(to-from)/T))`, which needs no
 /// distinction between rising, falling and level lines. Rates are scaled so that the root is an integer root.
-fn slope(start: u64, end: u64, from: Rate, to: Rate, i: u64) -> Option<u64> {
+fn due_on_slope(start: u64, end: u64, from: Rate, to: Rate, i: u64) -> Option<u64> {
     if i == 0 {
         return (from.micro() > 0 || to.micro() > 0).then_some(start);
     }

@@ -40,7 +40,7 @@ pub(crate) enum Piece {
 }
 
 /// The number of intervals that a hill is cut into.
-const HILL: u64 = 128;
+const HILL_INTERVALS: u64 = 128;
 
 /// The intervals of `pattern` over `span`, in order; `mmpp` draws its changes from `stream`.
 pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<Piece> {
@@ -98,14 +98,15 @@ pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<
     }
 }
 
-/// `4x(1-x)` of the way from `base` to `peak` in the middle of each of [`HILL`] intervals.
+/// `4x(1-x)` of the way from `base` to `peak` in the middle of each of [`HILL_INTERVALS`] intervals.
 fn hill(warmup: u64, end: u64, base: Rate, peak: Rate) -> Vec<Piece> {
     let length = u128::from(end.saturating_sub(warmup));
-    let edge = |i: u64| warmup + (length * u128::from(i) / u128::from(HILL)) as u64;
+    let edge = |i: u64| warmup + (length * u128::from(i) / u128::from(HILL_INTERVALS)) as u64;
     let stretch = |i: u64| {
         // x = (2i + 1) / 2N, so 4x(1-x) = (2i + 1)(2N - 2i - 1) / N^2.
-        let up = u128::from(2 * i + 1) * u128::from(2 * HILL - 2 * i - 1);
-        let far = u128::from(base.micro().abs_diff(peak.micro())) * up / u128::from(HILL * HILL);
+        let up = u128::from(2 * i + 1) * u128::from(2 * HILL_INTERVALS - 2 * i - 1);
+        let far = u128::from(base.micro().abs_diff(peak.micro())) * up
+            / u128::from(HILL_INTERVALS * HILL_INTERVALS);
         let far = u64::try_from(far).unwrap_or(u64::MAX);
         let micro = if peak >= base {
             base.micro().saturating_add(far)
@@ -123,7 +124,9 @@ fn hill(warmup: u64, end: u64, base: Rate, peak: Rate) -> Vec<Piece> {
         end: warmup,
         rate: base,
     };
-    std::iter::once(start).chain((0..HILL).map(stretch)).collect()
+    std::iter::once(start)
+        .chain((0..HILL_INTERVALS).map(stretch))
+        .collect()
 }
 
 fn square(warmup: u64, end: u64, rates: [Rate; 2], period: Duration) -> Vec<Piece> {

@@ -10,7 +10,7 @@ use tally_history::{Completion, SIGN_IN, Status};
 use tally_request::Request;
 
 /// The last segment of a sign-in page's path, without punctuation and extension.
-const NAMES: [&str; 5] = ["login", "logon", "signin", "wplogin", "authorize"];
+const SIGN_IN_PAGE_NAMES: [&str; 5] = ["login", "logon", "signin", "wplogin", "authorize"];
 /// The same for signing out, which rightly leads to the sign-in page.
 const SIGN_OUT_NAMES: [&str; 4] = ["logout", "logoff", "signout", "endsession"];
 
@@ -138,7 +138,7 @@ pub(crate) fn path_of(url: &str) -> &str {
 }
 
 fn has_usual_name(path: &str) -> bool {
-    is_named(path, &NAMES) || path.ends_with("/session/new")
+    is_named(path, &SIGN_IN_PAGE_NAMES) || path.ends_with("/session/new")
 }
 
 fn is_named(path: &str, names: &[&str]) -> bool {

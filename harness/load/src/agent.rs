@@ -29,7 +29,7 @@ use updates::Updates;
 
 /// How long a new pod may take to reach the service: network policies are applied with a delay.
 const REACH_TIMEOUT: Duration = Duration::from_secs(10);
-const RETRY: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// What an agent needs beside the experiment.
 #[derive(Serialize, Deserialize)]
@@ -57,7 +57,7 @@ fn tls_files(connection: &mut Connection) -> impl Iterator<Item = &mut PathBuf> 
 }
 
 /// Whether `text` has `env.NAME` as a whole word.
-fn mentions(text: &str, name: &str) -> bool {
+fn mentions_variable(text: &str, name: &str) -> bool {
     let word = format!("env.{name}");
     let mut rests = text.split(&word).skip(1);
     rests.any(|rest| !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_'))
@@ -82,7 +82,7 @@ pub(crate) fn details(client: &ServiceClient<'_>, key: SealingKey) -> Result<ser
     let requests = crate::body_files::searchable(inputs.iter().flat_map(|input| &input.requests));
     let text = serde_json::to_string(&(service, requests)).map_err(encoding_error)?;
     let mut environment = client.scope.environment.clone();
-    environment.retain(|name, _| mentions(&text, name));
+    environment.retain(|name, _| mentions_variable(&text, name));
 
     let mut connection = service.connection.clone();
     let tls = tls_files(&mut connection).map(|file| {
@@ -139,7 +139,7 @@ fn check_reach(endpoint: &Endpoint) -> Result<(), String> {
     for address in std::iter::once(&endpoint.address).chain(&endpoint.others) {
         let give_up = || begun.elapsed() >= REACH_TIMEOUT || address.ip().is_loopback();
         let connect = || TcpStream::connect_timeout(address, REACH_TIMEOUT);
-        if let Err(error) = poll_until(RETRY, give_up, connect) {
+        if let Err(error) = poll_until(RETRY_PAUSE, give_up, connect) {
             return Err(format!(
                 "its pod cannot reach {address} ({error}), although the service is ready: check the address that it listens on, and any NetworkPolicy or firewall"
             ));
@@ -241,7 +241,7 @@ mod tests {
     fn only_variables_that_are_named_leave_this_host() {
         let text = "Bearer {{ env.TOKEN_2 }} HOME";
         assert_eq!(
-            ["TOKEN_2", "TOKEN", "HOME"].map(|name| mentions(text, name)),
+            ["TOKEN_2", "TOKEN", "HOME"].map(|name| mentions_variable(text, name)),
             [true, false, false]
         );
     }

@@ -20,7 +20,7 @@ pub use host::serve_driver;
 /// The environment variable that gives a host its key.
 const KEY_VARIABLE: &str = "TALLY_DRIVER_KEY";
 /// The name of the log of a driver that is a client.
-const NAME: &str = "client.driver";
+const LOG_NAME: &str = "client.driver";
 
 /// If `program` is a driver, makes it the host of that driver.
 ///
@@ -80,7 +80,7 @@ impl Client {
         self.earlier
             .iter()
             .cloned()
-            .chain(self.host.iter().flat_map(exits))
+            .chain(self.host.iter().flat_map(exit_warnings))
             .collect()
     }
 }
@@ -97,7 +97,7 @@ fn start_client(service: &Service, scope: &Scope, logs: &Path) -> Result<Option<
 
     let render = |template| word(template, scope, "`driver` of [target]");
     let mut program = Program {
-        name: NAME.to_owned(),
+        name: LOG_NAME.to_owned(),
         command: driver.command.iter().map(render).collect::<Result<_, _>>()?,
         environment: vec![(DRIVER_PORT_VARIABLE.to_owned(), port.to_string())],
         folder: Some(service.folder.join(driver.folder.clone().unwrap_or_default()))
@@ -125,7 +125,7 @@ fn start_client(service: &Service, scope: &Scope, logs: &Path) -> Result<Option<
 }
 
 /// The exits of a driver that is a client, and of its `host`, each with its remedy.
-fn exits(host: &Programs) -> Vec<(String, String)> {
+fn exit_warnings(host: &Programs) -> Vec<(String, String)> {
     let exits = host.driver_exits().into_iter().map(|exits| exits.to_string());
     let all = exits.chain(host.crashed().into_iter().map(|crash| crash.to_string()));
     let remedy = "the operations that failed with it say nothing about the service: read its log";
@@ -134,7 +134,7 @@ fn exits(host: &Programs) -> Vec<(String, String)> {
 
 /// The last lines of a driver that is a client, to append to an error; empty if there are none.
 pub fn last_output(logs: &Path) -> String {
-    let log = logs.join(format!("{NAME}.log"));
+    let log = logs.join(format!("{LOG_NAME}.log"));
     last_lines(&log).map_or_else(String::new, |lines| {
         format!(
             "\n  the driver's last lines, from {}:\n    {}",

@@ -9,7 +9,7 @@ use tally_request::Status;
 use crate::protocol::PreparedRequest;
 
 /// Longer replies are not parsed: an empty one takes about 40 bytes per command.
-const LONGEST: usize = 1_024;
+const MAX_EMPTY_REPLY_BYTES: usize = 1_024;
 
 /// A kind of empty reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -27,7 +27,7 @@ impl Empty {
         match request.status(response) {
             Status::OK => request
                 .decode(response, Duration::ZERO, |view| {
-                    Self::of_json((view.size() <= LONGEST).then(|| view.json())??)
+                    Self::of_json((view.size() <= MAX_EMPTY_REPLY_BYTES).then(|| view.json())??)
                 })
                 .ok()?,
             status => status.is_gone().then_some(Self::Nothing),

@@ -40,19 +40,21 @@ pub(crate) fn read_for(
             .scenario
             .as_ref()
             .is_some_and(|scenario| !scenario.login.is_empty());
-        let rows = planned.pattern.users().filter(|_| has_login).map_or(
-            spec.iterations
+        // With a login, each user takes a row; otherwise each iteration does.
+        let rows = match planned.pattern.users() {
+            Some(users) if has_login => u64::from(users),
+            _ => spec
+                .iterations
                 .count(&planned.pattern)
                 .unwrap_or(planned.requests),
-            u64::from,
-        );
-        input(service, spec, &mut files, rows, plan.seed, authority)
+        };
+        read_load_input(service, spec, &mut files, rows, plan.seed, authority)
     });
     inputs.collect()
 }
 
 /// Reads the files of a load of `count` requests. With `authority`, all targets must be for that server.
-fn input(
+fn read_load_input(
     service: &Service,
     spec: &RequestSpec,
     files: &mut BodyFiles<'_>,
@@ -61,7 +63,7 @@ fn input(
     authority: Option<&str>,
 ) -> Result<Input, TrialError> {
     let mut requests = match &spec.targets {
-        Some(file) => targets(service, file, authority)?,
+        Some(file) => read_targets(service, file, authority)?,
         None => {
             let all = spec.requests.iter().enumerate();
             let all = all.map(|(index, request)| files.read_fixed(request, &spec.file_variables(index)));
@@ -111,7 +113,7 @@ pub fn files_of_rows(service: &Service) -> Vec<PathBuf> {
             continue;
         }
         // The trial reports what cannot be read.
-        let Ok(input) = input(service, spec, &mut BodyFiles::new(service), 0, 0, None) else {
+        let Ok(input) = read_load_input(service, spec, &mut BodyFiles::new(service), 0, 0, None) else {
             continue;
         };
 
@@ -163,7 +165,7 @@ pub fn fingerprint_files(service: &mut Service) -> Result<(), TrialError> {
             continue;
         }
 
-        let read = input(service, spec, &mut BodyFiles::new(service), 0, 0, None);
+        let read = read_load_input(service, spec, &mut BodyFiles::new(service), 0, 0, None);
         if let Ok(Input { requests, rows }) = read {
             // Templates find a column by its name in any case, so neither case nor order matters.
             let names = rows.columns.iter().map(|name| name.to_lowercase());
@@ -225,7 +227,11 @@ pub(crate) fn environment(service: &Service) -> Result<BTreeMap<String, String>,
 }
 
 /// The requests of a file, all of which go to the service.
-fn targets(service: &Service, named: &Path, authority: Option<&str>) -> Result<Vec<Request>, TrialError> {
+fn read_targets(
+    service: &Service,
+    named: &Path,
+    authority: Option<&str>,
+) -> Result<Vec<Request>, TrialError> {
     let file = service.file(named);
     let shown = named.display();
     let folder = file.parent().map(Path::to_path_buf).unwrap_or_default();

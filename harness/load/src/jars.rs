@@ -26,7 +26,7 @@ impl From<Jars> for Vec<CookieJar> {
 static EMPTY: CookieJar = CookieJar::EMPTY;
 
 /// The target's jar comes first.
-fn position(origin: Option<usize>) -> usize {
+fn jar_index(origin: Option<usize>) -> usize {
     origin.map_or(0, |index| index + 1)
 }
 
@@ -38,14 +38,14 @@ impl Jars {
 
     /// The jar of another origin, or of the target.
     pub(crate) fn of(&self, origin: Option<usize>) -> &CookieJar {
-        let jar = self.0.as_ref().and_then(|jars| jars.get(position(origin)));
+        let jar = self.0.as_ref().and_then(|jars| jars.get(jar_index(origin)));
         jar.unwrap_or(&EMPTY)
     }
 
     fn of_mut(&mut self, origin: Option<usize>) -> &mut CookieJar {
         let jars = Arc::make_mut(self.0.get_or_insert_default());
-        jars.resize_with(jars.len().max(position(origin) + 1), CookieJar::default);
-        &mut jars[position(origin)]
+        jars.resize_with(jars.len().max(jar_index(origin) + 1), CookieJar::default);
+        &mut jars[jar_index(origin)]
     }
 
     /// Stores the cookies of the final response to `request`, or of the `partial` one that stands in for it.

@@ -15,16 +15,16 @@ pub(crate) struct Numbers<'a> {
     own: Vec<u16>,
     /// The requests of the shared run.
     shared: Generated,
-    /// The length of the schedule, which every request of a user needs, and the plan adds up at each call.
+    /// The length of the schedule. It is cached because every request of a user needs it, and the plan computes it at each call.
     scheduled: u32,
 }
 
 impl<'a> Numbers<'a> {
     pub(crate) fn of(plan: &'a Plan, loads: &BoundLoads) -> Self {
-        let has_own = |load: &u16| {
+        let has_own_run = |load: &u16| {
             loads.load(*load).has_users || plan.loads[usize::from(*load)].pattern.users().is_some()
         };
-        let (own, shared): (Vec<u16>, Vec<u16>) = (0..plan.loads.len() as u16).partition(has_own);
+        let (own, shared): (Vec<u16>, Vec<u16>) = (0..plan.loads.len() as u16).partition(has_own_run);
         Self {
             plan,
             own,
@@ -38,7 +38,7 @@ impl<'a> Numbers<'a> {
         one == other || !(self.own.contains(&one) || self.own.contains(&other))
     }
 
-    /// What number `n` is.
+    /// The load that request `n` belongs to, and its position in that load.
     pub(crate) fn which(&self, n: u64) -> RequestPosition {
         let (load, ordinal) = match self.plan.schedule.generated().get(n) {
             Some(arrival) => (arrival.load, arrival.ordinal),
@@ -73,7 +73,7 @@ pub(crate) struct Requests<'a> {
 impl<'a> Requests<'a> {
     /// The runs that `share` has a part in.
     pub(crate) fn all(loads: &'a BoundLoads, numbers: &'a Numbers<'a>, share: Share) -> Vec<Self> {
-        let one = |own: Option<usize>| {
+        let new_run = |own: Option<usize>| {
             let load = own.map(|own| u32::from(numbers.own[own]));
             let closed = numbers
                 .plan
@@ -92,7 +92,7 @@ impl<'a> Requests<'a> {
         let all = [None]
             .into_iter()
             .chain((0..numbers.own.len()).map(Some))
-            .map(one);
+            .map(new_run);
         all.filter(|run| !run.is_empty() && !matches!(run.mode(), Loop::Closed { users: 0, .. }))
             .collect()
     }
@@ -148,7 +148,11 @@ impl Source for Requests<'_> {
         let unused = u32::MAX - self.numbers.scheduled;
         let numbers = u64::from(MAX_CLOSED_SERVICE.min(unused)) / self.numbers.own.len() as u64;
         // Users count their rows themselves, because an iteration may have several requests.
-        let rows = load.max_iterations().filter(|_| !load.has_users);
+        let rows = if load.has_users {
+            None
+        } else {
+            load.max_iterations()
+        };
         self.share.len(rows.map_or(numbers, |rows| rows.min(numbers))) as usize
     }
 

@@ -31,11 +31,11 @@ use crate::shutdowns::Flights;
 use crate::transport::Pace;
 
 /// Time limit for the read-back if the trial was cancelled.
-const GRACE: Duration = Duration::from_secs(4);
+const CANCELLED_READ_BACK_TIMEOUT: Duration = Duration::from_secs(4);
 /// During the load, read-backs run at about the load's rate divided by this.
-const READ_BACK_SHARE: u32 = 4;
+const READ_BACK_RATE_DIVISOR: u32 = 4;
 /// Two clocks drift apart by at most one part in this many.
-const DRIFT: u64 = 10_000;
+const CLOCK_DRIFT_DIVISOR: u64 = 10_000;
 
 impl ServiceClient<'_> {
     /// The load of the trial.
@@ -68,8 +68,8 @@ impl ServiceClient<'_> {
             started: AtomicU64::new(0),
             denied_probes: AtomicU64::new(0),
             contract: self.contract(),
-            teardown: OnceLock::new(),
-            rivals: OnceLock::new(),
+            teardown_failures: OnceLock::new(),
+            role_conflict_warning: OnceLock::new(),
             timeline: Mutex::new(Timeline::new(
                 self.contract(),
                 self.trial.experiment.promises(self.trial.plan),
@@ -104,15 +104,15 @@ struct ServiceLoad<'a> {
     contract: Contract,
     /// The requests that this process has started, including those in flight; 0 once the load is sent.
     started: AtomicU64,
-    /// Those of them that count in no figure.
+    /// The started requests that only confirmed a denied login. They count in no figure.
     denied_probes: AtomicU64,
     /// The failures of the scenarios' teardown, once that has run.
-    teardown: OnceLock<Vec<String>>,
+    teardown_failures: OnceLock<Vec<String>>,
     /// The warning that two nodes claimed the followed role during the read-back.
-    rivals: OnceLock<(String, String)>,
+    role_conflict_warning: OnceLock<(String, String)>,
     /// Collected only if there are faults.
     timeline: Mutex<Timeline>,
-    /// Kept up only if there are faults.
+    /// Updated only if there are faults.
     unused: Unused,
     flights: Option<Flights>,
     /// For the reports of agents.
@@ -170,7 +170,9 @@ impl ServiceLoad<'_> {
             let mut timeline = self.timeline.lock().unwrap_or_else(PoisonError::into_inner);
             timeline.add(Line::Request(&done.record));
         }
-        if let (Some(node), true) = (done.record.op.node, done.record.done.needs_read_back) {
+        if done.record.done.needs_read_back
+            && let Some(node) = done.record.op.node
+        {
             self.client
                 .nodes
                 .acknowledge(node, done.record.done.timing.done.unwrap_or_default());
@@ -276,8 +278,9 @@ impl Load for ServiceLoad<'_> {
             scenario
                 .items
                 .archive_in(&self.trial.directory(), self.key.clone());
+            // Two clocks may each be off by the uncertainty, in opposite directions, and drift apart during the trial.
             scenario.items.lock().skew =
-                clock_uncertainty.map_or(0, |each| 2 * each + self.trial.plan.end() / DRIFT);
+                clock_uncertainty.map_or(0, |each| 2 * each + self.trial.plan.end() / CLOCK_DRIFT_DIVISOR);
         }
         untimed::set_up(
             &self.client.loads,
@@ -359,8 +362,9 @@ impl Load for ServiceLoad<'_> {
         let now = self.trial.now();
         let starts = trial.plan.faults.iter().map(|fault| fault.start);
         let (begun, later): (Vec<u64>, Vec<u64>) = starts.partition(|start| *start <= now);
-        let next = later.into_iter().min().unwrap_or(u64::MAX);
-        let is_over = || sent.load(Ordering::Acquire) || trial.is_cancelled() || trial.now() >= next;
+        let next_fault_start = later.into_iter().min().unwrap_or(u64::MAX);
+        let is_over =
+            || sent.load(Ordering::Acquire) || trial.is_cancelled() || trial.now() >= next_fault_start;
         // While another fault is active, missing data cannot be distinguished from unreachable data.
         if begun.len() > ended.len() || is_over() {
             return Ok(());
@@ -369,7 +373,7 @@ impl Load for ServiceLoad<'_> {
         let pace = Pace {
             readers: 1,
             node: None,
-            think: Duration::from_nanos(now) / requests * READ_BACK_SHARE,
+            think: Duration::from_nanos(now) / requests * READ_BACK_RATE_DIVISOR,
         };
         self.with_reader(ended, &Silent(|| trial.now(), is_over), |reader| {
             reader.read_recent(pace)
@@ -447,7 +451,7 @@ impl Load for ServiceLoad<'_> {
             };
             trial.show_counts(&format!("read back {done} of {all},"), &self.counts(), figures);
         };
-        let read = self.with_reader(faults, &trial.with_grace(GRACE), |reader| {
+        let read = self.with_reader(faults, &trial.with_grace(CANCELLED_READ_BACK_TIMEOUT), |reader| {
             self.read_models(&reader, &progress)?;
             reader.read_all(outage_timeout(trial.plan, faults), &progress)
         });
@@ -461,7 +465,7 @@ impl Load for ServiceLoad<'_> {
                 .any(|load| !load.read_backs.is_empty())
             && let Some((writer, other)) = self.client.nodes.rivals(role)
         {
-            self.rivals.get_or_init(|| {
+            self.role_conflict_warning.get_or_init(|| {
                 (
                     format!("`{other}` also claims the role `{role}`; writes were read back from `{writer}`"),
                     "fence a deposed node before it restarts; `nodes = \"all\"` in the check reads from both"
@@ -470,7 +474,7 @@ impl Load for ServiceLoad<'_> {
             });
         }
 
-        self.teardown
+        self.teardown_failures
             .get_or_init(|| untimed::tear_down(&self.client.loads));
         read.and_then(|()| self.client.check_driver())
     }
@@ -480,7 +484,7 @@ impl Load for ServiceLoad<'_> {
     }
 
     fn warnings(&self) -> Vec<(String, String)> {
-        let failures = self.teardown.get().into_iter().flatten();
+        let failures = self.teardown_failures.get().into_iter().flatten();
         failures
             .map(|why| {
                 (
@@ -488,7 +492,7 @@ impl Load for ServiceLoad<'_> {
                     "the teardown did not finish: clean up by hand".to_owned(),
                 )
             })
-            .chain(self.rivals.get().cloned())
+            .chain(self.role_conflict_warning.get().cloned())
             .chain(self.client.nodes.warning())
             .chain(self.client.driver_warnings())
             .collect()

@@ -13,7 +13,7 @@ use tally_trial::TrialError;
 use crate::{address, requests, scope};
 
 /// `service` without the settings that are only for the target.
-fn foreign(service: &Service) -> Service {
+fn without_target_settings(service: &Service) -> Service {
     Service {
         connection: Connection {
             connect_to: None,
@@ -28,14 +28,14 @@ fn foreign(service: &Service) -> Service {
 /// Fails unless load may go to all of `urls`.
 pub(crate) fn check(service: &Service, urls: &[Url]) -> Result<(), TrialError> {
     urls.iter()
-        .try_for_each(|url| address::addresses(&foreign(service), url).map(drop))
+        .try_for_each(|url| address::addresses(&without_target_settings(service), url).map(drop))
 }
 
 /// The other origins of the target at `url`. Those that steps name have the indices that [`requests::origins::urls`] gives them.
 pub(crate) fn resolve(service: &Service, url: &Url, scope: &Scope) -> Result<Origins, TrialError> {
-    let foreign = &foreign(service);
+    let foreign = &without_target_settings(service);
     let named = requests::origins::urls(service, scope)?.into_iter();
-    let named = named.map(|url| Ok((origin_of(&url), endpoint(foreign, &url)?)));
+    let named = named.map(|url| Ok((origin_of(&url), reachable_endpoint(foreign, &url)?)));
     let named = named.collect::<Result<_, TrialError>>()?;
 
     let mut allowed = Vec::new();
@@ -48,7 +48,7 @@ pub(crate) fn resolve(service: &Service, url: &Url, scope: &Scope) -> Result<Ori
         );
         allowed.extend(own_programs(foreign, scope));
     }
-    Ok(Origins::new(target(service, url, scope), named, allowed))
+    Ok(Origins::new(target_origin(service, url, scope), named, allowed))
 }
 
 fn origin_of(url: &Url) -> Origin {
@@ -60,7 +60,7 @@ fn origin_of(url: &Url) -> Origin {
 }
 
 /// The first address of `url` that accepts a connection. A server that is down is not the fault of the service under test.
-fn endpoint(service: &Service, url: &Url) -> Result<Endpoint, TrialError> {
+fn reachable_endpoint(service: &Service, url: &Url) -> Result<Endpoint, TrialError> {
     let accepts =
         |address: &SocketAddr| TcpStream::connect_timeout(address, service.connection.deadline()).is_ok();
     let found = address::addresses(service, url)?.into_iter().find(accepts);
@@ -70,7 +70,7 @@ fn endpoint(service: &Service, url: &Url) -> Result<Endpoint, TrialError> {
 }
 
 /// Of the target's headers, a redirect can add only those that are the same in all requests.
-fn target(service: &Service, url: &Url, scope: &Scope) -> TargetOrigin {
+fn target_origin(service: &Service, url: &Url, scope: &Scope) -> TargetOrigin {
     let fixed = service.headers.iter().filter_map(|(name, value)| {
         let value = value.bind(scope, Within::Header).ok()?.fixed()?.to_owned();
         (!value.is_empty()).then(|| (name.clone(), value))

@@ -95,7 +95,7 @@ pub(crate) fn completion(
                 String::new(),
             )
         }
-        Some(response) => responded(loads, load, request, sent, response, values),
+        Some(response) => with_response(loads, load, request, sent, response, values),
         None => (without_response(sent), String::new()),
     };
 
@@ -115,7 +115,8 @@ pub(crate) fn completion(
     done.may_repeat = sent.indeterminate;
     // A redirect shows that the target is available, whatever follows it.
     done.elsewhere = sent.origin.is_some() && (request.is_foreign || done.outcome != Outcome::Ok);
-    // A refusal speaks only for its own attempt. The way to the sign-in page is a part of that.
+    // A refusal proves only that the last attempt had no effect; an earlier one may have been applied. The redirects to a
+    // sign-in page belong to the refused attempt.
     let is_turned_away = done.code.as_deref() == Some(SIGN_IN) && sent.attempts <= sent.resent + 1;
     if done.outcome == Outcome::Fail
         && !is_turned_away
@@ -127,7 +128,7 @@ pub(crate) fn completion(
 }
 
 /// The cause of a request without a response, also in words.
-fn failure(sent: &Sent) -> (Cause, &'static str) {
+fn failure_cause(sent: &Sent) -> (Cause, &'static str) {
     match sent.failure {
         Some(Failure::Timeout) => (Cause::Timeout, "timeout: no complete response came in time"),
         Some(Failure::Reset) | None => (
@@ -165,7 +166,7 @@ fn without_response(sent: &Sent) -> Completion {
         first_byte: Some(sent.first_byte_ns).filter(|at| (1..=sent.last_byte_ns).contains(at)),
         ..Timing::default()
     };
-    let (cause, reason) = failure(sent);
+    let (cause, reason) = failure_cause(sent);
     Completion {
         cause: Some(cause),
         reason: Some(match sent.events {
@@ -176,7 +177,8 @@ fn without_response(sent: &Sent) -> Completion {
     }
 }
 
-fn responded(
+/// The completion of a request that got a response, and the value that was captured from it.
+fn with_response(
     loads: &BoundLoads,
     load: &BoundLoad,
     request: &PreparedRequest,
@@ -234,7 +236,7 @@ fn responded(
         Err(Objection::Undecided(why))
     } else if let Some(why) = stream::doubt(loads, load, sent, response) {
         Err(Objection::Undecided(why))
-    } else if let Some(objection) = unfollowed(loads, load, sent, response).filter(|_| !is_expected) {
+    } else if !is_expected && let Some(objection) = redirect_objection(loads, load, sent, response) {
         Err(objection)
     } else {
         examine(took)
@@ -260,7 +262,7 @@ fn responded(
     if is_error && done.observed.is_none() && !status.is_cluster_redirect() {
         done.failed_check = failed_status_check(load, response, request, values);
     }
-    done.checks = each_check(load, response, request, sent, values, &objection);
+    done.checks = judge_each_check(load, response, request, sent, values, &objection);
 
     let (cause, mut reason) = match objection {
         // A correct Redis Cluster says this to a client that does not know all its nodes.
@@ -276,6 +278,7 @@ fn responded(
         }
         Objection::Check { name, why } => {
             let is_own = load.checks.iter().any(|(own, _)| *own == name);
+            // If the same response passes with a duration of zero, only its latency failed the check.
             done.too_slow = is_own && examine(Duration::ZERO).is_ok();
             done.failed_check = Some(name);
             (Cause::Check, why)
@@ -293,7 +296,7 @@ fn responded(
 }
 
 /// Whether a response that is no success passes each check on its own.
-fn each_check(
+fn judge_each_check(
     load: &BoundLoad,
     response: &Response,
     request: &PreparedRequest,
@@ -366,7 +369,7 @@ fn examine(
         return Ok((String::new(), None));
     }
     let examined = request.decode(response, took, |decoded| {
-        apply(&load.checks, decoded, values)?;
+        apply_checks(&load.checks, decoded, values)?;
         require_data()?;
         if !confirms {
             return Ok((String::new(), None));
@@ -393,7 +396,7 @@ fn examine(
 }
 
 /// The first check that fails; otherwise the first that cannot be evaluated.
-fn apply(
+fn apply_checks(
     checks: &[(String, BoundCheck)],
     decoded: &ResponseView<'_>,
     values: &Values<'_>,
@@ -413,17 +416,25 @@ fn apply(
 }
 
 /// The objection to a redirect that is left over although redirects are followed.
-fn unfollowed(loads: &BoundLoads, load: &BoundLoad, sent: &Sent, response: &Response) -> Option<Objection> {
-    let most = load.max_redirects.unwrap_or(loads.max_redirects);
-    let is_redirect = most > 0 && matches!(response.status(), 301..=303 | 307 | 308);
-    let location = is_redirect.then(|| response.header("location"))??;
+fn redirect_objection(
+    loads: &BoundLoads,
+    load: &BoundLoad,
+    sent: &Sent,
+    response: &Response,
+) -> Option<Objection> {
+    let max_redirects = load.max_redirects.unwrap_or(loads.max_redirects);
+    let is_redirect = max_redirects > 0 && matches!(response.status(), 301..=303 | 307 | 308);
+    if !is_redirect {
+        return None;
+    }
+    let location = response.header("location")?;
     let place = transcript::url_excerpt(location);
     Some(if let Some(origin) = loads.forbidden_origin(location) {
         Objection::Undecided(format!(
             "it leads to `{place}`, and {}",
             origins::refusal(&origin)
         ))
-    } else if sent.redirects < most {
+    } else if sent.redirects < max_redirects {
         Objection::Undecided(format!("it leads to `{place}`, which Tally cannot follow"))
     } else {
         Objection::Check {
@@ -446,7 +457,7 @@ pub(crate) fn found(
     {
         return (Found::Unknown, sign_in.reason());
     }
-    match checked(check, exchange, values) {
+    match found_by_check(check, exchange, values) {
         (Found::Changed, why) if Empty::of(&check.request, exchange).is_some() => (Found::Gone, why),
         (Found::Changed, why) if has_other_success(check, exchange, values) => (Found::Unknown, why),
         (Found::Changed, why) if check.is_listing || looks_unwritten(check, exchange) => (Found::Gone, why),
@@ -509,9 +520,9 @@ fn has_other_success(check: &ReadBackCheck, exchange: &Exchange, values: &Values
 }
 
 /// What a response shows of a write, judged by the check alone.
-fn checked(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_>) -> (Found, String) {
+fn found_by_check(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_>) -> (Found, String) {
     let Some(response) = &exchange.response else {
-        return (Found::Unknown, failure(&exchange.sent).1.to_owned());
+        return (Found::Unknown, failure_cause(&exchange.sent).1.to_owned());
     };
     let request = &check.request;
     let status = match request.try_status(response) {
@@ -533,7 +544,7 @@ fn checked(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_>) -> (
     let judge = |took| {
         let judged = request.decode(response, took, |decoded| {
             let count = check.count.as_ref().map(|count| count.count(decoded, values));
-            weigh(judge_read_back(check, decoded, values), count)
+            combine_with_count(judge_read_back(check, decoded, values), count)
         });
         judged.unwrap_or_else(|why| (Found::Unknown, why))
     };
@@ -566,7 +577,7 @@ fn judge_read_back(check: &ReadBackCheck, view: &ResponseView<'_>, values: &Valu
 }
 
 /// Combines the condition of a read-back with its `count`, if it has one.
-fn weigh(verdict: CheckOutcome, count: Option<Result<Option<f64>, String>>) -> (Found, String) {
+fn combine_with_count(verdict: CheckOutcome, count: Option<Result<Option<f64>, String>>) -> (Found, String) {
     match (verdict, count) {
         (_, Some(Ok(Some(count)))) if count > 1.0 => (Found::Doubled, format!("there are {count}")),
         (CheckOutcome::Gone(why), _) => (Found::Gone, why),
@@ -594,7 +605,7 @@ pub(crate) fn decoded<T>(
 /// The response of an exchange as evidence.
 pub(crate) fn describe(exchange: &Exchange, request: &PreparedRequest) -> String {
     let Some(response) = &exchange.response else {
-        return failure(&exchange.sent).1.to_owned();
+        return failure_cause(&exchange.sent).1.to_owned();
     };
     let body = request.decode(response, Duration::ZERO, |decoded| {
         transcript::excerpt(&decoded.text())
@@ -623,7 +634,7 @@ mod tests {
 
     #[test]
     fn a_count_must_be_one() {
-        let found = |verdict, count| weigh(verdict, count).0;
+        let found = |verdict, count| combine_with_count(verdict, count).0;
         let failed = || CheckOutcome::Failed(String::new());
         assert_eq!(found(CheckOutcome::Passed, None), Found::Kept);
         assert_eq!(found(CheckOutcome::Passed, Some(Ok(Some(1.0)))), Found::Kept);

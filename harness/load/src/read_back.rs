@@ -36,14 +36,14 @@ pub(crate) use rounds::Round;
 use writes::Writes;
 
 /// The most writes of a load that are read back after one fault.
-const RECENT: usize = 10_000;
+const MAX_WRITES_AFTER_FAULT: usize = 10_000;
 /// The most writes whose read-back is open at once. A debug build is too slow to reach many, so its batches are small.
-const BATCH: usize = if cfg!(debug_assertions) { 1 << 12 } else { 1 << 18 };
+const MAX_OPEN_WRITES: usize = if cfg!(debug_assertions) { 1 << 12 } else { 1 << 18 };
 /// How often in a row a write that was missed must be found, if Tally cannot choose the node: behind a load balancer, one hit may
 /// come from another node than the miss.
-const HITS: u8 = 4;
+const HITS_AFTER_MISS: u8 = 4;
 /// By how many the server errors have to outnumber the other inconclusive responses, to show that the reads no longer work.
-const MALFUNCTIONS: i64 = 3;
+const MIN_EXCESS_SERVER_ERRORS: i64 = 3;
 
 /// Reads back from a service that was hit by `faults`.
 pub struct Reader<'a> {
@@ -193,7 +193,7 @@ impl Reader<'_> {
                 Some(_) => self
                     .recorder
                     .newest(|write| is_own(write) && write.missed.is_none())
-                    .take(RECENT)
+                    .take(MAX_WRITES_AFTER_FAULT)
                     .collect(),
                 None => self.recorder.newest(is_own).collect(),
             };
@@ -223,12 +223,15 @@ impl Reader<'_> {
                 writes = self.run_with_control(&mut pass, &writes)?;
             }
 
-            for write in writes.newest_first().take_while(|_| early.is_some()) {
-                self.recorder.update(write, |write| {
-                    write.seen = began;
-                    write.missed = None;
-                    write.lacking = None;
-                });
+            if early.is_some() {
+                // These writes passed every check, so a later loss is not blamed on the faults so far.
+                for write in writes.newest_first() {
+                    self.recorder.update(write, |write| {
+                        write.seen = began;
+                        write.missed = None;
+                        write.lacking = None;
+                    });
+                }
             }
         }
         Ok(())
@@ -308,19 +311,21 @@ impl Reader<'_> {
         let readable = writes
             .newest_first()
             .filter(|write| self.can_be_read(pass, *write));
-        let mut waiting = readable.map(|write| Pending {
-            write,
-            node: self
-                .recorder
-                .acked(write)
-                .0
-                .lacking
-                .filter(|_| pass.pace.node.is_none()),
-            ..Pending::default()
+        let mut waiting = readable.map(|write| {
+            let lacking_node = self.recorder.acked(write).0.lacking;
+            Pending {
+                write,
+                node: if pass.pace.node.is_none() {
+                    lacking_node
+                } else {
+                    None
+                },
+                ..Pending::default()
+            }
         });
 
         while !self.cx.is_cancelled() {
-            let batch: Vec<Pending> = waiting.by_ref().take(BATCH).collect();
+            let batch: Vec<Pending> = waiting.by_ref().take(MAX_OPEN_WRITES).collect();
             if batch.is_empty() {
                 break;
             }
@@ -336,12 +341,12 @@ impl Reader<'_> {
             &|| (pass.progress)(progress.settled.get(), progress.total),
             || {
                 // Follow-ups are sent at once, in a round of their own.
-                let confirms = open.iter().any(|pending| pending.needs_follow_up);
-                let mut is_silent = !confirms;
+                let is_follow_up_round = open.iter().any(|pending| pending.needs_follow_up);
+                let mut is_silent = !is_follow_up_round;
                 for group in
                     open.chunk_by_mut(|a, b| (a.node, a.needs_follow_up) == (b.node, b.needs_follow_up))
                 {
-                    if group[0].needs_follow_up == confirms && !stop() {
+                    if group[0].needs_follow_up == is_follow_up_round && !stop() {
                         is_silent &= self.round(pass, group, progress)?;
                     }
                 }
@@ -400,11 +405,11 @@ impl Reader<'_> {
 
         let is_silent = Cell::new(false);
         let mut on_response = |exchange: &Exchange| {
-            let Some(sent) = exchange
-                .sent
-                .sent_ns
-                .filter(|_| exchange.sent.failure != Some(Failure::Stopped))
-            else {
+            // A read that Tally stopped, or never sent, says nothing about the service.
+            if exchange.sent.failure == Some(Failure::Stopped) {
+                return;
+            }
+            let Some(sent) = exchange.sent.sent_ns else {
                 return;
             };
 
@@ -421,7 +426,7 @@ impl Reader<'_> {
             progress.malfunctions.set(malfunctions);
             // An early pass has no timeout, so it cannot show that the errors last.
             pending.is_unreadable =
-                !pass.early && is_malfunction && malfunctions >= MALFUNCTIONS && sent >= limit;
+                !pass.early && is_malfunction && malfunctions >= MIN_EXCESS_SERVER_ERRORS && sent >= limit;
             pending.server_errors = progress.server_errors.get() + u32::from(is_malfunction);
             progress.server_errors.set(pending.server_errors);
 
@@ -468,7 +473,9 @@ impl Reader<'_> {
         let checked = self.loads.values_after(write.which, &captured, |values| {
             pass.check.request.bound.check(values)
         });
-        if let (Err(error), false) = (&checked, pass.early) {
+        if !pass.early
+            && let Err(error) = &checked
+        {
             let line = ReadBack {
                 n: u64::from(write.which.n),
                 check: pass.index,
@@ -491,7 +498,7 @@ impl Reader<'_> {
             EmptyReply::Missing(kind) => Some(kind),
             EmptyReply::Undecided | EmptyReply::Kept => None,
         };
-        let alone = || {
+        let judge_without_scenario = || {
             self.loads.values_after(write.which, &captured, |values| {
                 found(self.loads, check, exchange, values, missing)
             })
@@ -500,7 +507,7 @@ impl Reader<'_> {
         pending.needs_follow_up = false;
         pending.is_undecided = pass.empty_reply == EmptyReply::Undecided
             && Empty::of(&check.request, exchange).is_some()
-            && alone().0 == Found::Kept;
+            && judge_without_scenario().0 == Found::Kept;
         if pending.is_undecided {
             self.note_found(check, write.which, &captured, false);
             return (Found::Kept, String::new());
@@ -514,7 +521,8 @@ impl Reader<'_> {
             is_early: pass.early,
             is_searching,
         };
-        let (found, why) = scenario::found(self.loads, write.which, check, read).unwrap_or_else(alone);
+        let (found, why) =
+            scenario::found(self.loads, write.which, check, read).unwrap_or_else(judge_without_scenario);
         if !is_searching && found != Found::Kept {
             pending.names_tried = 0;
         } else if found.is_miss() {
@@ -529,10 +537,11 @@ impl Reader<'_> {
         }
         if found.is_miss() {
             // With `follow`, the write has to be on whichever node holds the role.
-            let node = exchange
-                .sent
-                .node
-                .filter(|_| pass.pace.node.is_none() && !self.loads.follows_role);
+            let node = if pass.pace.node.is_none() && !self.loads.follows_role {
+                exchange.sent.node
+            } else {
+                None
+            };
             pending.node = node;
             pending.hits = 0;
             self.recorder.update(pending.write, |write| {
@@ -542,7 +551,7 @@ impl Reader<'_> {
         } else if found == Found::Kept && write.missed.is_some() && !pass.early && self.loads.nodes.is_empty()
         {
             pending.hits += 1;
-            pending.needs_follow_up = pending.hits < HITS;
+            pending.needs_follow_up = pending.hits < HITS_AFTER_MISS;
         }
         (found, why)
     }
@@ -599,13 +608,13 @@ impl Reader<'_> {
         // After a fault the service gets `within` again, to catch up.
         let due = write.at.max(self.last_fault_end().unwrap_or(0)) + check.within.as_nanos() as u64;
         let provisional = is_unproven || (found.is_miss() && sent < Some(due));
-        let is_news = match found {
+        let adds_to_history = match found {
             // A shared item may be overwritten before the final read.
             Found::Kept => !pass.early || write.missed.is_some() || (is_shared && !overwritten),
             Found::Unknown => !pass.early && !std::mem::replace(&mut pending.has_unknown, true),
             _ => pending.miss.replace(provisional) != Some(provisional),
         };
-        if !is_news {
+        if !adds_to_history {
             return found;
         }
 
@@ -615,9 +624,11 @@ impl Reader<'_> {
             node: pass.pace.node,
             at: exchange.sent.last_byte_ns,
             found,
-            outage: (found == Found::Unknown)
-                .then(|| outage(&check.request, exchange))
-                .flatten(),
+            outage: if found == Found::Unknown {
+                outage(&check.request, exchange)
+            } else {
+                None
+            },
             provisional,
             unreadable: pending.is_unreadable && found == Found::Unknown,
             server_errors: if found == Found::Unknown {

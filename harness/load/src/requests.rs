@@ -96,7 +96,11 @@ impl BoundLoad {
 
     /// How many requests or iterations its rows are enough for, if each needs its own. With a login, rows belong to users.
     pub(crate) fn max_iterations(&self) -> Option<u64> {
-        self.rows.supply().filter(|_| !self.has_login())
+        if self.has_login() {
+            None
+        } else {
+            self.rows.supply()
+        }
     }
 
     pub(crate) fn has_login(&self) -> bool {

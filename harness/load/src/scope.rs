@@ -37,7 +37,7 @@ pub(crate) fn with_ports(
     for (owner, owned) in service.ports() {
         // A port that several nodes have gets a number of its own on the host for each of them.
         let is_shared = service.nodes_of(owner).iter().any(|node| node.shares_ports());
-        let fixed = owned.fixed.filter(|_| !is_shared);
+        let fixed = if is_shared { None } else { owned.fixed };
         scope.ports.push((owned.key, fixed.map_or_else(&port, Ok)?));
     }
     for spare in service.spare_ports() {

@@ -20,7 +20,7 @@ use crate::users::{self, Behavior, Single};
 
 /// Maximum age of a connection if several pods share the address: a Service picks a pod per connection, so kept connections never
 /// reach new pods.
-const LIFE: Duration = Duration::from_secs(10);
+const MAX_CONNECTION_AGE: Duration = Duration::from_secs(10);
 
 /// The connections that the load may have. With agents, the harness keeps one for reading back after faults.
 pub(crate) fn connections_for_load(experiment: &Experiment, service: &Service, has_agents: bool) -> u32 {
@@ -38,13 +38,13 @@ pub(crate) fn options(
     share: Option<Share>,
 ) -> Options {
     let connection = &service.connection;
-    let most = connections_for_load(experiment, service, share.is_some());
+    let max_connections = connections_for_load(experiment, service, share.is_some());
     let share = share.unwrap_or(Share::ALL);
-    let most = share.len(most.into()).max(1) as usize;
+    let max_connections = share.len(max_connections.into()).max(1) as usize;
     let per_second = experiment.safety.max_rate.micro() as f64 / 1e6 / f64::from(share.of());
     Options {
-        limits: Limits::new(per_second, most),
-        connections_max: most,
+        limits: Limits::new(per_second, max_connections),
+        connections_max: max_connections,
         // The default is Tally's own limit, and reaching it is not the service's fault.
         queues: connection.max_connections != Connection::default().max_connections,
         shares_machine: service.shares_host() || endpoint.address.ip().to_canonical().is_loopback(),
@@ -125,7 +125,7 @@ impl Sender<'_> {
             connects_per_user: requests
                 .load()
                 .is_some_and(|load| !self.loads.load(load).connect.is_shared()),
-            life: self.service.is_balanced().then_some(LIFE),
+            life: self.service.is_balanced().then_some(MAX_CONNECTION_AGE),
             deadline: connection.deadline() + grace,
             retry: RetryPolicy {
                 attempts: connection.attempts,

@@ -19,8 +19,8 @@ pub const FILE: &str = "trace.json";
 /// The most entries. After them, only the first failure is kept.
 const MAX_ENTRIES: usize = 2_000;
 /// The characters that are shown of a body or a value, and the bytes that are kept until it is masked.
-const SHOWN: usize = 2_000;
-const KEPT: usize = 32 << 10;
+const MAX_SHOWN_CHARS: usize = 2_000;
+const MAX_KEPT_BYTES: usize = 32 << 10;
 
 /// A request with its results, or a remark about the way to the next one.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -61,7 +61,7 @@ pub struct Message {
 
 impl Message {
     fn new<'a>(line: String, headers: impl IntoIterator<Item = (&'a str, &'a str)>, body: &[u8]) -> Self {
-        let kept = &body[..body.len().min(KEPT)];
+        let kept = &body[..body.len().min(MAX_KEPT_BYTES)];
         Self {
             line,
             headers: headers
@@ -210,7 +210,7 @@ impl Entry {
     fn mask(&mut self) {
         let clean = |text: &mut String| {
             *text = redact(&mask(text));
-            if let Some((end, _)) = text.char_indices().nth(SHOWN) {
+            if let Some((end, _)) = text.char_indices().nth(MAX_SHOWN_CHARS) {
                 text.replace_range(end.., " ...");
             }
         };

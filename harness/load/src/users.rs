@@ -55,7 +55,7 @@ pub(crate) fn run(
         }
         // A load that used up its request numbers or its rows did not end by itself.
         Ok(Report {
-            scripted: users.numbered < users.limit && !users.lacked_rows,
+            scripted: users.numbers_used < users.max_numbers && !users.lacked_rows,
             ..report
         })
     })
@@ -123,8 +123,8 @@ struct Users<'a> {
     is_short_of_rows: bool,
     lacked_rows: bool,
     /// How many request numbers beyond the schedule are used, and how many there are.
-    numbered: usize,
-    limit: usize,
+    numbers_used: usize,
+    max_numbers: usize,
 }
 
 impl<'a> Users<'a> {
@@ -192,8 +192,8 @@ impl<'a> Users<'a> {
             max_iterations: rows.min(assigned),
             is_short_of_rows: rows < assigned,
             lacked_rows: false,
-            numbered: 0,
-            limit: requests.len(),
+            numbers_used: 0,
+            max_numbers: requests.len(),
         };
 
         match requests.mode() {
@@ -312,10 +312,10 @@ impl<'a> Users<'a> {
 
     /// Takes the next request number beyond the schedule.
     fn next_number(&mut self) -> u64 {
-        self.numbered += 1;
+        self.numbers_used += 1;
         match self.requests.overtime {
             Some(overtime) => overtime.take_number().into(),
-            None => self.requests.scheduled(self.numbered - 1).n,
+            None => self.requests.scheduled(self.numbers_used - 1).n,
         }
     }
 
@@ -385,7 +385,7 @@ impl<'a> Users<'a> {
         free
     }
 
-    /// The next arrival with its user, if it comes before every other request. It waits while the most users are busy.
+    /// The next arrival with its user, if it comes before every other request. It waits while [`MAX_USERS`] users are busy.
     fn next_arrival(&self) -> Option<(Arrival, u32)> {
         let arrival = self
             .arrival
@@ -400,12 +400,13 @@ impl<'a> Users<'a> {
 
 impl Script for Users<'_> {
     fn peek(&self) -> Option<(u64, u32)> {
+        if self.numbers_used >= self.max_numbers {
+            return None;
+        }
         let arrival = self
             .next_arrival()
             .map(|(arrival, user)| (arrival.due, user << self.lane_bits));
-        arrival
-            .or_else(|| self.due.peek().map(|Reverse(next)| *next))
-            .filter(|_| self.numbered < self.limit)
+        arrival.or_else(|| self.due.peek().map(|Reverse(next)| *next))
     }
 
     fn prepare(&mut self) -> bool {
@@ -525,7 +526,8 @@ impl Script for Users<'_> {
 
     fn on_resolved(&mut self, id: u32, request: &[u8], exchange: Exchange) {
         let ((user, lane), now) = (self.split(id), exchange.sent.last_byte_ns);
-        // Were a request due from the arrival of the response before it, the delay in reading that would be in its latency.
+        // Without a pause, the next request is due when this response has been read, not when it arrived. Otherwise Tally's
+        // delay in reading it would count as the next request's latency.
         let at_once = exchange.sent.resolved_ns();
         let User {
             turn: Some(mut turn),

@@ -1,7 +1,7 @@
 //! Recognises the names of headers, variables and fields that hold credentials.
 
 /// How the name of a header or variable that holds a credential ends, in lower case and without punctuation.
-const ENDINGS: [&str; 16] = [
+const CREDENTIAL_SUFFIXES: [&str; 16] = [
     "sessionid",
     "authorization",
     "auth",
@@ -20,7 +20,7 @@ const ENDINGS: [&str; 16] = [
     "signature",
 ];
 /// The same for a field of a query, form or JSON body. These are whole names, because `page_token` is no credential.
-const FIELDS: [&str; 17] = [
+const CREDENTIAL_FIELDS: [&str; 17] = [
     "password",
     "passwd",
     "pwd",
@@ -39,7 +39,7 @@ const FIELDS: [&str; 17] = [
     "accesskey",
     "sessionid",
 ];
-const HINTS: [&str; 9] = [
+const CREDENTIAL_HINTS: [&str; 9] = [
     "key",
     "secret",
     "pass",
@@ -51,14 +51,14 @@ const HINTS: [&str; 9] = [
     "licen",
 ];
 /// The last words of the names of settings.
-const SETTINGS: &str = "algorithm bytes class count database db dir directory domain driver enabled encoding env environment \
+const SETTING_SUFFIXES: &str = "algorithm bytes class count database db dir directory domain driver enabled encoding env environment \
     file format home host hostname hosts interval lang length level limit locale method mode module name namespace path policy \
     port ports provider region required size timeout timezone ttl type tz user username version";
 
 /// Whether the name of a header or variable ends like that of a credential; `TOKEN_TTL` does not.
 fn ends_like_credential(name: &str) -> bool {
-    let name = letters(name);
-    ENDINGS.iter().any(|ending| name.ends_with(ending))
+    let name = normalized_name(name);
+    CREDENTIAL_SUFFIXES.iter().any(|ending| name.ends_with(ending))
 }
 
 /// Whether a variable is named like a credential: `API_TOKEN`, `DB_PASS`, `STRIPE_KEY`, `SECRET_KEY_BASE`.
@@ -76,7 +76,10 @@ pub fn is_credential_variable(name: &str) -> bool {
 /// Whether a part of a name suggests a credential. That is enough for a container, and too little for an experiment.
 pub(crate) fn hints_at_credential(name: &str) -> bool {
     // `-a` is the flag for the password of Redis's tools.
-    name == "-a" || HINTS.iter().any(|hint| letters(name).contains(hint))
+    name == "-a"
+        || CREDENTIAL_HINTS
+            .iter()
+            .any(|hint| normalized_name(name).contains(hint))
 }
 
 /// Like [`is_credential_variable`], and also true for names that could be those of data outside a container: `SALT`, `DB_PW`.
@@ -89,24 +92,27 @@ pub(crate) fn names_setting(name: &str) -> bool {
     let last = last_word(name);
     // In `PASSWORD_OF_DB`, the last word says whose credential it is.
     let is_owner = ["db", "database", "user", "host"].contains(&last.as_str());
-    let has_credential_word = name
-        .split(['_', '-', '.'])
-        .any(|word| HINTS.contains(&letters(word).as_str()) || letters(word) == "password");
-    SETTINGS.split_whitespace().any(|word| word == last) && !(is_owner && has_credential_word)
+    let has_credential_word = name.split(['_', '-', '.']).any(|word| {
+        CREDENTIAL_HINTS.contains(&normalized_name(word).as_str()) || normalized_name(word) == "password"
+    });
+    SETTING_SUFFIXES.split_whitespace().any(|word| word == last) && !(is_owner && has_credential_word)
 }
 
 fn last_word(name: &str) -> String {
-    letters(name.rsplit(['_', '-', '.']).next().unwrap_or(name))
+    normalized_name(name.rsplit(['_', '-', '.']).next().unwrap_or(name))
 }
 
 /// Whether a recorded header may hold a credential, such as `x-token-id`. `auth` counts only at the end, because of `:authority`.
 pub fn is_credential_header(name: &str) -> bool {
-    let plain = letters(name);
-    ends_like_credential(name) || ENDINGS.iter().any(|part| *part != "auth" && plain.contains(part))
+    let plain = normalized_name(name);
+    ends_like_credential(name)
+        || CREDENTIAL_SUFFIXES
+            .iter()
+            .any(|part| *part != "auth" && plain.contains(part))
 }
 
 /// Letters of a name in lower case.
-fn letters(name: &str) -> String {
+fn normalized_name(name: &str) -> String {
     let letters = name.chars().filter(char::is_ascii_alphanumeric);
     letters.map(|c| c.to_ascii_lowercase()).collect()
 }
@@ -120,11 +126,11 @@ pub fn is_credential_field(name: &str) -> bool {
         .unwrap_or(name);
     let is_password = ["password", "passwordconfirmation"]
         .iter()
-        .any(|end| letters(last).ends_with(end));
+        .any(|end| normalized_name(last).ends_with(end));
     is_password
         || [name, last]
             .iter()
-            .any(|name| FIELDS.contains(&letters(name).as_str()))
+            .any(|name| CREDENTIAL_FIELDS.contains(&normalized_name(name).as_str()))
 }
 
 #[cfg(test)]

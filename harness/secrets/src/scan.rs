@@ -6,7 +6,7 @@ use crate::names::is_credential_field;
 use crate::tokens::{is_token, private_keys};
 
 /// Words of Redis that a password follows.
-const DIRECTIVES: [&str; 3] = ["requirepass", "masterauth", "AUTH"];
+const REDIS_PASSWORD_DIRECTIVES: [&str; 3] = ["requirepass", "masterauth", "AUTH"];
 /// How flags that a credential follows end. `--initial-cluster-token` and `--sort-key` are none.
 const FLAG_ENDINGS: [&str; 9] = [
     "-secret",
@@ -86,7 +86,7 @@ pub(crate) fn url_passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
 pub(crate) fn is_credential_flag(name: &str) -> bool {
     let flag = name.trim_start_matches('-');
     let is_known = is_credential_field(flag)
-        || DIRECTIVES.contains(&flag)
+        || REDIS_PASSWORD_DIRECTIVES.contains(&flag)
         || FLAG_ENDINGS.iter().any(|ending| name.ends_with(ending));
     flag != name && is_known && !flag.starts_with("no-")
 }
@@ -128,7 +128,7 @@ fn value_of<'a>(before: &str, name: &str, rest: &'a str, is_credential: fn(&str)
         return (!password.starts_with("//")).then_some(password);
     }
 
-    if DIRECTIVES.contains(&name) || name.starts_with('-') && is_credential_flag(name) {
+    if REDIS_PASSWORD_DIRECTIVES.contains(&name) || name.starts_with('-') && is_credential_flag(name) {
         let value = closed.trim_start_matches([' ', '\t', ',', '\n']);
         let is_next = value.len() < closed.len() && !value.starts_with(['-', '{']);
         return is_next.then(|| quoted(value).unwrap_or_else(|| word(value)));

@@ -20,9 +20,9 @@ impl<'a> Sources<'a> {
     /// `texts` are all strings of `experiment`, and `named` the values that have the name of a credential.
     pub(crate) fn of(experiment: &'a Value, texts: &[&'a str], named: &[(&'a str, &'a str)]) -> Self {
         let (mut found, mut assigned, mut open) = (Self::default(), Vec::new(), named.to_vec());
-        assignments(experiment, false, &mut assigned);
+        collect_assignments(experiment, false, &mut assigned);
         for text in texts.iter().filter(|text| text.contains("{{")) {
-            let filled = filled(text);
+            let filled = with_placeholders_filled(text);
             let places = scan(&filled, is_credential_field).into_iter();
             let values = places
                 .map(|(_, place)| &text[place])
@@ -50,7 +50,7 @@ impl<'a> Sources<'a> {
 }
 
 /// `text` with a word of the same length for each placeholder.
-fn filled(text: &str) -> String {
+fn with_placeholders_filled(text: &str) -> String {
     let (mut filled, mut rest) = (String::new(), text);
     while let Some((before, after)) = rest.split_once("{{")
         && let Some((inside, after)) = after.split_once("}}")
@@ -95,19 +95,21 @@ fn secret_parts(text: &str) -> Vec<&str> {
         end += part.len() + 1;
         text[start..end - 1].trim()
     };
-    filled(text).split(';').map(part).collect()
+    with_placeholders_filled(text).split(';').map(part).collect()
 }
 
 /// Collects the pairs of variable and value under `set` and `each`.
-fn assignments<'a>(value: &'a Value, assigns: bool, all: &mut Vec<(&'a str, &'a Value)>) {
+fn collect_assignments<'a>(value: &'a Value, assigns: bool, all: &mut Vec<(&'a str, &'a Value)>) {
     match value {
         Value::Array(items) => match &items[..] {
             [Value::String(name), value] if assigns => all.push((name, value)),
-            _ => items.iter().for_each(|item| assignments(item, assigns, all)),
+            _ => items
+                .iter()
+                .for_each(|item| collect_assignments(item, assigns, all)),
         },
         Value::Object(fields) => {
             for (key, field) in fields {
-                assignments(field, key == "set" || key == "each", all);
+                collect_assignments(field, key == "set" || key == "each", all);
             }
         }
         _ => {}

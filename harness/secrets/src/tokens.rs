@@ -1,7 +1,7 @@
 //! Recognises credentials by their form alone, whatever they are called.
 
 /// How the tokens of well-known issuers begin: Stripe, GitHub, GitLab, Slack, Anthropic, OpenAI, Google, npm, PyPI, Vault, SendGrid.
-const PREFIXES: [&str; 20] = [
+const ISSUER_PREFIXES: [&str; 20] = [
     "sk_live_",
     "sk_test_",
     "rk_live_",
@@ -35,7 +35,7 @@ pub(crate) fn is_token(word: &str) -> bool {
             && rest.contains(|c: char| c.is_ascii_digit() || c.is_ascii_uppercase())
     };
     is_jwt
-        || PREFIXES
+        || ISSUER_PREFIXES
             .iter()
             .any(|prefix| word.strip_prefix(prefix).is_some_and(is_random))
 }

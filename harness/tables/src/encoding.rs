@@ -91,11 +91,11 @@ pub fn beginning(bytes: &[u8]) -> String {
 
 fn decode(bytes: &[u8]) -> Result<String, TableError> {
     match detect(bytes)? {
-        Coding::Wide { mark, encoding } => wide(&bytes[mark..], encoding),
+        Coding::Wide { mark, encoding } => decode_wide(&bytes[mark..], encoding),
         Coding::Bytes { mark, declared } => {
             let bytes = &bytes[mark..];
             let read = narrow(bytes, declared).map(Cow::into_owned);
-            read.map_err(|problem| problem.at(newlines(&bytes[..strange(bytes)]) + 1))
+            read.map_err(|problem| problem.at(newlines(&bytes[..first_invalid_offset(bytes)]) + 1))
         }
     }
 }
@@ -127,7 +127,7 @@ pub(crate) fn detect(start: &[u8]) -> Result<Coding, TableError> {
             SAVE_AS_UTF_8,
         ));
     }
-    let declared = declared(start)?;
+    let declared = declared_code_page(start)?;
     Ok(Coding::Bytes { mark: 0, declared })
 }
 
@@ -150,7 +150,7 @@ fn unmarked_wide(start: &[u8]) -> Option<&'static Encoding> {
 }
 
 /// The code page that a comment in the first two lines names, as editors and Python read it.
-fn declared(start: &[u8]) -> Result<Option<&'static Encoding>, TableError> {
+fn declared_code_page(start: &[u8]) -> Result<Option<&'static Encoding>, TableError> {
     let lines = start.split(|byte| *byte == b'\n').take(2).enumerate();
     for (index, line) in lines.filter(|(_, line)| line.trim_ascii_start().starts_with(b"#")) {
         let line = String::from_utf8_lossy(line);
@@ -217,12 +217,12 @@ pub(crate) fn narrow<'b>(
     let mut readings = CODE_PAGES.into_iter().filter_map(read).map(|(_, text)| text);
     match readings.next() {
         Some(first) if readings.all(|text| text == first) => Ok(first),
-        _ => Err(ambiguous(word(bytes))),
+        _ => Err(ambiguous_encoding_error(first_invalid_word(bytes))),
     }
 }
 
 /// A problem that shows the possible readings of a word.
-fn ambiguous(word: &[u8]) -> TableError {
+fn ambiguous_encoding_error(word: &[u8]) -> TableError {
     let mut readings: Vec<(&str, Cow<'_, str>)> = Vec::new();
     for encoding in CODE_PAGES {
         let text = encoding.decode_without_bom_handling_and_without_replacement(word);
@@ -244,13 +244,13 @@ fn ambiguous(word: &[u8]) -> TableError {
 }
 
 /// The offset of the first byte that is not UTF-8.
-fn strange(bytes: &[u8]) -> usize {
+fn first_invalid_offset(bytes: &[u8]) -> usize {
     str::from_utf8(bytes).map_or_else(|error| error.valid_up_to(), str::len)
 }
 
 /// The letters around the first byte that is not UTF-8.
-fn word(bytes: &[u8]) -> &[u8] {
-    let at = strange(bytes);
+fn first_invalid_word(bytes: &[u8]) -> &[u8] {
+    let at = first_invalid_offset(bytes);
     let ends = |byte: &u8| byte.is_ascii() && !byte.is_ascii_alphanumeric();
     let start = bytes[..at].iter().rposition(ends).map_or(0, |before| before + 1);
     let end = bytes[at..]
@@ -260,7 +260,7 @@ fn word(bytes: &[u8]) -> &[u8] {
     &bytes[start..end]
 }
 
-fn wide(bytes: &[u8], encoding: &'static Encoding) -> Result<String, TableError> {
+fn decode_wide(bytes: &[u8], encoding: &'static Encoding) -> Result<String, TableError> {
     let mut decoder = encoding.new_decoder_without_bom_handling();
     let room = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
     let mut text = String::with_capacity(room.unwrap_or(bytes.len()));

@@ -9,7 +9,7 @@ use crate::encoding::{detect, into_text};
 use crate::error::TableError;
 
 /// The size of the first read.
-const FIRST: u64 = 64 << 10;
+const FIRST_READ_BYTES: u64 = 64 << 10;
 
 /// The problem of an input that has more than `limit` bytes, a whole number of MiB.
 pub fn too_large(limit: u64) -> TableError {
@@ -30,7 +30,7 @@ pub fn too_large(limit: u64) -> TableError {
 pub fn read_rest(mut source: impl Read, bytes: &mut Vec<u8>, limit: u64) -> Result<(), TableError> {
     while (bytes.len() as u64) < limit {
         let length = bytes.len() as u64;
-        let more = length.max(FIRST).min(limit - length);
+        let more = length.max(FIRST_READ_BYTES).min(limit - length);
         if bytes.try_reserve_exact(more as usize).is_err() {
             let message = format!("does not fit into memory after {} MiB", length >> 20);
             return Err(TableError::new(message, ""));
@@ -65,7 +65,10 @@ pub fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, TableError> {
 pub fn read_text(path: &Path, limit: u64) -> Result<String, TableError> {
     let read = || {
         let (mut file, mut bytes) = (open(path, limit)?, Vec::new());
-        let start = file.by_ref().take(FIRST.min(limit)).read_to_end(&mut bytes);
+        let start = file
+            .by_ref()
+            .take(FIRST_READ_BYTES.min(limit))
+            .read_to_end(&mut bytes);
         start.map_err(unreadable)?;
         detect(&bytes)?;
         read_rest(file, &mut bytes, limit)?;

@@ -13,7 +13,7 @@ use crate::records::Records;
 const SEPARATORS: [u8; 4] = [b'\t', b'|', b';', b','];
 
 /// Separates nothing: for files of one column.
-const NONE: u8 = 0x1f;
+const NO_SEPARATOR: u8 = 0x1f;
 
 /// How a file is laid out.
 #[derive(Debug)]
@@ -56,15 +56,16 @@ impl SampledRow {
     }
 }
 
-/// The layout of a file that begins with `start` and goes on after it if `more`. `width` is the number of its columns, if no row names them.
+/// The layout of a file from its `start`; `more` says that the file is longer than that.
+/// `width` is the number of its columns, if no row names them.
 pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<Layout, TableError> {
     let (separator, rows) = match declared_separator(start) {
         Some(separator) => {
-            let mut rows = rows(start, separator, more)?;
+            let mut rows = sample_rows(start, separator, more)?;
             rows.retain(|row| row.line > 1);
             (separator, rows)
         }
-        None => separated(start, more)?,
+        None => detect_separator(start, more)?,
     };
 
     if let Some(width) = width {
@@ -88,7 +89,7 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
         // In a list of single values, a comma is text unless every row has one.
         let is_list = width == 1 && rows.iter().any(|row| row.cells.len() == 1);
         return Ok(Layout {
-            separator: if is_list { NONE } else { separator },
+            separator: if is_list { NO_SEPARATOR } else { separator },
             line: fence.map_or_else(|| u64::from(declared_separator(start).is_some()), |row| row.line),
             decimals: Decimals::of(cells, separator),
             doubtful_title: None,
@@ -120,9 +121,13 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
     if let Some(first_value) = first_value {
         let header = &rows[first_value - 1];
         return Ok(Layout {
-            separator: if header.cells.len() == 1 { NONE } else { separator },
+            separator: if header.cells.len() == 1 {
+                NO_SEPARATOR
+            } else {
+                separator
+            },
             line: header.line,
-            decimals: Decimals::of(std::iter::empty(), NONE),
+            decimals: Decimals::of(std::iter::empty(), NO_SEPARATOR),
             doubtful_title: None,
             units_line: None,
         });
@@ -179,30 +184,30 @@ fn declared_separator(start: &[u8]) -> Option<u8> {
 }
 
 /// The separator by which most rows have equally many fields, and those rows.
-fn separated(start: &[u8], more: bool) -> Result<(u8, Vec<SampledRow>), TableError> {
+fn detect_separator(start: &[u8], more: bool) -> Result<(u8, Vec<SampledRow>), TableError> {
     let mut best: Option<((bool, usize), u8, Vec<SampledRow>)> = None;
     for separator in SEPARATORS {
         // A quote can be open for one separator and not for another.
-        let Ok(rows) = rows(start, separator, more) else {
+        let Ok(rows) = sample_rows(start, separator, more) else {
             continue;
         };
         // One that is not in the first row, and leaves stray quotes, probably occurs inside quoted text.
         let is_plausible = rows.first().is_some_and(|row| row.cells.len() > 1)
             || !rows.iter().any(|row| row.has_stray_quote);
-        let score = (is_plausible, alike(&rows));
+        let score = (is_plausible, separator_score(&rows));
         if score.1 > 0 && best.as_ref().is_none_or(|(most, ..)| score > *most) {
             best = Some((score, separator, rows));
         }
     }
     match best {
         Some((_, separator, rows)) => Ok((separator, rows)),
-        None => Ok((NONE, rows(start, NONE, more)?)),
+        None => Ok((NO_SEPARATOR, sample_rows(start, NO_SEPARATOR, more)?)),
     }
 }
 
 /// Scores a separator by how many rows have the most common field count. 0 unless that count is above 1 and most rows have it
 /// from its first occurrence on.
-fn alike(rows: &[SampledRow]) -> usize {
+fn separator_score(rows: &[SampledRow]) -> usize {
     let mut counts = BTreeMap::<usize, usize>::new();
     for width in rows.iter().map(|row| row.cells.len()).filter(|width| *width > 1) {
         *counts.entry(width).or_default() += 1;
@@ -217,7 +222,7 @@ fn alike(rows: &[SampledRow]) -> usize {
 }
 
 /// The rows of the beginning that are not empty; the last is left out if it may be cut.
-fn rows(start: &[u8], separator: u8, more: bool) -> Result<Vec<SampledRow>, TableError> {
+fn sample_rows(start: &[u8], separator: u8, more: bool) -> Result<Vec<SampledRow>, TableError> {
     let mut records = Records::new(start, separator);
     let mut record = ByteRecord::new();
     let (mut rows, mut quoted) = (Vec::new(), Vec::new());
@@ -241,15 +246,15 @@ fn rows(start: &[u8], separator: u8, more: bool) -> Result<Vec<SampledRow>, Tabl
             Ok(None) => break,
             Err(problem) if rows.is_empty() => return Err(problem),
             // Either the beginning is cut here, or the problem is met again when the rows are read.
-            Err(_) => return Ok(filled(rows)),
+            Err(_) => return Ok(without_empty_rows(rows)),
         }
     }
     if more && rows.len() > 1 {
         rows.pop();
     }
-    Ok(filled(rows))
+    Ok(without_empty_rows(rows))
 }
 
-fn filled(rows: Vec<SampledRow>) -> Vec<SampledRow> {
+fn without_empty_rows(rows: Vec<SampledRow>) -> Vec<SampledRow> {
     rows.into_iter().filter(|row| row.filled() > 0).collect()
 }

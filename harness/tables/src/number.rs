@@ -92,7 +92,7 @@ fn parse(text: &str, decimal: char) -> Option<f64> {
     // A number with an exponent has no thousands separators: `1.234E+03` is 1234 in every locale.
     let whole = match exponent {
         Some(_) => whole.to_owned(),
-        None => ungrouped(whole, decimal)?,
+        None => without_thousands_separators(whole, decimal)?,
     };
     let are_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
     if !are_digits(&whole) || !are_digits(fraction) || (whole.is_empty() && fraction.is_empty()) {
@@ -108,7 +108,7 @@ fn parse(text: &str, decimal: char) -> Option<f64> {
 }
 
 /// Removes thousands separators, which must all be the same character and precede groups of three digits.
-fn ungrouped(whole: &str, decimal: char) -> Option<String> {
+fn without_thousands_separators(whole: &str, decimal: char) -> Option<String> {
     let is_mark = |c: char| match c {
         '.' | ',' => c != decimal,
         '\'' | '\u{2019}' => true,

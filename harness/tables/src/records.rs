@@ -11,7 +11,7 @@ use crate::error::TableError;
 const MAX_RECORD: usize = 16 << 20;
 
 /// A sentinel appended to the input. It becomes a record of its own unless a quote is still open.
-const END: &[u8] = b"\x04";
+const END_SENTINEL: &[u8] = b"\x04";
 
 /// The records of a text, empty lines left out.
 pub(crate) struct Records<R> {
@@ -29,7 +29,7 @@ impl<R: BufRead> Records<R> {
             after_return: false,
             begun: None,
             raw: Vec::new(),
-            end: [b"\n", END, b"\n"].concat(),
+            end: [b"\n", END_SENTINEL, b"\n"].concat(),
         };
         let mut reader = csv::ReaderBuilder::new();
         let reader = reader.has_headers(false).flexible(true).delimiter(separator);
@@ -47,7 +47,7 @@ impl<R: BufRead> Records<R> {
         let read = self.reader.read_byte_record(record);
         let line = self.reader.get_ref().begun.unwrap_or(self.reader.get_ref().line);
         match read {
-            Ok(true) if record.len() == 1 && &record[0] == END => Ok(None),
+            Ok(true) if record.len() == 1 && &record[0] == END_SENTINEL => Ok(None),
             Ok(true)
                 if record
                     .iter()

@@ -19,7 +19,7 @@ use crate::records::Records;
 use crate::row::{JsonType, Record, Row};
 
 /// Bytes of a file that are used to detect its layout.
-const SAMPLE: u64 = 256 << 10;
+const LAYOUT_SAMPLE_BYTES: u64 = 256 << 10;
 
 /// As many as a sheet of Excel has. Each row costs as much as the table is wide, however little it holds.
 const MAX_COLUMNS: usize = 16_384;
@@ -109,10 +109,10 @@ impl Table {
         let mut start = Vec::new();
         source
             .by_ref()
-            .take(SAMPLE)
+            .take(LAYOUT_SAMPLE_BYTES)
             .read_to_end(&mut start)
             .map_err(unreadable)?;
-        let more = start.len() as u64 == SAMPLE;
+        let more = start.len() as u64 == LAYOUT_SAMPLE_BYTES;
 
         let table = |headers, decimals, rows| Self {
             file: name.map(str::to_owned),

@@ -8,7 +8,7 @@ use super::{
 };
 
 /// Names of the columns that are not minutes.
-const NAMES: [&str; 4] = ["HashOwner", "HashApp", "HashFunction", "Trigger"];
+const LABEL_COLUMNS: [&str; 4] = ["HashOwner", "HashApp", "HashFunction", "Trigger"];
 
 /// Reads the table and sums up what is wanted.
 pub(super) fn read(
@@ -17,14 +17,14 @@ pub(super) fn read(
     part: TracePart<'_>,
     problems: &mut Vec<TableError>,
 ) -> Result<Recorded, TableError> {
-    let minutes = minutes(table)?;
+    let minutes = minute_columns(table)?;
     let function = table.column("HashFunction")?;
     let app = table.optional("HashApp")?;
     let mut names = Vec::new();
-    for name in NAMES {
+    for name in LABEL_COLUMNS {
         names.extend(table.optional(name)?);
     }
-    let strays = strays(&minutes, &names, table.headers().len());
+    let strays = stray_columns(&minutes, &names, table.headers().len());
     let known = Known::read(durations, app.is_some(), problems)?;
 
     let mut choice = Choice::new(part.function);
@@ -138,7 +138,7 @@ fn add_counts(recorded: &mut Recorded, counts: &[u64], first_wanted: usize) {
 }
 
 /// Columns among the minutes and beside them that have other names: totals, or minutes whose names were lost.
-fn strays(minutes: &[usize], names: &[usize], columns: usize) -> Vec<usize> {
+fn stray_columns(minutes: &[usize], names: &[usize], columns: usize) -> Vec<usize> {
     let first = minutes.iter().min().map_or(0, |first| first.saturating_sub(1));
     let end = minutes.iter().max().map_or(0, |last| (last + 2).min(columns));
     let is_stray = |column: &usize| !minutes.contains(column) && !names.contains(column);
@@ -163,7 +163,7 @@ fn is_note(record: Record<'_>, minutes: &[usize]) -> bool {
 }
 
 /// The columns of the minutes in the order of time: `1`, `2`, ... or `minute_1`, `minute_2`, ..., from any number on.
-fn minutes(table: &Table) -> Result<Vec<usize>, TableError> {
+fn minute_columns(table: &Table) -> Result<Vec<usize>, TableError> {
     let number = |(column, header): (usize, &String)| {
         let name = header.to_lowercase();
         let digits = name

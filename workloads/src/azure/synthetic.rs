@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use crate::Stream;
 
 /// Minutes of a day.
-const MINUTES: u64 = 1_440;
+const MINUTES_PER_DAY: u64 = 1_440;
 
 /// Which percentiles the columns after `Maximum` are.
 const PERCENTILES: [u8; 7] = [0, 1, 25, 50, 75, 99, 100];
@@ -30,7 +30,7 @@ struct LoadProfile {
 }
 
 /// Steady by day and night, diurnal, a timer, bursts of minutes, rare, and a queue with a long tail.
-const HABITS: [LoadProfile; 6] = [
+const LOAD_PROFILES: [LoadProfile; 6] = [
     habit("steady", "http", [900, 1_100], [0, 0], 12_000),
     habit("diurnal", "http", [200, 2_400], [0, 0], 18_000),
     habit("timer", "timer", [0, 0], [600, 15], 9_000),
@@ -59,14 +59,14 @@ const fn habit(
 
 /// The texts of an invocation file and of a duration file; equal seeds give equal texts.
 pub fn synthetic(seed: u64) -> (String, String) {
-    let minutes: Vec<String> = (1..=MINUTES).map(|minute| minute.to_string()).collect();
+    let minutes: Vec<String> = (1..=MINUTES_PER_DAY).map(|minute| minute.to_string()).collect();
     let mut invocations = format!("HashOwner,HashApp,HashFunction,Trigger,{}\n", minutes.join(","));
     let columns = PERCENTILES.map(|percentile| format!("percentile_Average_{percentile}"));
     let mut durations = format!(
         "HashOwner,HashApp,HashFunction,Average,Count,Minimum,Maximum,{}\n",
         columns.join(",")
     );
-    for habit in &HABITS {
+    for habit in &LOAD_PROFILES {
         let counts = counts(habit, &mut Stream::new(seed, habit.name, "invocations"));
         let total: u64 = counts.iter().sum();
         let texts: Vec<String> = counts.iter().map(u64::to_string).collect();
@@ -92,7 +92,7 @@ pub fn synthetic(seed: u64) -> (String, String) {
 
 /// A parabola over the day, with noise, and bursts of five to twenty minutes.
 fn counts(habit: &LoadProfile, stream: &mut Stream) -> Vec<u64> {
-    let day = MINUTES;
+    let day = MINUTES_PER_DAY;
     let mut burst_left = 0;
     let minute = |minute: u64| {
         let up = 4 * minute * (day - minute);

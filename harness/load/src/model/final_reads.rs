@@ -16,7 +16,7 @@ use crate::read_back::{Reader, Round};
 use crate::transport::{Pace, Transport};
 
 /// The most dequeues from one queue in a round; their acks wait for its end.
-const BATCH: usize = 64;
+const MAX_DEQUEUES_PER_ROUND: usize = 64;
 
 /// Reads until everything is found, or nothing new has been for the drain phase. `progress` gets the settled keys and their total.
 ///
@@ -32,7 +32,10 @@ pub(crate) fn read_final_state(
 
     let (mut records, mut is_complete) = read_keys(model, reader, None, progress)?;
     let has_replicas = spread_nodes(model.service) > 1 && !reader.transport.is_sharded();
-    for node in reader.remaining_nodes().filter(|_| has_replicas) {
+    if !has_replicas {
+        return Ok(records);
+    }
+    for node in reader.remaining_nodes() {
         if !is_complete {
             break;
         }
@@ -61,11 +64,10 @@ fn await_service(model: &ModelLoad<'_>, reader: &Reader<'_>) -> Result<Vec<Reque
     let mut records = Vec::new();
     let mut is_down = model.state().was_last_unanswered;
     reader.in_rounds(&|| {}, || {
-        let mut next = model
-            .state()
-            .generator
-            .probe(records.len() as u32)
-            .filter(|_| is_down);
+        let mut next = model.state().generator.probe(records.len() as u32);
+        if !is_down {
+            next = None;
+        }
         is_down &= transport.now() < end;
         while let Some(call) = next.take() {
             for (_, mut attempt) in send(model, &[call], transport, None, cx)? {
@@ -120,7 +122,7 @@ fn read_keys(
                     .state()
                     .generator
                     .missing(call.key, &Reply::default())
-                    .clamp(4, BATCH)
+                    .clamp(4, MAX_DEQUEUES_PER_ROUND)
             } else {
                 1
             };
@@ -185,7 +187,7 @@ fn read_keys(
 /// Declares that a read shows the final state, unless it is of a queue that is not empty yet.
 fn mark_final(record: &mut RequestRecord, reply: &Reply, is_queue: bool) -> bool {
     let is_final = reply.is_applied && (!is_queue || reply.elements().is_empty());
-    if let Some(input) = record.op.input.as_mut().filter(|_| is_final) {
+    if is_final && let Some(input) = record.op.input.as_mut() {
         input["final"] = json!(true);
         if is_queue {
             input["f"] = json!("drain");

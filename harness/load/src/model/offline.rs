@@ -17,7 +17,7 @@ use crate::read_back::Reader;
 use crate::users;
 
 /// The overtime is reviewed after this many nanoseconds, when all of its requests are recorded, so that a seed repeats a run.
-const SLICE: u64 = 1_000_000_000;
+const OVERTIME_REVIEW_INTERVAL: u64 = 1_000_000_000;
 
 /// Sends the requests of a script until it has none left, and reports the number of faults that have ended as it goes.
 pub type Engine<'a> = dyn Fn(&mut dyn Script, &dyn Fn(usize)) + 'a;
@@ -83,7 +83,13 @@ pub fn run_models(
         let until = due.saturating_add(tally_history::LONGEST_PROOF_TIME);
         let open_loads = |now: u64| timeline().open_loads(reader.faults, now.saturating_sub(due));
         while from < until && open_loads(from).contains(&model.load) {
-            let overtime = Overtime::new(plan, model.load, from, until.min(from + SLICE), &unused);
+            let overtime = Overtime::new(
+                plan,
+                model.load,
+                from,
+                until.min(from + OVERTIME_REVIEW_INTERVAL),
+                &unused,
+            );
             send(&Requests::of_overtime(loads, &numbers, &overtime));
             from = overtime.until.max(reader.transport.now());
         }

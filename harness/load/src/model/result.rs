@@ -103,14 +103,19 @@ pub(super) fn reply(
         }
         _ => request
             .decode(response, Duration::ZERO, |view| match &parts[..] {
-                [one] => single(model, one, n, view),
-                parts => composite(model, parts, n, view),
+                [one] => single_reply(model, one, n, view),
+                parts => transaction_reply(model, parts, n, view),
             })?
             .map(Some),
     }
 }
 
-fn single(model: &ModelLoad<'_>, call: &Call, n: u32, view: &ResponseView<'_>) -> Result<Reply, String> {
+fn single_reply(
+    model: &ModelLoad<'_>,
+    call: &Call,
+    n: u32,
+    view: &ResponseView<'_>,
+) -> Result<Reply, String> {
     let extractors = &model.extractors[model.index(call)];
     model.with_values(call, n, |values| {
         match extractors
@@ -135,8 +140,8 @@ fn single(model: &ModelLoad<'_>, call: &Call, n: u32, view: &ResponseView<'_>) -
         match (&text, returns) {
             (None, _) => {}
             (Some(text), Returns::Steps) => reply.reads = completed_steps(call, text)?,
-            (Some(text), Returns::Amount | Returns::Amounts) => reply.amounts = numbers(text)?,
-            (Some(text), _) => reply.reads = vec![numbers(text)?],
+            (Some(text), Returns::Amount | Returns::Amounts) => reply.amounts = parse_numbers(text)?,
+            (Some(text), _) => reply.reads = vec![parse_numbers(text)?],
         }
 
         match (
@@ -164,7 +169,7 @@ fn single(model: &ModelLoad<'_>, call: &Call, n: u32, view: &ResponseView<'_>) -
 }
 
 /// Splits the results of `begin`, the steps and `commit`.
-fn composite(
+fn transaction_reply(
     model: &ModelLoad<'_>,
     parts: &[Call],
     n: u32,
@@ -201,7 +206,7 @@ fn composite(
             };
             let headers: &Headers<'_> = &|_| None;
             let view = ResponseView::of_commands(view.status(), headers, body.as_bytes(), Duration::ZERO);
-            reads.extend(single(model, step, n, &view)?.reads);
+            reads.extend(single_reply(model, step, n, &view)?.reads);
         }
     }
     Ok(Reply::applied(reads))
@@ -226,12 +231,12 @@ fn completed_steps(call: &Call, text: &str) -> Result<Vec<Vec<u64>>, String> {
     steps
         .iter()
         .filter(|step| step.0 == "r")
-        .map(|step| numbers(&step.2.to_string()))
+        .map(|step| parse_numbers(&step.2.to_string()))
         .collect()
 }
 
 /// The numbers of a JSON or SQL array, or of a text with separators. Each may be in Base64, which never begins with a digit here.
-fn numbers<T: std::str::FromStr>(text: &str) -> Result<Vec<T>, String> {
+fn parse_numbers<T: std::str::FromStr>(text: &str) -> Result<Vec<T>, String> {
     let words = text.split(|c: char| c.is_whitespace() || "[]{},\"".contains(c));
     let numbers = words.filter(|word| !["", "null"].contains(word)).map(|word| {
         // A decimal column returns `7.00`.
@@ -252,7 +257,7 @@ fn numbers<T: std::str::FromStr>(text: &str) -> Result<Vec<T>, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::numbers;
+    use super::parse_numbers;
 
     #[test]
     fn lists_are_read_in_their_usual_forms_and_nothing_else_is() {
@@ -264,12 +269,12 @@ mod tests {
             "1 23\n",
             "[\"MQ==\",\"MjM=\"]",
         ] {
-            assert_eq!(numbers(text), Ok(vec![1, 23]), "{text}");
+            assert_eq!(parse_numbers(text), Ok(vec![1, 23]), "{text}");
         }
-        assert_eq!(numbers::<u64>("[null]"), Ok(vec![]));
-        assert_eq!(numbers("-70.00 100"), Ok(vec![-70, 100]));
+        assert_eq!(parse_numbers::<u64>("[null]"), Ok(vec![]));
+        assert_eq!(parse_numbers("-70.00 100"), Ok(vec![-70, 100]));
         for text in ["{\"value\": 1}", "{\"1\": 2}", "1.5", "OK"] {
-            assert!(numbers::<u64>(text).is_err(), "{text}");
+            assert!(parse_numbers::<u64>(text).is_err(), "{text}");
         }
     }
 }

@@ -5,7 +5,7 @@ use tally_config::{Plan, Think};
 use tally_consistency::{Timeline, Window};
 
 /// What is sent this many nanoseconds before a fault has time to be acknowledged.
-const MARGIN: u64 = 250_000_000;
+const ACK_MARGIN: u64 = 250_000_000;
 
 /// `pause` is the longest between two iterations of a closed loop's user, besides its `think` time.
 pub(super) fn of(plan: &Plan, load: u16, think: Option<Think>, pause: u64) -> Timeline {
@@ -14,7 +14,7 @@ pub(super) fn of(plan: &Plan, load: u16, think: Option<Think>, pause: u64) -> Ti
     let mut arrivals = plan.schedule.iter().peekable();
     let mut latest = 0;
     let faults = plan.faults.iter().map(|fault| {
-        let deadline = fault.start.saturating_sub(MARGIN);
+        let deadline = fault.start.saturating_sub(ACK_MARGIN);
         while let Some(arrival) = arrivals.next_if(|arrival| arrival.due <= deadline) {
             if arrival.load == u32::from(load) {
                 latest = arrival.due;

@@ -15,7 +15,10 @@ impl PreparedRequest {
     /// The status of a response, or [`BODY_ERROR`]. Fails if the target's `error` cannot be evaluated.
     pub(crate) fn try_status(&self, response: &Response) -> Result<Status, String> {
         let status = self.protocol.status(response);
-        let Some(error) = self.error.as_ref().filter(|_| status.is_success()) else {
+        if !status.is_success() {
+            return Ok(status);
+        }
+        let Some(error) = self.error.as_ref() else {
             return Ok(status);
         };
 

@@ -13,7 +13,7 @@ use tally_request::{
 use super::{Protocol, http};
 
 /// Before each message: a byte that says whether it is compressed, and its length.
-const PREFIX: usize = 5;
+const MESSAGE_PREFIX_BYTES: usize = 5;
 
 /// The standard health check. A server need not implement it: any gRPC response shows that the server is up.
 pub(crate) const HEALTH: &str = "GRPC grpc.health.v1.Health/Check";
@@ -147,7 +147,7 @@ fn decompressed<'a>(
 
 /// The only message of a body, and whether it is compressed.
 fn message(body: &[u8]) -> Result<(bool, &[u8]), String> {
-    let Some((prefix, rest)) = body.split_first_chunk::<PREFIX>() else {
+    let Some((prefix, rest)) = body.split_first_chunk::<MESSAGE_PREFIX_BYTES>() else {
         return Err("the response has the status OK, but no message".to_owned());
     };
     let [packed, length @ ..] = *prefix;

@@ -8,7 +8,7 @@ use super::Protocol;
 use crate::transcript::excerpt;
 
 /// Headers that are the same for every request, or follow from its body.
-const ROUTINE: [&str; 10] = [
+const ROUTINE_HEADERS: [&str; 10] = [
     "host",
     "user-agent",
     "accept",
@@ -21,7 +21,7 @@ const ROUTINE: [&str; 10] = [
     "connection",
 ];
 /// Headers whose values are never shown.
-const CREDENTIALS: [&str; 3] = ["authorization", "proxy-authorization", "cookie"];
+const CREDENTIAL_HEADERS: [&str; 3] = ["authorization", "proxy-authorization", "cookie"];
 
 #[derive(Debug)]
 pub(super) struct Http;
@@ -59,8 +59,8 @@ pub(super) fn transcript(request: &BoundRequest, values: &Values<'_>, text: Opti
     let mut shown = excerpt(line.strip_suffix(" HTTP/1.1").unwrap_or(line));
     for (name, value) in lines.filter_map(|line| line.split_once(": ")) {
         let is_among = |names: &[&str]| names.iter().any(|known| known.eq_ignore_ascii_case(name));
-        if !is_among(&ROUTINE) {
-            let value = if is_among(&CREDENTIALS) {
+        if !is_among(&ROUTINE_HEADERS) {
+            let value = if is_among(&CREDENTIAL_HEADERS) {
                 "***".to_owned()
             } else {
                 excerpt(value)

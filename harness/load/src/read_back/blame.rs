@@ -5,7 +5,7 @@ use tally_history::FaultRecord;
 use crate::recorder::AckedWrite;
 
 /// The most faults that a sentence names.
-const NAMED: usize = 4;
+const MAX_NAMED_FAULTS: usize = 4;
 
 /// The faults that lasted at some time between when the write was last known to exist and when it was first missed, in order.
 pub(super) fn suspects(faults: &[FaultRecord], write: AckedWrite) -> Vec<&FaultRecord> {
@@ -35,10 +35,10 @@ pub(super) fn moment(write: AckedWrite, suspects: &[&FaultRecord]) -> String {
     if !later.is_empty() {
         let names: Vec<&str> = later
             .iter()
-            .take(NAMED - 1)
+            .take(MAX_NAMED_FAULTS - 1)
             .map(|fault| fault.name.as_str())
             .collect();
-        let more = if later.len() < NAMED {
+        let more = if later.len() < MAX_NAMED_FAULTS {
             ""
         } else {
             " or a later fault"

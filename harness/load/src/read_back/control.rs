@@ -16,9 +16,9 @@ use crate::scenario::read_back as scenario;
 /// The `n` of the control: the largest value of a 32-bit column, which a load reaches only after a day at 25,000 requests per second.
 pub(super) const UNWRITTEN: u64 = i32::MAX as u64;
 /// How many characters at the end of a random id are changed.
-const TAIL: usize = 8;
+const CHANGED_SUFFIX_CHARS: usize = 8;
 /// How often the control is sent if the service is busy or silent.
-const TRIES: usize = 3;
+const CONTROL_ATTEMPTS: usize = 3;
 
 /// What an empty reply that passes the check means.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,7 +113,7 @@ impl Reader<'_> {
                 return self.ask(check, values);
             }
             let other = |cell: &Cell| {
-                let text = unwritten(cell.text()).unwrap_or_else(|| format!("{}unwritten", cell.text()));
+                let text = unwritten_id(cell.text()).unwrap_or_else(|| format!("{}unwritten", cell.text()));
                 Cell::new(text, cell.kind())
             };
             let row: Vec<Cell> = values.row.iter().map(other).collect();
@@ -151,7 +151,7 @@ impl Reader<'_> {
         with: impl FnOnce(&Values<'_>, bool) -> T,
     ) -> T {
         let mut id = String::new();
-        let other = unwritten(values.captured);
+        let other = unwritten_id(values.captured);
         self.loads.write_id(n, &mut id);
         let mut is_formed = check.item.iter().any(|name| {
             matches!(name, Name::Id | Name::Number) || (*name == Name::Captured && other.is_some())
@@ -161,7 +161,7 @@ impl Reader<'_> {
             let Some(cell) = values.variables.get(index) else {
                 continue;
             };
-            if let Some(text) = unwritten(cell.text()) {
+            if let Some(text) = unwritten_id(cell.text()) {
                 variables[index] = Cell::new(text, cell.kind());
                 is_formed = true;
             }
@@ -200,7 +200,7 @@ impl Reader<'_> {
                 },
                 &stop,
             )?;
-            Ok(if answered.is_some() || tries == TRIES {
+            Ok(if answered.is_some() || tries == CONTROL_ATTEMPTS {
                 Round::Done
             } else {
                 Round::Wait { deadline: 0 }
@@ -287,7 +287,7 @@ fn judge_empty_reply(
 
 /// An id of the same form as `id` that the service has not assigned: a serial number becomes a huge one, and a random id gets another
 /// end. None if it is too short for either.
-fn unwritten(id: &str) -> Option<String> {
+fn unwritten_id(id: &str) -> Option<String> {
     let end = id.trim_end_matches(|c: char| !c.is_ascii_alphanumeric()).len();
     let start = id[..end]
         .trim_end_matches(|c: char| c.is_ascii_alphanumeric())
@@ -296,7 +296,7 @@ fn unwritten(id: &str) -> Option<String> {
     let other = if word.len() < 10 && word.parse::<u32>().is_ok() {
         UNWRITTEN.to_string()
     } else {
-        let (head, tail) = word.split_at(word.len().checked_sub(TAIL)?);
+        let (head, tail) = word.split_at(word.len().checked_sub(CHANGED_SUFFIX_CHARS)?);
         // Each character stays in its class, so that hexadecimal stays hexadecimal.
         let classes = [(b'0', 10), (b'a', 6), (b'g', 20), (b'A', 6), (b'G', 20)];
         let rotated = tail.bytes().filter_map(|byte| {
@@ -324,7 +324,7 @@ mod tests {
             ("aZ3", None),
             ("", None),
         ] {
-            assert_eq!(unwritten(id).as_deref(), expected, "{id}");
+            assert_eq!(unwritten_id(id).as_deref(), expected, "{id}");
         }
     }
 }

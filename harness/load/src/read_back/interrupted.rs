@@ -65,12 +65,10 @@ impl Reader<'_> {
                     let which = open[exchange.sent.n as usize];
                     // A read that was cut off says less than the one before it.
                     let is_cut_off = exchange.sent.failure == Some(Failure::Stopped);
-                    let line = earlier
-                        .remove(&which.n)
-                        .filter(|_| is_cut_off)
-                        .unwrap_or_else(|| {
-                            scenario::masked(loads, which, || self.line_of(pass, which, exchange, absent))
-                        });
+                    let line = match earlier.remove(&which.n) {
+                        Some(previous) if is_cut_off => previous,
+                        _ => scenario::masked(loads, which, || self.line_of(pass, which, exchange, absent)),
+                    };
 
                     let is_settled = if line.found == Found::Unknown {
                         is_silent.set(self.transport.now() >= conclusive + pass.timeout.as_nanos() as u64);
@@ -161,7 +159,7 @@ impl Reader<'_> {
             is_success.then(|| operands(check, exchange))?
         };
         let found = match [Some(exchange), absent[0].as_ref(), absent[1].as_ref()].map(compared) {
-            [Some(own), Some(first), Some(second)] => compare(&own, [&first, &second], values.n),
+            [Some(own), Some(first), Some(second)] => compare_with_missing(&own, [&first, &second], values.n),
             _ => Found::Unknown,
         };
 
@@ -175,7 +173,7 @@ impl Reader<'_> {
 }
 
 /// Compares the operands for write `n` with those for a missing item. One that varies, or quotes the key, proves nothing.
-fn compare(own: &[String], [first, second]: [&[String]; 2], n: u64) -> Found {
+fn compare_with_missing(own: &[String], [first, second]: [&[String]; 2], n: u64) -> Found {
     let unwritten = UNWRITTEN.to_string();
     let mut found = Found::Gone;
     for ((own, first), second) in own.iter().zip(first).zip(second) {

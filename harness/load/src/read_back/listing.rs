@@ -11,7 +11,7 @@ use crate::requests::{BoundLoads, ReadBackCheck};
 use crate::scenario::read_back as scenario;
 
 /// How many writes are searched for two with the same read.
-const SAMPLE: usize = 1_000;
+const SAMPLED_WRITES: usize = 1_000;
 
 impl Reader<'_> {
     /// Notes whether `check` sends one request for several items. A placeholder in it need not name just one.
@@ -22,7 +22,7 @@ impl Reader<'_> {
         }
 
         let mut items = BTreeMap::new();
-        for write in writes.newest_first().take(SAMPLE) {
+        for write in writes.newest_first().take(SAMPLED_WRITES) {
             let which = self.recorder.acked(write).0.which;
             if scenario::is_changing(self.loads, which) {
                 continue;

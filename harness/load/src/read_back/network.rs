@@ -17,9 +17,9 @@ const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval for polling whether to stop.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// Staggers the readers' first requests: a server may have a short listen queue, and a dropped connection costs a second.
-const STAGGER: Duration = Duration::from_millis(8);
+const READER_START_INTERVAL: Duration = Duration::from_millis(8);
 /// Capacity of the channel for responses to be judged.
-const WAITING: usize = 4_096;
+const RESPONSE_QUEUE_CAPACITY: usize = 4_096;
 
 pub(crate) struct Network {
     pub(crate) options: Options,
@@ -58,7 +58,7 @@ impl Transport for Network {
         on_response: &mut dyn FnMut(&Exchange),
         stop: &dyn Fn() -> bool,
     ) -> Result<(), TrialError> {
-        let (sender, exchanges) = sync_channel::<Exchange>(WAITING);
+        let (sender, exchanges) = sync_channel::<Exchange>(RESPONSE_QUEUE_CAPACITY);
         let control = Control::new(pace.readers as usize).map_err(tally_clients::LoadError::from)?;
         let start = Instant::now();
         let offset = start.saturating_duration_since(self.start).as_nanos() as u64;
@@ -74,7 +74,11 @@ impl Transport for Network {
                 None => self.options.routing.clone(),
             },
             // What is asked of one node must not be answered by another.
-            membership: self.options.membership.clone().filter(|_| pace.node.is_none()),
+            membership: if pace.node.is_none() {
+                self.options.membership.clone()
+            } else {
+                None
+            },
             // Each round draws other nodes, so that one that is down hides no write.
             seed: offset,
             deadline: Duration::from_hours(24),
@@ -146,7 +150,7 @@ impl Source for Reads<'_> {
     fn scheduled(&self, index: usize) -> ScheduledRequest {
         let is_first = index < self.pace.readers as usize;
         let due = if is_first {
-            STAGGER * index as u32
+            READER_START_INTERVAL * index as u32
         } else {
             self.pace.think
         };

@@ -238,8 +238,8 @@ impl Cursor {
             return Ok(false);
         };
         let spec = &steps.scenario.program.loops[*index];
-        let until = spec.until.as_ref().filter(|_| *passes > 0);
-        if let Some(until) = until
+        if *passes > 0
+            && let Some(until) = spec.until.as_ref()
             && holds("until", until, steps, session, latest)?
         {
             return Ok(false);

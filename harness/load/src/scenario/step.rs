@@ -23,7 +23,7 @@ const MAX_CAPTURE: usize = 1 << 20;
 /// A captured value, none if the response does not have it, or why Tally cannot tell.
 type Captured = Result<Option<Cell>, String>;
 
-/// Whether a request that ended so counts in custom metrics.
+/// Whether a request with this completion counts in custom metrics.
 pub(super) const fn has_samples(done: &Completion) -> bool {
     done.timing.sent.is_some() && !matches!(done.cause, Some(Cause::Stopped | Cause::Undecided))
 }
@@ -71,7 +71,7 @@ impl<'a> Steps<'a> {
 
     /// The `{{ id }}` of the setup. An id has only letters, digits and `-`, whatever the load is called.
     pub(super) fn id(self) -> String {
-        let spell = |c: char| {
+        let escape_char = |c: char| {
             if c.is_ascii_alphanumeric() || c == '-' {
                 c.to_string()
             } else {
@@ -81,7 +81,7 @@ impl<'a> Steps<'a> {
         format!(
             "{}-{}",
             self.loads.tag,
-            self.scenario.name.chars().map(spell).collect::<String>()
+            self.scenario.name.chars().map(escape_char).collect::<String>()
         )
     }
 
@@ -300,12 +300,12 @@ impl<'a> Steps<'a> {
             let value = captured.next().and_then(Result::ok).flatten();
             is_complete &= value.is_some();
             // A step that is repeated after a new login, or that is read back, needs the values that it was sent with.
-            let replaces = || {
+            let replaces_on_failure = || {
                 self.scenario.spec.steps[index].continues
                     && !self.scenario.lasting.contains(variable)
                     && !self.may_repeat(index, &done)
             };
-            if is_ok && value.is_some() || replaces() {
+            if is_ok && value.is_some() || replaces_on_failure() {
                 session.variables[*variable] = value.unwrap_or_else(|| Cell::empty(CellType::Unset));
             }
         }
@@ -313,8 +313,9 @@ impl<'a> Steps<'a> {
         if !step.metrics.is_empty() {
             self.sample(index, session, exchange, &mut done);
         }
-        if let Some((trace, entry)) = traced {
-            trace.add((&self.scenario.name, index), entry.0.ended(&done), entry.1);
+        if let Some((trace, details)) = traced {
+            let (entry, secrets) = *details;
+            trace.add((&self.scenario.name, index), entry.ended(&done), secrets);
         }
         (done, is_complete)
     }
@@ -328,12 +329,12 @@ impl<'a> Steps<'a> {
         }
     }
 
-    /// Whether step `index`, which ended so, may have met an expired login that its user renews.
+    /// Whether the completion of step `index` suggests an expired login, and the scenario renews logins.
     pub(super) fn needs_login(self, index: usize, done: &Completion) -> bool {
         self.scenario.steps[index].load.access.may_have_expired(done) && self.scenario.spec.logs_in_again()
     }
 
-    /// Whether it may be sent again after that.
+    /// Whether step `index` may be sent again after a new login. That is safe only if it certainly had no effect.
     fn may_repeat(self, index: usize, done: &Completion) -> bool {
         done.outcome == Outcome::Fail && self.needs_login(index, done)
     }
@@ -347,7 +348,7 @@ impl<'a> Steps<'a> {
         let step = &self.scenario.steps[index];
         let has_failed = done.outcome != Outcome::Ok;
         let spec = &self.scenario.spec.steps[index];
-        let is_own = |name: &Name| {
+        let is_captured_by_step = |name: &Name| {
             spec.captures
                 .iter()
                 .any(|own| name.as_variable() == Some(own.name.as_str()))
@@ -358,7 +359,7 @@ impl<'a> Steps<'a> {
                 let mut problem = None;
                 for ((name, from), metric) in step.metrics.iter().zip(&spec.metrics) {
                     // A failed step has captured nothing, so its variables may be those of an earlier iteration.
-                    let is_stale = has_failed && metric.from.names().iter().any(is_own);
+                    let is_stale = has_failed && metric.from.names().iter().any(is_captured_by_step);
                     let lacks_response = exchange.response.is_none()
                         && metric.from.asks_response()
                         && !is_timed_wait(from, exchange);
@@ -549,7 +550,10 @@ impl<'a> Steps<'a> {
             });
         }
 
-        let Some(response) = exchange.response.as_ref().filter(|_| !step.captures.is_empty()) else {
+        if step.captures.is_empty() {
+            return (done, Vec::new());
+        }
+        let Some(response) = exchange.response.as_ref() else {
             return (done, Vec::new());
         };
         let captured = request.decode(
@@ -579,7 +583,8 @@ impl<'a> Steps<'a> {
             .iter()
             .zip(&captured)
             .find(|(_, value)| !matches!(value, Ok(Some(_))));
-        if let Some((capture, value)) = missing.filter(|_| done.outcome == Outcome::Ok)
+        if done.outcome == Outcome::Ok
+            && let Some((capture, value)) = missing
             && let Some(status) = done.status.filter(|status| !status.is_error())
         {
             if let Some(sign_in) = SignIn::of(self.loads, request, response)

@@ -214,7 +214,8 @@ impl<'a> Sequence<'a> {
 
 impl Script for Sequence<'_> {
     fn peek(&self) -> Option<(u64, u32)> {
-        self.ready.last().copied().filter(|_| !(self.is_cancelled)())
+        let next = self.ready.last().copied()?;
+        if (self.is_cancelled)() { None } else { Some(next) }
     }
 
     fn origin(&self, user: u32) -> Option<usize> {
@@ -268,11 +269,11 @@ impl Script for Sequence<'_> {
         let spec = &scenario.spec.steps[step];
         if is_complete || spec.continues {
             // A login for the read-back does not simulate a user, so it pauses only to wait for something.
-            let is_hurried = scenario.spec.login.contains(&step) && scenario.spec.other_flows.is_none();
-            let pause = spec
-                .think
-                .filter(|_| !is_hurried)
-                .map_or(0, |think| tally_base::nanos((think.min + think.max) / 2));
+            let skips_think_time = scenario.spec.login.contains(&step) && scenario.spec.other_flows.is_none();
+            let pause = match spec.think {
+                Some(think) if !skips_think_time => tally_base::nanos((think.min + think.max) / 2),
+                _ => 0,
+            };
             return self.advance(user, Some((step, &exchange)), exchange.sent.last_byte_ns + pause);
         }
 

@@ -211,7 +211,11 @@ impl User {
 
         let iteration = &self.iteration;
         let is_login = iteration.login.is_some();
-        let after_failure = spec.think.filter(|_| !is_login).unwrap_or(usual);
+        let after_failure = if is_login {
+            usual
+        } else {
+            spec.think.unwrap_or(usual)
+        };
         if iteration.busy > 0 {
             return Next::Wait;
         } else if iteration.must_stop {
@@ -311,7 +315,10 @@ impl User {
     pub(super) fn ending(&mut self, steps: Steps<'_>, is_cut: bool, last: &mut Completion) -> Ending {
         let iteration = &mut self.iteration;
         let stuck = iteration.stuck.take().or_else(|| {
-            let mut cursors = iteration.login.iter().chain(&iteration.cursor).filter(|_| is_cut);
+            if !is_cut {
+                return None;
+            }
+            let mut cursors = iteration.login.iter().chain(&iteration.cursor);
             let condition = cursors.find_map(|cursor| cursor.open_loop(steps))?;
             Some(format!(
                 "the loop on `{condition}` had not ended by the end of the drain"

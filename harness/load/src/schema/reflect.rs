@@ -14,7 +14,7 @@ use tally_trial::TrialError;
 /// How long one response may take, if other calls have a shorter timeout.
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum files to fetch by reflection; a server with more needs its `.proto` files.
-const MOST: usize = 2_000;
+const MAX_FILES: usize = 2_000;
 /// Older servers have the same service under the second name.
 const VERSIONS: [&str; 2] = ["v1", "v1alpha"];
 const HELP: &str = "say where its methods are described: `proto = \"orders.proto\"` in [target], or --proto";
@@ -99,8 +99,8 @@ impl Reflection<'_> {
         while let Some(missing) = next(&files, &requested) {
             self.take(&json!({ "fileByFilename": missing }), &mut files)?;
             requested.insert(missing);
-            if requested.len() > MOST {
-                return Err(format!("it has more than {MOST} files").into());
+            if requested.len() > MAX_FILES {
+                return Err(format!("it has more than {MAX_FILES} files").into());
             }
         }
         Ok(files.reflected_schema()?)

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::outcome::Completed;
 
 /// How often the records are collected. Waking the recording thread for each would cost more than the request.
-const INTERVAL: Duration = Duration::from_millis(10);
+const COLLECT_INTERVAL: Duration = Duration::from_millis(10);
 /// The most records that wait. Beyond that the sending thread does, which shows as lag.
 const CAPACITY: usize = 1 << 16;
 
@@ -27,7 +27,7 @@ impl Outbox {
                 let mut batch = Vec::new();
                 let mut is_sending = true;
                 while is_sending {
-                    is_sending = ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout);
+                    is_sending = ended.recv_timeout(COLLECT_INTERVAL) == Err(RecvTimeoutError::Timeout);
                     std::mem::swap(
                         &mut batch,
                         &mut outbox.records.lock().unwrap_or_else(PoisonError::into_inner),
