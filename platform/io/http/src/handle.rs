@@ -146,6 +146,7 @@ impl GatewayHandle {
     /// Answers all waiting calls, and all new ones until [`GatewayHandle::open`], with 503 and this reason.
     pub fn close(&self, reason: String) {
         *self.inner.closed.write().unwrap_or_else(PoisonError::into_inner) = Some(reason);
+        // Dropping the senders wakes the waiting handlers with an error.
         self.calls().clear();
     }
 
@@ -254,6 +255,7 @@ impl GatewayHandle {
             id,
             done: AtomicBool::new(false),
         };
+        // Checked after the call is registered, so that a concurrent `close` either drops it or is seen here.
         if self.closed().is_some() || self.inner.events.try_send(event(id)).is_err() {
             call.done.store(true, Ordering::Relaxed);
             self.calls().remove(&id);

@@ -23,7 +23,7 @@ pub(crate) fn page(handle: &GatewayHandle) -> String {
     text
 }
 
-fn get(counter: &AtomicU64) -> u64 {
+fn counter_value(counter: &AtomicU64) -> u64 {
     counter.load(Ordering::Relaxed)
 }
 
@@ -33,13 +33,13 @@ fn write_answers(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
     writeln!(
         text,
         "tally_answers_total{{outcome=\"value\"}} {}",
-        get(&metrics.values)
+        counter_value(&metrics.values)
     )?;
     for (failure, count) in Failure::ALL.iter().zip(&metrics.failures) {
         writeln!(
             text,
             "tally_answers_total{{outcome=\"{failure}\"}} {}",
-            get(count)
+            counter_value(count)
         )?;
     }
 
@@ -49,7 +49,7 @@ fn write_answers(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
         writeln!(
             text,
             "tally_responses_total{{status=\"{status}\"}} {}",
-            get(count)
+            counter_value(count)
         )?;
     }
     Ok(())
@@ -60,13 +60,13 @@ fn write_latency(text: &mut String, metrics: &Metrics) -> std::fmt::Result {
     writeln!(text, "# TYPE tally_latency_seconds histogram")?;
     let mut count = 0;
     for (index, bucket) in metrics.buckets.iter().enumerate() {
-        count += get(bucket);
+        count += counter_value(bucket);
         let bound = LATENCY_BOUNDS
             .get(index)
             .map_or_else(|| "+Inf".into(), |b| format!("{b:?}"));
         writeln!(text, "tally_latency_seconds_bucket{{le=\"{bound}\"}} {count}")?;
     }
-    let sum = Duration::from_micros(get(&metrics.latency_micros)).as_secs_f64();
+    let sum = Duration::from_micros(counter_value(&metrics.latency_micros)).as_secs_f64();
     writeln!(text, "tally_latency_seconds_count {count}")?;
     writeln!(text, "tally_latency_seconds_sum {sum}")
 }
@@ -146,7 +146,7 @@ fn gateway_metrics(text: &mut String, handle: &GatewayHandle) -> std::fmt::Resul
         text,
         "tally_refused_connections",
         "Connections above the cap.",
-        get(&handle.inner.connections.refused),
+        counter_value(&handle.inner.connections.refused),
     )
 }
 

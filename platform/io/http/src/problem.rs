@@ -57,7 +57,7 @@ impl ApiError {
 
     /// Adds positions in `text`; lines and columns count from 1, columns in characters.
     pub(crate) fn diagnose(mut self, text: &str, diagnostics: &[Diagnostic]) -> Self {
-        self.diagnostics = diagnostics.iter().map(|d| render(text, d)).collect();
+        self.diagnostics = diagnostics.iter().map(|d| diagnostic_json(text, d)).collect();
         self
     }
 }
@@ -96,7 +96,7 @@ impl IntoResponse for ApiError {
     }
 }
 
-fn render(text: &str, diagnostic: &Diagnostic) -> Value {
+fn diagnostic_json(text: &str, diagnostic: &Diagnostic) -> Value {
     let mut value = json!({
         "code": diagnostic.code,
         "message": sanitize(&diagnostic.message),
@@ -134,7 +134,7 @@ mod tests {
     fn diagnostics_have_line_and_column() {
         let text = "1+\n\u{e4}+?";
         let diagnostic = Diagnostic::new("F0400", "m").at(tally_model::Span::new(6, 7));
-        let value = render(text, &diagnostic);
+        let value = diagnostic_json(text, &diagnostic);
         assert_eq!((&value["line"], &value["column"]), (&json!(2), &json!(3)));
     }
 }

@@ -114,7 +114,7 @@ pub(crate) async fn parse(
     Ok(Json(json!({
         "expression": expression.to_string(),
         "tasks": dag.tasks.iter().map(task_json).collect::<Vec<_>>(),
-        "root": operand(&dag.root),
+        "root": operand_json(&dag.root),
         "work": dag.work(),
         "critical_path": dag.critical_path(),
     })))
@@ -124,18 +124,18 @@ fn task_json(task: &tally_expression::Task) -> Value {
     let mut value = json!({
         "index": task.index,
         "operation": task.operation,
-        "left": operand(&task.left),
-        "right": operand(&task.right),
+        "left": operand_json(&task.left),
+        "right": operand_json(&task.right),
         "level": task.level,
         "span": task.span,
     });
     if task.operation == Operation::Call {
-        value["arguments"] = task.arguments.iter().map(operand).collect();
+        value["arguments"] = task.arguments.iter().map(operand_json).collect();
     }
     value
 }
 
-fn operand(operand: &Operand) -> Value {
+fn operand_json(operand: &Operand) -> Value {
     match operand {
         Operand::Literal(value) => json!({"value": value}),
         Operand::Task { index, negated } => json!({"task": index, "negated": negated}),

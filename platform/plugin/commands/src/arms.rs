@@ -167,8 +167,10 @@ pub(crate) fn with_experiment_arm(mut arms: Vec<Arm>, own: &Experiment) -> Vec<A
 pub(crate) fn make_comparable(arms: Vec<Arm>, own: &Experiment, output: &Output) -> Vec<Arm> {
     let resize = |arm| match_fixed_size(arm, own.platform().scaler);
     let arms: Vec<Arm> = arms.into_iter().map(resize).collect();
-    let reason = arms.iter().find_map(unreplicated_reason);
-    let Some(reason) = reason.filter(|_| own.platform().protocol != Protocol::None) else {
+    if own.platform().protocol == Protocol::None {
+        return arms;
+    }
+    let Some(reason) = arms.iter().find_map(unreplicated_reason) else {
         return arms;
     };
     output.note(&format!(

@@ -9,6 +9,7 @@ use tally_local::{Options, Platform};
 use tally_model::{Outcome, PlatformConfig};
 
 use crate::args::Calc;
+use crate::gateway::Refusal;
 use tally_output::{Exit, Output};
 use tally_platform_target::gateway::{Client, Submission};
 use tally_platform_target::{Local, wait_until_ready};
@@ -61,7 +62,7 @@ pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
     }
     let (address, temporary) = match running {
         Some(address) => (address, None),
-        None => match start(output) {
+        None => match start_temporary_platform(output) {
             Ok(platform) => (platform.0.state().http, Some(platform)),
             Err(problem) => {
                 output.error(&problem, None);
@@ -72,7 +73,7 @@ pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
     let exit = match compute(address, text, Duration::from_secs(args.wait)) {
         Ok(mut answer) => {
             answer["expression"] = json!(text);
-            show(&answer, args, output)
+            print_answer(&answer, args, output)
         }
         Err((exit, problem)) => {
             output.error(&problem, None);
@@ -89,7 +90,7 @@ struct TemporaryPlatform(
     #[allow(dead_code, reason = "removes the folder when dropped")] tempfile::TempDir,
 );
 
-fn start(output: &Output) -> Result<TemporaryPlatform, String> {
+fn start_temporary_platform(output: &Output) -> Result<TemporaryPlatform, String> {
     let dir = tempfile::Builder::new()
         .prefix("tally-")
         .tempdir()
@@ -126,13 +127,13 @@ fn compute(address: SocketAddr, expression: &str, timeout: Duration) -> Result<V
     let accepted = client
         .submit(&submission, timeout)
         .map_err(|error| (Exit::Fail, error.to_string()))?;
-    let body: Value = serde_json::from_slice(&accepted.body).unwrap_or(Value::Null);
     if accepted.status == 400
-        && let Some(message) = body["error"]["message"].as_str()
+        && let Some(refusal) = Refusal::from_body(&accepted.body)
     {
-        return Err((Exit::BadInput, message.to_owned()));
+        return Err((Exit::BadInput, refusal.message));
     }
 
+    let body: Value = serde_json::from_slice(&accepted.body).unwrap_or(Value::Null);
     let id = body["id"]
         .as_str()
         .ok_or_else(|| (Exit::Fail, format!("not accepted ({}): {body}", accepted.status)))?;
@@ -167,14 +168,14 @@ fn await_answer(address: SocketAddr, id: &str, timeout: Duration) -> Result<Valu
     }
 }
 
-fn show(answer: &Value, args: &Calc, output: &Output) -> Exit {
+fn print_answer(answer: &Value, args: &Calc, output: &Output) -> Exit {
     let text = answer["outcome"].as_str().unwrap_or_default();
     output.line(answer["value"].as_str().unwrap_or(text));
     if let Some(detail) = answer["error"]["message"].as_str() {
         output.note(detail);
     }
     if args.trace {
-        trace(answer, output);
+        print_trace(answer, output);
     }
     output.document(answer);
     match Outcome::try_from(text.to_owned()) {
@@ -194,7 +195,7 @@ fn exit_of(outcome: &Outcome) -> Exit {
     }
 }
 
-fn trace(answer: &Value, output: &Output) {
+fn print_trace(answer: &Value, output: &Output) {
     for task in answer["tasks"].as_array().into_iter().flatten() {
         let job = &task["job"];
         let text = |value: &Value| value.as_str().unwrap_or("?").to_owned();
@@ -259,16 +260,13 @@ fn describe_job(job: &Value) -> String {
 
 pub(super) fn decode_hex(text: &str) -> Option<Vec<u8>> {
     let digits = text.as_bytes();
-    let pairs = digits.chunks_exact(2);
+    if !digits.len().is_multiple_of(2) {
+        return None;
+    }
     digits
-        .len()
-        .is_multiple_of(2)
-        .then(|| {
-            pairs
-                .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok())
-                .collect()
-        })
-        .flatten()
+        .chunks_exact(2)
+        .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok())
+        .collect()
 }
 
 #[cfg(test)]

@@ -27,7 +27,7 @@ const TOLERANCE: f64 = 0.25;
 /// Measures, fits and stores. An error has been reported already.
 pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Result<Exit, Exit> {
     let set = pairs(&args.set, output).ok_or(Exit::BadInput)?;
-    let experiments = read(args, &set, output)?;
+    let experiments = read_experiments(args, &set, output)?;
     let settings = Settings {
         changes: sets(&set),
         ..Platform::at(Location::Local).settings(&global.runs_dir.join("calibration"))
@@ -108,7 +108,7 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
 }
 
 /// The source and settings of every trial, by experiment.
-fn read(
+fn read_experiments(
     args: &Sim,
     set: &[(String, String)],
     output: &Output,

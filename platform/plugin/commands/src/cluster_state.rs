@@ -27,7 +27,7 @@ impl ClusterState {
         if !self.http.ip().is_loopback() {
             return Ok(());
         }
-        let path = path();
+        let path = state_file_path();
         if path.exists() && Self::read().is_none() {
             return Err(io::Error::other(format!(
                 "Tally did not write {}",
@@ -54,16 +54,16 @@ impl ClusterState {
     /// Removes the file if it is about this context.
     pub(crate) fn forget(context: &str) -> io::Result<()> {
         match Self::read() {
-            Some(state) if state.context == context => std::fs::remove_file(path()),
+            Some(state) if state.context == context => std::fs::remove_file(state_file_path()),
             _ => Ok(()),
         }
     }
 
     fn read() -> Option<Self> {
-        serde_json::from_slice(&std::fs::read(path()).ok()?).ok()
+        serde_json::from_slice(&std::fs::read(state_file_path()).ok()?).ok()
     }
 }
 
-fn path() -> PathBuf {
+fn state_file_path() -> PathBuf {
     StateFile::locate().path().with_file_name("cluster.json")
 }

@@ -18,7 +18,7 @@ use tally_runner::run::{Interrupt, Settings, execute, sets};
 
 /// An unoptimised build needs so much CPU time for a task that the catalog's load overloads two cores. This burst is smaller,
 /// and still forces a scale-up, because it hits one operation whose tasks take longer.
-const UNOPTIMISED: [(&str, &str); 6] = [
+const DEBUG_BUILD_OVERRIDES: [(&str, &str); 6] = [
     ("load.0.base", "4/s"),
     ("load.0.peak", "20/s"),
     ("load.0.expr.ops", "[\"*\"]"),
@@ -29,10 +29,10 @@ const UNOPTIMISED: [(&str, &str); 6] = [
 
 /// Runs the demo experiment.
 pub(crate) fn run(args: &Demo, global: &Global, output: &Output) -> Exit {
-    let sized = UNOPTIMISED.iter().filter(|_| cfg!(debug_assertions));
-    let mut overrides: Vec<(String, String)> = sized
-        .map(|&(key, value)| (key.to_owned(), value.to_owned()))
-        .collect();
+    let mut overrides: Vec<(String, String)> = Vec::new();
+    if cfg!(debug_assertions) {
+        overrides.extend(DEBUG_BUILD_OVERRIDES.map(|(key, value)| (key.to_owned(), value.to_owned())));
+    }
     let changes = sets(&overrides);
     if let Some(seed) = args.seed {
         overrides.push(("seed".to_owned(), seed.to_string()));

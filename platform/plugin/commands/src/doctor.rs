@@ -4,11 +4,11 @@ use tally_commands::doctor::{Finding, State};
 use tally_platform_target::deploy::Bundle;
 
 pub(crate) fn findings(bundle: Bundle) -> Vec<Finding> {
-    vec![leftovers(), pod_image(bundle), inotify()]
+    vec![check_leftovers(), pod_image(bundle), check_inotify_limit()]
 }
 
 /// The nodes of kind share this limit, and each pod takes from it. kind's "Known Issues" recommends 512.
-fn inotify() -> Finding {
+fn check_inotify_limit() -> Finding {
     let limit = std::fs::read_to_string("/proc/sys/fs/inotify/max_user_instances").unwrap_or_default();
     let limit: Option<u32> = limit.trim().parse().ok();
     Finding {
@@ -24,7 +24,7 @@ fn inotify() -> Finding {
     }
 }
 
-fn leftovers() -> Finding {
+fn check_leftovers() -> Finding {
     let orphans = crate::status::orphan_processes().len();
     Finding {
         check: "left-over processes",

@@ -62,7 +62,7 @@ fn stop_platform(args: &Down, projects: &[String], output: &Output) -> Exit {
     }
 
     if !args.keep_data
-        && let Err(problem) = remove(&state.data)
+        && let Err(problem) = remove_directory(&state.data)
     {
         output.error(&problem, None);
         return Exit::Cleanup;
@@ -101,7 +101,7 @@ fn remove_stale_data(file: &StateFile, args: &Down, projects: &[String], output:
             );
             return Exit::Cleanup;
         }
-        if let Err(problem) = remove(&data) {
+        if let Err(problem) = remove_directory(&data) {
             output.error(&problem, None);
             return Exit::Cleanup;
         }
@@ -120,7 +120,7 @@ fn remove_stale_data(file: &StateFile, args: &Down, projects: &[String], output:
 }
 
 /// Removes a directory; succeeds if it does not exist.
-fn remove(data: &Path) -> Result<(), String> {
+fn remove_directory(data: &Path) -> Result<(), String> {
     match std::fs::remove_dir_all(data) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             Err(format!("{} was not removed: {error}", data.display()))

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
 use tally_local::StateFile;
 use tally_model::function::TOKEN_VARIABLE;
 use tally_output::{Exit, Output};
@@ -44,6 +44,41 @@ pub(crate) fn connect(args: GatewayArgs, help: &str, output: &Output) -> Result<
     Ok(Client::new(address, TIMEOUT))
 }
 
+/// Why the gateway refused a request.
+#[derive(Deserialize)]
+pub(crate) struct Refusal {
+    pub(crate) message: String,
+    #[serde(default)]
+    diagnostics: Vec<RefusalDiagnostic>,
+}
+
+#[derive(Deserialize)]
+struct RefusalDiagnostic {
+    help: Option<String>,
+}
+
+impl Refusal {
+    /// None if `body` is not a refusal.
+    pub(crate) fn from_body(body: &[u8]) -> Option<Self> {
+        #[derive(Deserialize)]
+        struct ErrorBody {
+            id: Option<String>,
+            error: Refusal,
+        }
+
+        let ErrorBody { id, error } = serde_json::from_slice(body).ok()?;
+        // The answer to an expression that failed has an `error` too, beside the id of its request.
+        if id.is_some() {
+            return None;
+        }
+        Some(error)
+    }
+
+    fn help(&self) -> Option<&str> {
+        self.diagnostics.first()?.help.as_deref()
+    }
+}
+
 /// The JSON body of a successful response. Anything else is reported.
 pub(crate) fn read<T: DeserializeOwned>(
     reply: Result<Reply, ClientError>,
@@ -59,14 +94,12 @@ pub(crate) fn read<T: DeserializeOwned>(
         return Ok(body);
     }
 
-    let body: Value = serde_json::from_slice(&reply.body).unwrap_or_default();
-    let error = &body["error"];
-    let Some(message) = error["message"].as_str() else {
+    let Some(refusal) = Refusal::from_body(&reply.body) else {
         let problem = format!("unexpected response with status {}", reply.status);
         output.error(&problem, Some("is this the address of a Tally gateway?"));
         return Err(Exit::Setup);
     };
-    output.error(message, error["diagnostics"][0]["help"].as_str());
+    output.error(&refusal.message, refusal.help());
     Err(if reply.status < 500 {
         Exit::BadInput
     } else {

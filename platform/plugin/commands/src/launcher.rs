@@ -145,7 +145,7 @@ impl Launcher for Platform {
     }
 
     fn for_arm(&self, label: &str, is_simulated: bool) -> Option<Arc<dyn Launcher>> {
-        let cluster = self.cluster.clone().filter(|_| !is_simulated);
+        let cluster = if is_simulated { None } else { self.cluster.clone() };
         Some(Arc::new(Self {
             target: if is_simulated { Location::Sim } else { self.target },
             cluster: cluster.map(|(cluster, _)| (cluster, Arm::of_label(label))),

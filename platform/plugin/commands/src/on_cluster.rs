@@ -9,7 +9,12 @@ use tally_output::{Exit, Output};
 use tally_platform_target::deploy::{self, Arm, Bundle, ClusterTarget, Deploy, Flags, install, start};
 
 /// The cluster that the flags select, or the exit code after an error.
-fn target(bundle: Bundle, name: &str, args: &ClusterArgs, output: &Output) -> Result<ClusterTarget, Exit> {
+fn selected_cluster(
+    bundle: Bundle,
+    name: &str,
+    args: &ClusterArgs,
+    output: &Output,
+) -> Result<ClusterTarget, Exit> {
     let flags = Flags {
         context: args.context.clone(),
         gateway: args.gateway,
@@ -31,7 +36,7 @@ fn target(bundle: Bundle, name: &str, args: &ClusterArgs, output: &Output) -> Re
 
 /// Creates or reuses the cluster, applies deploy/, and waits until the platform responds.
 pub(super) fn up(bundle: Bundle, args: &Up, output: &Output) -> Exit {
-    let target = match target(bundle, &args.target, &args.cluster, output) {
+    let target = match selected_cluster(bundle, &args.target, &args.cluster, output) {
         Ok(target) => target,
         Err(exit) => return exit,
     };
@@ -88,7 +93,7 @@ pub(crate) fn install_for_runs(
     arms: &[Arm],
     output: &Output,
 ) -> Result<ClusterTarget, Exit> {
-    let target = target(bundle, name, cluster, output)?;
+    let target = selected_cluster(bundle, name, cluster, output)?;
     require_image(&target, false, output)?;
     let progress = tally_trial::Foreground::new(output.progress());
     let installed = install(&target, arms, false, true, &progress);
@@ -136,7 +141,7 @@ pub(crate) fn print_cleanup_hint(target: &ClusterTarget, output: &Output) {
 
 /// Removes all of Tally's objects, and the cluster itself if asked to.
 pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
-    let target = match target(bundle, &args.target, &args.cluster, output) {
+    let target = match selected_cluster(bundle, &args.target, &args.cluster, output) {
         Ok(target) => target,
         Err(exit) => return exit,
     };
@@ -172,24 +177,24 @@ pub(super) fn down(bundle: Bundle, args: &Down, output: &Output) -> Exit {
 
 /// Shows the platform's pods, or with `--leaks` all of Tally's objects on the cluster.
 pub(super) fn status(bundle: Bundle, args: &Status, output: &Output) -> Exit {
-    let target = match target(bundle, &args.target, &args.cluster, output) {
+    let target = match selected_cluster(bundle, &args.target, &args.cluster, output) {
         Ok(target) => target,
         Err(exit) => return exit,
     };
     if args.leaks {
-        return leaks(&target, output);
+        return print_leaks(&target, output);
     }
     match Operator::connect(&target.context) {
         Ok(operator) => {
             let pods = operator.pods();
-            show(&pods, output);
+            print_pods(&pods, output);
             Exit::Pass
         }
         Err(error) => report_error(&error.to_string(), Exit::Environment, output),
     }
 }
 
-fn show(pods: &[PodSummary], output: &Output) {
+fn print_pods(pods: &[PodSummary], output: &Output) {
     let ours = pods
         .iter()
         .filter(|pod| [SYSTEM, WORKERS, LOAD].contains(&pod.namespace.as_str()));
@@ -219,7 +224,7 @@ fn show(pods: &[PodSummary], output: &Output) {
     output.document(&json!({ "running": !entries.is_empty(), "pods": entries }));
 }
 
-fn leaks(target: &ClusterTarget, output: &Output) -> Exit {
+fn print_leaks(target: &ClusterTarget, output: &Output) -> Exit {
     match deploy::leftovers(&target.context) {
         Ok(found) => {
             for name in &found {

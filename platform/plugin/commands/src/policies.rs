@@ -113,7 +113,7 @@ pub(super) fn run(plan: &PolicyPlan, options: SimulationOptions, runs_dir: &Path
     };
     output.line(&policies_text(&comparison, 130, output.is_colored()));
 
-    let page = match write(&comparison, runs_dir) {
+    let page = match write_comparison(&comparison, runs_dir) {
         Ok(page) => page,
         Err(problem) => {
             output.error(&problem, Some("is the disk full, or the place not writable?"));
@@ -241,15 +241,15 @@ fn simulate_case(
             .seeds
             .first()
             .map_or_else(String::new, |first| first.title.clone()),
-        setting: case.seeds.first().map_or_else(String::new, setting),
+        setting: case.seeds.first().map_or_else(String::new, describe_setting),
         arms: arms
-            .map(|(policy, runs)| arm(*policy, &case.seeds, runs))
+            .map(|(policy, runs)| policy_arm(*policy, &case.seeds, runs))
             .collect(),
     };
     Ok((compared, ResourceUsage::of(&result)))
 }
 
-fn arm(policy: Scaler, seeds: &[Experiment], runs: &[PolicyResult]) -> PolicyArm {
+fn policy_arm(policy: Scaler, seeds: &[Experiment], runs: &[PolicyResult]) -> PolicyArm {
     let run = |(experiment, result): (&Experiment, &PolicyResult)| PolicyRun {
         seed: experiment.seed,
         scores: result.scores,
@@ -274,7 +274,7 @@ fn arm(policy: Scaler, seeds: &[Experiment], runs: &[PolicyResult]) -> PolicyArm
 }
 
 /// What the experiment asks of a policy, in words.
-fn setting(experiment: &Experiment) -> String {
+fn describe_setting(experiment: &Experiment) -> String {
     let platform = experiment.platform();
     let start = platform.scaling.start_delay;
     let start = start.map_or_else(String::new, |delay| format!(", sets take {delay:?} to start"));
@@ -284,7 +284,7 @@ fn setting(experiment: &Experiment) -> String {
     )
 }
 
-fn write(comparison: &PolicyComparison, runs_dir: &Path) -> Result<PathBuf, String> {
+fn write_comparison(comparison: &PolicyComparison, runs_dir: &Path) -> Result<PathBuf, String> {
     let page = policies_html(comparison).map_err(|error| error.to_string())?;
     let json = serde_json::to_string_pretty(comparison).map_err(|error| error.to_string())?;
     let text = policies_text(comparison, 130, false);

@@ -54,7 +54,7 @@ pub(crate) fn run(args: &Sim, global: &Global, output: &Output) -> Exit {
             }
         }
     } else {
-        return experiments(args, global, output);
+        return simulate_experiments(args, global, output);
     };
     output.document(&document);
     exit
@@ -87,8 +87,8 @@ fn swarm_options(args: &Sim, jobs: usize) -> Result<Swarm, String> {
     })
 }
 
-fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
-    let costs = match costs(args) {
+fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
+    let costs = match assumed_costs(args) {
         Ok(costs) => costs,
         Err(problem) => {
             output.error(&problem, Some("write 60ms or 2s"));
@@ -118,7 +118,7 @@ fn experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
     for file in &args.files {
         for point in requested.points() {
             let changes: Vec<_> = set.iter().chain(point).cloned().collect();
-            match seeds(file, &changes, args, output) {
+            match load_once_per_seed(file, &changes, args, output) {
                 Ok(loaded) => read.push((point, loaded)),
                 Err(worse) => exit = exit.worse(worse),
             }
@@ -175,7 +175,7 @@ fn cores() -> usize {
 }
 
 /// The durations that the simulation assumes, with the pod start time from `--start-delay`.
-fn costs(args: &Sim) -> Result<Costs, String> {
+fn assumed_costs(args: &Sim) -> Result<Costs, String> {
     let mut costs = Costs::default();
     if let Some(delay) = &args.start_delay {
         costs.pod_start = tally_config::parse_duration(delay)
@@ -185,7 +185,7 @@ fn costs(args: &Sim) -> Result<Costs, String> {
 }
 
 /// One file, once per seed.
-fn seeds(
+fn load_once_per_seed(
     file: &Path,
     set: &[(String, String)],
     args: &Sim,

@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tally_local::{LocalStatus, Operator, State, StateFile};
 use tally_model::PodPhase;
-use tally_platform_target::gateway::Client;
+use tally_platform_target::gateway::{Client, Status as GatewayStatus};
 
 use crate::args::Status;
 use tally_output::{Exit, Output};
@@ -17,7 +18,7 @@ const STATUS_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 /// Shows the platform that `up` started; with `--leaks`, every process of Tally whose owner is gone.
 pub(crate) fn run(args: &Status, output: &Output) -> Exit {
     if args.leaks {
-        return leaks(output);
+        return print_leaks(output);
     }
     let file = StateFile::locate();
     let state = match file.read() {
@@ -35,7 +36,7 @@ pub(crate) fn run(args: &Status, output: &Output) -> Exit {
     let local_status = Operator::new(state.supervisor).and_then(|mut operator| operator.status());
     match local_status {
         Ok(local_status) => {
-            show(&state, &local_status, output);
+            print_status(&state, &local_status, output);
             Exit::Pass
         }
         Err(error) => {
@@ -66,7 +67,8 @@ pub(super) fn state_file_help(error: &std::io::Error) -> &'static str {
     }
 }
 
-fn show(state: &State, local_status: &LocalStatus, output: &Output) {
+fn print_status(state: &State, local_status: &LocalStatus, output: &Output) {
+    // `--json` passes on the whole response, with whatever keys the release of the running platform has.
     let platform: Value = Client::new(state.http, STATUS_TIMEOUT)
         .status()
         .ok()
@@ -92,16 +94,10 @@ fn show(state: &State, local_status: &LocalStatus, output: &Output) {
         local_status.pods.len()
     ));
 
-    output.line(&format!("pending        {}", platform["pending"]));
-    for layer in platform["layers"].as_array().into_iter().flatten() {
-        output.line(&format!(
-            "layer {:<9}{} waiting, {} in flight, {} set(s) ready, {} starting",
-            layer["operation"].as_str().unwrap_or("?"),
-            layer["visible"],
-            layer["in_flight"],
-            layer["ready"],
-            layer["starting"]
-        ));
+    match GatewayStatus::deserialize(&platform) {
+        Ok(status) => print_backlog(&status, output),
+        // The supervisor responds even while the gateway is down.
+        Err(_) => output.line("pending        null"),
     }
     for fault in &local_status.faults {
         output.line(&format!("fault          {fault}"));
@@ -114,17 +110,30 @@ fn show(state: &State, local_status: &LocalStatus, output: &Output) {
     }));
 }
 
+fn print_backlog(status: &GatewayStatus, output: &Output) {
+    output.line(&format!("pending        {}", status.pending));
+    for layer in &status.layers {
+        // The `Display` of a layer ignores the width.
+        let name = layer.operation.to_string();
+        output.line(&format!(
+            "layer {name:<9}{} waiting, {} in flight, {} set(s) ready, {} starting",
+            layer.visible, layer.in_flight, layer.ready, layer.starting
+        ));
+    }
+}
+
 /// Prints the processes whose owner is gone. Normally a supervisor ends with its run, and the platform's processes with
 /// their supervisor.
-fn leaks(output: &Output) -> Exit {
-    let known = StateFile::locate()
+fn print_leaks(output: &Output) -> Exit {
+    // The supervisor that `tally up` started outlives its parent on purpose.
+    let detached_supervisor = StateFile::locate()
         .read()
         .ok()
         .flatten()
         .map(|state| state.process);
     let orphans: Vec<(u32, String)> = orphan_processes()
         .into_iter()
-        .filter(|(id, _)| Some(*id) != known)
+        .filter(|(id, _)| Some(*id) != detached_supervisor)
         .collect();
     for (id, command) in &orphans {
         output.line(&format!("process {id}: {command}"));

@@ -153,7 +153,7 @@ impl PolicyChoice {
         Ok(Some(PolicyPlan {
             cases: read.iter().map(case).collect(),
             policies,
-            repro: repro(args),
+            repro: reproduction_command(args),
         }))
     }
 }
@@ -213,7 +213,7 @@ fn grid(sweep: &[String]) -> Result<Vec<Changes>, Vec<(String, String)>> {
 }
 
 /// The command line that reproduces the comparison.
-fn repro(args: &Sim) -> String {
+fn reproduction_command(args: &Sim) -> String {
     let mut line = "tally sim".to_owned();
     let mut flag = |name: &str, value: &str| {
         // Writing to a string cannot fail.

@@ -25,7 +25,7 @@ pub(crate) fn check_for_simulation<'a>(
 ) -> Result<(), Exit> {
     let mut result = Ok(());
     for experiment in experiments {
-        for (problem, help) in comparison(experiment)
+        for (problem, help) in comparison_refusal(experiment)
             .into_iter()
             .chain(settings(experiment, Location::Sim))
         {
@@ -36,7 +36,7 @@ pub(crate) fn check_for_simulation<'a>(
     result
 }
 
-fn comparison(experiment: &Experiment) -> Option<Refusal> {
+fn comparison_refusal(experiment: &Experiment) -> Option<Refusal> {
     let compare = experiment.compare.as_ref()?;
     Some((
         format!(
@@ -293,8 +293,10 @@ mod tests {
         let refused = everywhere.map(|target| !settings(&service, target).is_empty());
         assert_eq!(refused, [false, true, true, true]);
         let compared = experiment_with("[compare]\narms = [\"hpa\", \"fixed-2\"]");
-        assert!(comparison(&compared).is_some_and(|(refusals, _)| refusals.contains("arms hpa, fixed-2")));
-        assert_eq!(comparison(&experiment_with("")), None);
+        assert!(
+            comparison_refusal(&compared).is_some_and(|(refusals, _)| refusals.contains("arms hpa, fixed-2"))
+        );
+        assert_eq!(comparison_refusal(&experiment_with("")), None);
         let [(_, help)] = &http_limits(&experiment_with("[platform]\nconnections = 9").platform().limits)[..]
         else {
             panic!("one is changed");

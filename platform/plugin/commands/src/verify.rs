@@ -5,7 +5,7 @@ mod proof;
 use std::path::Path;
 
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
+use serde_json::json;
 use tally_model::PublicKeys;
 use tally_model::http::HttpRequest;
 use tally_output::{Exit, Output};
@@ -20,7 +20,7 @@ pub(crate) fn run(args: &Verify, output: &Output) -> Exit {
 
 fn verify(args: &Verify, output: &Output) -> Result<Exit, Exit> {
     let help = "save the output of `tally calc EXPR --json`, or of `GET /v1/expressions/ID?certificate=true`, as UTF-8";
-    let answer: Answer = read(&args.answer, help, output)?;
+    let answer: Answer = read_json_file(&args.answer, help, output)?;
     let (expression, claim) = match (
         args.expr.as_ref().or(answer.expression.as_ref()),
         answer.http_request(),
@@ -53,7 +53,7 @@ fn verify(args: &Verify, output: &Output) -> Result<Exit, Exit> {
             return Err(Exit::BadInput);
         }
     };
-    let keys = keys(args, output)?;
+    let keys = load_public_keys(args, output)?;
 
     let (verdict, reason, exit) = match proof::check(&answer, expression.as_ref(), &keys) {
         Ok(()) => ("verified", claim, Exit::Pass),
@@ -86,17 +86,17 @@ fn describe_exchange(request: &HttpRequest, answer: &Answer) -> String {
     format!("{method} {target} with {} bytes gave {result}", body.len())
 }
 
-fn keys(args: &Verify, output: &Output) -> Result<PublicKeys, Exit> {
+fn load_public_keys(args: &Verify, output: &Output) -> Result<PublicKeys, Exit> {
     let help = "save the response to `GET /v1/keys`, and name that file with --keys";
     if let Some(path) = &args.keys {
-        return read(path, help, output);
+        return read_json_file(path, help, output);
     }
 
     let mut client = gateway::connect(GatewayArgs { gateway: None }, help, output)?;
     gateway::read(client.get("/v1/keys"), output)
 }
 
-fn read<T: DeserializeOwned>(path: &Path, help: &str, output: &Output) -> Result<T, Exit> {
+fn read_json_file<T: DeserializeOwned>(path: &Path, help: &str, output: &Output) -> Result<T, Exit> {
     let parsed = std::fs::read_to_string(path)
         .map_err(|error| error.to_string())
         .and_then(|text| parse(text.trim_start_matches('\u{feff}')));
@@ -108,13 +108,8 @@ fn read<T: DeserializeOwned>(path: &Path, help: &str, output: &Output) -> Result
 
 /// `curl -o` also saves a refusal, whose message says more than the parser's.
 fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
-    serde_json::from_str(text).map_err(|error| {
-        let saved: Value = serde_json::from_str(text).unwrap_or_default();
-        match saved["error"]["message"].as_str() {
-            Some(message) if saved.get("id").is_none() => {
-                format!("this is a refusal by the gateway: {message}")
-            }
-            Some(_) | None => error.to_string(),
-        }
+    serde_json::from_str(text).map_err(|error| match gateway::Refusal::from_body(text.as_bytes()) {
+        Some(refusal) => format!("this is a refusal by the gateway: {}", refusal.message),
+        None => error.to_string(),
     })
 }

@@ -17,11 +17,11 @@ pub(crate) fn explain(experiment: &Experiment) -> Explanation {
                 .any(|metric| metric.is_per_scale_up())
     });
     Explanation {
-        target: format!("Platform\n  {}\n", platform(experiment.platform())),
+        target: format!("Platform\n  {}\n", describe_platform(experiment.platform())),
         loads: experiment
             .loads
             .iter()
-            .map(|load| shape(&shape_of(&load.extension)))
+            .map(|load| describe_shape(&shape_of(&load.extension)))
             .collect(),
         max_closed: MAX_CLOSED,
         inconclusive: never_scales
@@ -35,7 +35,7 @@ pub(crate) fn explain(experiment: &Experiment) -> Explanation {
     }
 }
 
-fn platform(config: &PlatformConfig) -> String {
+fn describe_platform(config: &PlatformConfig) -> String {
     let replicas = match config.protocol {
         Protocol::None => "no replicas".to_owned(),
         protocol => format!(
@@ -100,7 +100,7 @@ fn platform(config: &PlatformConfig) -> String {
     )
 }
 
-fn shape(shape: &Shape) -> String {
+fn describe_shape(shape: &Shape) -> String {
     match shape {
         Shape::Flat { .. } => "one operation each".to_owned(),
         Shape::Tree {

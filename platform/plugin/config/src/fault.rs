@@ -95,9 +95,10 @@ pub struct MemberSelector {
 impl MemberSelector {
     /// The members that `selector` stands for; none if it names programs or the host.
     pub fn of(selector: &Selector) -> Option<Self> {
-        Self::deserialize(&selector.plugin)
-            .ok()
-            .filter(|_| selector.program.is_none())
+        if selector.program.is_some() {
+            return None;
+        }
+        Self::deserialize(&selector.plugin).ok()
     }
 
     /// What the fault log calls the victims of `selector`.

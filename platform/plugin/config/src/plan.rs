@@ -48,7 +48,7 @@ pub fn user_requests(load: &ClosedLoad, user: u32) -> impl Iterator<Item = Paylo
 }
 
 /// The length of a forecast's buckets.
-const BUCKET: Duration = Duration::from_millis(500);
+const FORECAST_BUCKET: Duration = Duration::from_millis(500);
 
 /// What a plan means for the platform.
 pub trait PlatformPlan {
@@ -62,7 +62,7 @@ pub trait PlatformPlan {
 
 impl PlatformPlan for Plan {
     fn forecast(&self, platform: &PlatformConfig) -> Forecast {
-        let bucket = BUCKET.as_nanos() as u64;
+        let bucket = FORECAST_BUCKET.as_nanos() as u64;
         let length = usize::try_from(self.measure_end().div_ceil(bucket)).unwrap_or(0);
         let mut arrivals: [Vec<f64>; 4] = std::array::from_fn(|_| vec![0.0; length]);
         for request in self.schedule.iter() {
@@ -80,7 +80,7 @@ impl PlatformPlan for Plan {
             }
         }
         Forecast {
-            bucket: BUCKET,
+            bucket: FORECAST_BUCKET,
             arrivals: arrivals.map(|counts| counts.into_iter().map(|count| count.round() as u32).collect()),
             drift: platform
                 .scaling
@@ -93,12 +93,13 @@ impl PlatformPlan for Plan {
 /// The tasks that an expression adds to each layer.
 fn tasks_of(dag: &Dag, platform: &PlatformConfig) -> Vec<(Operation, f64)> {
     let operations = dag.tasks.iter().map(|task| task.operation);
-    let Some(root) = operations
-        .clone()
-        .next_back()
-        .filter(|_| platform.dispatch == Dispatch::Whole)
-    else {
+    if platform.dispatch != Dispatch::Whole {
         return operations.map(|operation| (operation, 1.0)).collect();
+    }
+
+    // An unsplit expression goes to the layer of its root, so all of its work is counted in tasks of that operation.
+    let Some(root) = operations.clone().next_back() else {
+        return Vec::new();
     };
     let mean = |operation| {
         platform

@@ -141,7 +141,11 @@ impl Plugin for Platform {
 
     fn check_stored(&self, experiment: &Experiment) -> Result<(), String> {
         experiment.extension().get::<Settings>()?;
-        let mut loads = experiment.loads.iter().filter(|_| experiment.service().is_none());
+        // A load on a service sends no expressions.
+        if experiment.service().is_some() {
+            return Ok(());
+        }
+        let mut loads = experiment.loads.iter();
         Ok(loads.try_for_each(|load| load.extension.get::<Expressions>().map(drop))?)
     }
 

@@ -243,7 +243,7 @@ impl<'t> Reader<'t> {
             return Err(Failure::UnsupportedNumber);
         }
         let digits = std::str::from_utf8(&self.text[start..self.at]).unwrap_or_default();
-        let number = decimal(digits)?;
+        let number = parse_decimal(digits)?;
         if !operand_next {
             return Err(Failure::Syntax);
         }
@@ -296,11 +296,11 @@ fn compute(operation: Operation, left: &Value, right: &Value) -> Value {
 }
 
 /// `12`, `12.5`; a digit on both sides of the only point.
-fn decimal(text: &str) -> Value {
+fn parse_decimal(text: &str) -> Value {
     let Some((whole, fraction)) = text.split_once('.') else {
         return match Number::short(text, "") {
             Some(number) => Ok(number),
-            None => Number::big(BigRational::from_integer(integer(text)?)),
+            None => Number::big(BigRational::from_integer(parse_integer(text)?)),
         };
     };
     if whole.is_empty() || fraction.is_empty() || fraction.contains('.') {
@@ -318,12 +318,12 @@ fn decimal(text: &str) -> Value {
     let ten = BigInt::from(10);
     let scale = (0..fraction.len()).fold(BigInt::one(), |scale, _| scale * &ten);
     Number::big(BigRational::new(
-        integer(whole)? * &scale + integer(fraction)?,
+        parse_integer(whole)? * &scale + parse_integer(fraction)?,
         scale,
     ))
 }
 
-fn integer(digits: &str) -> Result<BigInt, Failure> {
+fn parse_integer(digits: &str) -> Result<BigInt, Failure> {
     let digits = digits.trim_start_matches('0');
     if digits.len() as u64 > BIT_LIMIT {
         return Err(Failure::Overflow);

@@ -44,17 +44,16 @@ impl PlatformScaling {
     ) -> Self {
         let kept = events.iter().rfind(|event| event.step == Step::SparesKept);
         let spares = kept.and_then(|event| event.value).unwrap_or(0.0);
-        let pods = |sample: &LayerSample| {
-            Some((
-                sample.at,
-                sample
-                    .sets()
-                    .mul_add(f64::from(members.filter(|_| samples.len() > 1)?), spares),
-            ))
+        let pods = match members {
+            Some(members) if samples.len() > 1 => samples
+                .iter()
+                .map(|sample| (sample.at, sample.sets().mul_add(f64::from(members), spares)))
+                .collect(),
+            _ => Vec::new(),
         };
         let common = Scaling {
             reactions: scale_ups.iter().map(ScaleUp::reaction).collect(),
-            pods: samples.iter().filter_map(pods).collect(),
+            pods,
             reversals: policy_reversals(events),
             end: samples.last().map_or(end, |last| end.max(last.at)),
         };

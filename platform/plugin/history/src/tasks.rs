@@ -105,11 +105,11 @@ pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<
             operation,
             queue_wait: Quantiles::of(wait),
             compute: Quantiles::of(compute),
-            operations: total
-                .operations
-                .get(operation.index())
-                .copied()
-                .filter(|_| any_whole),
+            operations: if any_whole {
+                total.operations.get(operation.index()).copied()
+            } else {
+                None
+            },
         })
         .collect();
     Ok((layers, total.waits))

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use serde::Deserialize;
 use serde_json::Value;
 use tally_local::{State, StateFile};
 use tally_model::{Operation, PlatformConfig};
@@ -56,17 +57,25 @@ pub fn changes_for_shared_pool(wanted: &[&PlatformConfig]) -> Vec<(String, Strin
     ]
 }
 
+/// The settings in the response to `GET /v1/status`.
+#[derive(Deserialize)]
+struct ReportedSettings {
+    config: PlatformConfig,
+}
+
 fn running_config(http: SocketAddr) -> Result<PlatformConfig, String> {
     let reply = Client::new(http, SETTINGS_TIMEOUT)
         .status()
         .map_err(|error| error.to_string())?;
+    // Two steps, because only valid JSON that lacks a setting calls for a restart of the platform.
     let status: Value = serde_json::from_slice(&reply.body).map_err(|error| error.to_string())?;
-    serde_json::from_value(status["config"].clone()).map_err(|error| {
+    let reported: ReportedSettings = serde_json::from_value(status).map_err(|error| {
         format!(
             "the running platform does not report all of its settings ({error}): start it again with this program (`tally down`, \
              `tally up`), or leave out --attach"
         )
-    })
+    })?;
+    Ok(reported.config)
 }
 
 /// Refuses a platform with other settings.
@@ -115,6 +124,7 @@ fn effective_settings(config: &PlatformConfig) -> BTreeMap<String, String> {
         leader: config.leader_change(),
         ..config.clone()
     };
+    // Going through the serialized form compares a new setting without a list of fields to maintain.
     let mut value = serde_json::to_value(&effective).unwrap_or_default();
     value["scaler"] = effective.scaler.to_string().into();
     // These two are not serialized if they have their defaults.
@@ -131,11 +141,12 @@ fn effective_settings(config: &PlatformConfig) -> BTreeMap<String, String> {
         .collect();
     value["work"] = Value::Object(work);
     let mut found = BTreeMap::new();
-    flatten("", &value, &mut found);
+    flatten_settings("", &value, &mut found);
     found
 }
 
-fn flatten(path: &str, value: &Value, found: &mut BTreeMap<String, String>) {
+/// Adds each setting in `value` to `found`, under its dotted name. A duration counts as one setting.
+fn flatten_settings(path: &str, value: &Value, found: &mut BTreeMap<String, String>) {
     let name = || match FLATTENED_GROUPS.iter().find_map(|group| path.strip_prefix(group)) {
         Some("interval") => "scale_interval".to_owned(),
         stripped => stripped.unwrap_or(path).to_owned(),
@@ -151,7 +162,7 @@ fn flatten(path: &str, value: &Value, found: &mut BTreeMap<String, String>) {
                     } else {
                         format!("{path}.{key}")
                     };
-                    flatten(&path, value, found);
+                    flatten_settings(&path, value, found);
                 }
             }
         },

@@ -17,7 +17,7 @@ use crate::gateway::Client;
 use crate::world::World;
 
 /// Long enough for the largest module on a slow disk.
-const TIMEOUT: Duration = Duration::from_mins(1);
+const DEPLOY_TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The compiled modules of an experiment, and the expressions that call them.
 #[derive(Debug, Default)]
@@ -112,7 +112,7 @@ impl Functions {
 
     /// Deploys the modules. It replaces none, because a platform of `tally up` has its user's functions.
     pub(crate) fn deploy(&self, world: &dyn World) -> Result<(), String> {
-        let mut client = Client::new(world.http(), TIMEOUT);
+        let mut client = Client::new(world.http(), DEPLOY_TIMEOUT);
         for (name, (module, _)) in &self.modules {
             let path = format!("/v1/functions/{name}");
             let mut reply = client.get(&path).map_err(|error| error.to_string())?;

@@ -8,7 +8,7 @@ mod submission;
 
 pub use answers::{Answer, AnswerStream, StreamEvent};
 pub use client::{Client, ClientError, Reply};
+pub use status::{LayerStatus, Status};
 pub use submission::{Submission, serialise};
 
 pub(crate) use answers::ticket;
-pub(crate) use status::Status;

@@ -82,7 +82,7 @@ async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
     exit_on_panic();
     tokio::spawn(faulty_disk.confirm_recoveries(Arc::clone(&store)));
 
-    let context = context(&config, clock, &store, &servers)?;
+    let context = role_context(&config, clock, &store, &servers)?;
     context.observe(&Observation::new(clock.now(), Step::RoleStarted).with_node(NodeId::Control));
 
     let (stream_sender, stream_events) = mpsc::channel(STREAM_EVENT_CAPACITY);
@@ -127,7 +127,7 @@ fn servers(config: &ControlPlaneConfig, clock: SystemClock) -> Result<Servers, E
     })
 }
 
-fn context(
+fn role_context(
     config: &ControlPlaneConfig,
     clock: SystemClock,
     store: &Arc<Embedded>,

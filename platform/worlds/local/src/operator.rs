@@ -14,7 +14,7 @@ use tonic::transport::{Channel, Endpoint};
 use crate::DiskOrClockFault;
 
 /// The timeout of each call.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Why a call to the supervisor failed.
 #[derive(Debug, thiserror::Error)]
@@ -92,7 +92,7 @@ impl Operator {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| failed(error.to_string()))?
             .connect_timeout(Duration::from_secs(1))
-            .timeout(TIMEOUT);
+            .timeout(CALL_TIMEOUT);
         let client = {
             let _guard = runtime.enter();
             SupervisorClient::new(endpoint.connect_lazy())

@@ -178,8 +178,8 @@ fn launch(options: &Options, http: SocketAddr, grpc: SocketAddr) -> Result<(Chil
     let logs = options.data.join("logs");
     create_folder(&logs).map_err(system(format!("cannot create {}", logs.display())))?;
 
-    let mut child = spawn(options, &logs, http, grpc)?;
-    let announced = announced(&mut child, options.timeout).and_then(|announcement| {
+    let mut child = spawn_supervisor(options, &logs, http, grpc)?;
+    let announced = await_announcement(&mut child, options.timeout).and_then(|announcement| {
         let http = announcement.http.ok_or("its gateway has no address")?;
         Ok((announcement.grpc, http))
     });
@@ -202,7 +202,7 @@ fn launch(options: &Options, http: SocketAddr, grpc: SocketAddr) -> Result<(Chil
     }
 }
 
-fn spawn(
+fn spawn_supervisor(
     options: &Options,
     logs: &std::path::Path,
     http: SocketAddr,
@@ -223,7 +223,7 @@ fn spawn(
 }
 
 /// Waits for the announcement on a thread of its own, because reading a pipe has no time limit.
-fn announced(child: &mut Child, timeout: Duration) -> Result<Announcement, String> {
+fn await_announcement(child: &mut Child, timeout: Duration) -> Result<Announcement, String> {
     let mut messages = child::messages(child);
     let (sender, receiver) = mpsc::sync_channel(1);
     std::thread::spawn(move || sender.send(messages.next()));

@@ -164,12 +164,12 @@ fn spawn_server(
 
 impl Node {
     /// Turns stream events into packets for the machine, and keeps routes to the set's replicas.
-    fn forward<E: Send + 'static>(
+    fn forward_stream_events<E: Send + 'static>(
         &self,
         mut events: mpsc::Receiver<StreamEvent>,
         inbox: Inbox<E>,
-        wrap: fn(NodeId, Packet) -> E,
-        lost: fn(NodeId) -> E,
+        to_event: fn(NodeId, Packet) -> E,
+        peer_lost_event: fn(NodeId) -> E,
     ) {
         let me = self.me;
         let streams = self.streams.clone();
@@ -193,15 +193,15 @@ impl Node {
                             let inbox = inbox.clone();
                             // A full inbox drops the packet, which the transport is allowed to do too.
                             calls.admit(from, packet, move |packet| {
-                                drop(inbox.try_send(wrap(from, packet)));
+                                drop(inbox.try_send(to_event(from, packet)));
                             })
                         } else {
                             Some(packet)
                         };
                         let Some(packet) = packet else { continue };
-                        wrap(from, packet)
+                        to_event(from, packet)
                     }
-                    StreamEvent::Lost(node) => lost(node),
+                    StreamEvent::Lost(node) => peer_lost_event(node),
                     StreamEvent::Up(_) => continue,
                 };
                 if inbox.send(event).await.is_err() {
@@ -216,7 +216,7 @@ impl Node {
     fn handle_corrupt_signals<E: Send + 'static>(
         &self,
         inbox: Inbox<E>,
-        wrap: fn(bool) -> E,
+        to_event: fn(bool) -> E,
     ) -> Result<(), Error> {
         if !self.corruptible {
             return Ok(());
@@ -233,7 +233,7 @@ impl Node {
                     Some(()) = off.recv() => false,
                     else => return,
                 };
-                if inbox.send(wrap(is_corrupt)).await.is_err() {
+                if inbox.send(to_event(is_corrupt)).await.is_err() {
                     return;
                 }
 
@@ -248,7 +248,7 @@ impl Node {
 
     async fn run_worker(self, machine: WorkerRole, events: mpsc::Receiver<StreamEvent>) -> Result<(), Error> {
         let (sender, receiver) = inbox();
-        self.forward(
+        self.forward_stream_events(
             events,
             sender.clone(),
             |from, packet| WorkerEvent::Packet { from, packet },
@@ -299,7 +299,7 @@ impl Node {
                 }
             }
         });
-        self.forward(
+        self.forward_stream_events(
             events,
             sender.clone(),
             |from, packet| replica::Event::Replica(ReplicaEvent::Packet { from, packet }),
@@ -371,11 +371,11 @@ async fn run_function<E>(
     calls: Arc<Calls>,
     job: Job,
     inbox: Inbox<E>,
-    wrap: fn(TaskId, Option<Execution>) -> E,
+    to_event: fn(TaskId, Option<Execution>) -> E,
 ) {
     let execution = calls.run(&job).await;
     // A closed inbox means that the node is stopping.
-    let _ = inbox.send(wrap(job.task, execution)).await;
+    let _ = inbox.send(to_event(job.task, execution)).await;
 }
 
 /// Burns CPU for the service time, away from the machine's thread.

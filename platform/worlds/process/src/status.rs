@@ -18,11 +18,11 @@ use crate::{RoleContext, World};
 use tally_supervisor::own_resident_bytes;
 
 /// Queue depths of this age are read again for the next reader.
-const MAX_AGE: Duration = Duration::from_millis(50);
+const MAX_DEPTH_AGE: Duration = Duration::from_millis(50);
 /// If the queues take longer, a reader gets the previous depths.
 const REFRESH_TIMEOUT: Duration = Duration::from_millis(200);
 /// Pause before a lost watch is opened again.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
+const WATCH_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
 struct Snapshot {
@@ -73,19 +73,19 @@ impl Status {
         self.history.append_record(record);
     }
 
-    fn with<T>(&self, act: impl FnOnce(&mut Snapshot) -> T) -> T {
+    fn with_snapshot<T>(&self, act: impl FnOnce(&mut Snapshot) -> T) -> T {
         act(&mut self.snapshot.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Counts faults.
     pub fn observe(&self, observation: &Observation) {
         if observation.step == Step::FaultRaised {
-            self.with(|snapshot| snapshot.faults += 1);
+            self.with_snapshot(|snapshot| snapshot.faults += 1);
         }
     }
 
     fn apply_changes(&self, changes: Vec<Change>) {
-        self.with(|snapshot| {
+        self.with_snapshot(|snapshot| {
             for change in changes {
                 let Some(id) = change.key.strip_prefix("sets/").and_then(|id| id.parse().ok()) else {
                     continue;
@@ -105,10 +105,11 @@ impl Status {
 impl StatusSource for Status {
     fn refresh(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async {
+            // Created before the request, so that a poll that ends at once is not missed.
             let polled = self.polled.notified();
             if self
-                .with(|snapshot| snapshot.polled_at)
-                .is_none_or(|at| at.elapsed() >= MAX_AGE)
+                .with_snapshot(|snapshot| snapshot.polled_at)
+                .is_none_or(|at| at.elapsed() >= MAX_DEPTH_AGE)
             {
                 self.poll_requested.notify_one();
                 let _late = tokio::time::timeout(REFRESH_TIMEOUT, polled).await;
@@ -117,7 +118,7 @@ impl StatusSource for Status {
     }
 
     fn status(&self) -> PlatformStatus {
-        self.with(|snapshot| {
+        self.with_snapshot(|snapshot| {
             let count = |layer: Layer, wanted: &dyn Fn(SetState) -> bool| {
                 let sets = snapshot.current.range(SetId::all_of(layer));
                 sets.filter(|(_, set)| wanted(set.state)).count() as u32
@@ -151,7 +152,7 @@ impl StatusSource for Status {
     fn sets(&self) -> Vec<SetRecord> {
         // Current records come last, because the last record of a set counts.
         let mut records = self.history.records();
-        self.with(|snapshot| records.extend(snapshot.current.values().cloned()));
+        self.with_snapshot(|snapshot| records.extend(snapshot.current.values().cloned()));
         records
     }
 }
@@ -180,7 +181,7 @@ async fn watch_sets<W: World>(context: &RoleContext<W>, status: &Status) {
                 status.apply_changes(changes);
             }
         }
-        tokio::time::sleep(RETRY_DELAY).await;
+        tokio::time::sleep(WATCH_RETRY_DELAY).await;
     }
 }
 
@@ -190,7 +191,7 @@ async fn poll_depths<W: World>(context: &RoleContext<W>, status: &Status) {
         status.poll_requested.notified().await;
 
         let mut depths = ByLayer::default();
-        for layer in status.with(|snapshot| snapshot.layers(&status.platform)) {
+        for layer in status.with_snapshot(|snapshot| snapshot.layers(&status.platform)) {
             if let Ok(depth) = context.layer_depth(layer).await {
                 depths[layer] = depth;
             }
@@ -202,7 +203,7 @@ async fn poll_depths<W: World>(context: &RoleContext<W>, status: &Status) {
             .await
             .map_or(0, |depth| depth.visible);
 
-        status.with(|snapshot| {
+        status.with_snapshot(|snapshot| {
             snapshot.depths = depths;
             snapshot.dead = dead;
             snapshot.polled_at = Some(Instant::now());

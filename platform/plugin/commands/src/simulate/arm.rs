@@ -21,7 +21,7 @@ use super::start::{SETTLE_TIMEOUT, options, start_platform};
 use super::timeline::timeline;
 
 /// Windows in which the objective is evaluated.
-const WINDOW: Duration = Duration::from_secs(5);
+const OBJECTIVE_WINDOW: Duration = Duration::from_secs(5);
 /// Virtual time between two collections of finished requests.
 const COLLECT_INTERVAL: Duration = Duration::from_secs(1);
 /// The time of a task besides waiting and computing: a few messages and commits.
@@ -222,7 +222,7 @@ impl<'a> ArmSamples<'a> {
     fn score(mut self) -> PolicyResult {
         let criteria = Criteria {
             objective: nanos(self.platform.scaling.objective),
-            window: nanos(WINDOW),
+            window: nanos(OBJECTIVE_WINDOW),
             overhead: nanos(TASK_OVERHEAD),
             max_sets: self.platform.bounds.max,
         };

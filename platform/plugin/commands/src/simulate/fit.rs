@@ -22,7 +22,7 @@ use super::timeline::timeline;
 const PERCENTILES: [(&str, fn(&Quantiles) -> u64); 2] =
     [("p50", |latency| latency.p50), ("p99", |latency| latency.p99)];
 /// The factors by which a cost is changed, from coarse to fine.
-const STEPS: [f64; 3] = [2.0, 1.4, 1.15];
+const SEARCH_FACTORS: [f64; 3] = [2.0, 1.4, 1.15];
 /// The most passes over all costs with one factor.
 const MAX_PASSES: usize = 6;
 /// A change must reduce the error to this share; a smaller gain is chance.
@@ -127,7 +127,7 @@ pub(crate) fn fit(
     };
     let mut least = error_of(best)?;
 
-    for step in STEPS {
+    for step in SEARCH_FACTORS {
         for _ in 0..MAX_PASSES {
             let before = best;
             for field in fields {

@@ -96,8 +96,10 @@ pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
         },
         |_, (report, cpu)| {
             // The lines of a failed seed are printed with its violation.
-            for line in report.lines.iter().filter(|_| report.violation.is_none()) {
-                output.line(line);
+            if report.violation.is_none() {
+                for line in &report.lines {
+                    output.line(line);
+                }
             }
             total.add(report, cpu);
             progress.tick(&format!(
@@ -122,7 +124,7 @@ pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
 }
 
 /// Events that are possible with these protocols and happened in too few seeds.
-fn rare(swarm: &Swarm, coverage: &Coverage) -> Vec<&'static str> {
+fn undercovered_events(swarm: &Swarm, coverage: &Coverage) -> Vec<&'static str> {
     let possible = |event: &Sometimes| swarm.protocols.iter().any(|&protocol| event.applies_to(protocol));
     let all = Sometimes::ALL.into_iter().filter(possible);
     let rare = all.filter(|event| coverage.runs(*event) < MIN_SEEDS_PER_EVENT);
@@ -135,7 +137,7 @@ fn summarize(swarm: &Swarm, total: &Total, real: Duration, output: &Output) -> (
         print_failure(swarm, report, output);
     }
 
-    let missing = rare(swarm, &total.coverage);
+    let missing = undercovered_events(swarm, &total.coverage);
     if swarm.coverage {
         for event in Sometimes::ALL {
             let count = total.coverage.count(event);
@@ -324,10 +326,10 @@ mod tests {
         ]);
         let mut coverage = Coverage::default();
         (0..MIN_SEEDS_PER_EVENT - 1).for_each(|_| coverage.add(&run));
-        assert_eq!(rare(&swarm, &coverage).len(), Sometimes::ALL.len());
+        assert_eq!(undercovered_events(&swarm, &coverage).len(), Sometimes::ALL.len());
         coverage.add(&run);
-        assert_eq!(rare(&swarm, &coverage), Vec::<&str>::new());
-        let plain = rare(&swarm_with(vec![Protocol::None]), &Coverage::default());
+        assert_eq!(undercovered_events(&swarm, &coverage), Vec::<&str>::new());
+        let plain = undercovered_events(&swarm_with(vec![Protocol::None]), &Coverage::default());
         assert!(!plain.contains(&Sometimes::ViewChange.name()), "{plain:?}");
     }
 }

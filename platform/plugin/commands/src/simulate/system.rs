@@ -33,9 +33,11 @@ impl Simulated<'_> {
     fn simulate(&self, trial: &Trial<'_>) -> Result<TrialResult, TrialError> {
         let platform = trial.experiment.platform();
         // With `cpus`, the experiment describes a cluster instead of this machine.
-        let calibration = match self.runs_dir.filter(|_| platform.scaling.processors.is_none()) {
-            Some(directory) => Calibration::load(directory).map_err(TrialError::Refused)?,
-            None => None,
+        let calibration = match self.runs_dir {
+            Some(directory) if platform.scaling.processors.is_none() => {
+                Calibration::load(directory).map_err(TrialError::Refused)?
+            }
+            _ => None,
         };
         let functions = Functions::of(trial.experiment).map_err(TrialError::Refused)?;
         let oracle = functions.oracle(trial)?;

@@ -22,7 +22,7 @@ pub(super) fn timeline(plan: &Arc<Plan>, tag: &str) -> Timeline {
     let users = plan.closed.iter().enumerate().map(|(index, load)| Users {
         users: load.users,
         think: Duration::from_nanos(load.think),
-        requests: closed(load, first_request_number(plan, index)),
+        requests: closed_load_schedule(load, first_request_number(plan, index)),
     });
     Timeline {
         schedule: Box::new(schedule),
@@ -51,7 +51,7 @@ pub(super) fn load_of(plan: &Plan, n: u64) -> u16 {
 }
 
 /// The users' requests in round-robin order: the first of each, the second of each, and so on.
-fn closed(load: &ClosedLoad, first: u64) -> Schedule {
+fn closed_load_schedule(load: &ClosedLoad, first: u64) -> Schedule {
     let mut users: Vec<_> = (0..load.users)
         .map(|user| tally_platform_config::user_requests(load, user))
         .collect();

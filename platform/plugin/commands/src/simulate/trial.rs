@@ -147,14 +147,14 @@ impl SimulatedRunner<'_> {
     fn run(&mut self, progress: &mut Progress) -> tally_history::Result<()> {
         let plan = self.setup.plan;
         let period = (plan.end() / MAX_SAMPLES).max(SAMPLE_INTERVAL.as_nanos() as u64);
-        let mut sample = 0;
+        let mut next_sample_at = 0;
         let mut deadline = None;
         loop {
             let now = self.now();
-            if now >= sample {
+            if now >= next_sample_at {
                 self.sample()?;
                 self.collect()?;
-                sample = now + period;
+                next_sample_at = now + period;
                 let [accepted, answered] = self.counts;
                 progress.tick(&format!(
                     "{:.0} s of virtual time  accepted {accepted}  answered {answered}",
@@ -169,7 +169,10 @@ impl SimulatedRunner<'_> {
             }
 
             let due = self.faults.iter().filter_map(|fault| fault.due(now)).min();
-            let next = due.filter(|_| now < plan.end()).unwrap_or(u64::MAX).min(sample);
+            let next = match due {
+                Some(due) if now < plan.end() => due.min(next_sample_at),
+                _ => next_sample_at,
+            };
             self.world
                 .advance(Duration::from_nanos(next.saturating_sub(now).max(1)));
         }

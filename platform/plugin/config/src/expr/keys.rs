@@ -97,7 +97,7 @@ impl FromValue for Expressions {
             Value::Array(items) if (1..=MAX_LIST).contains(&items.len()) => {
                 let list = items
                     .iter()
-                    .filter_map(|item| listed(&field.element(item), diagnostics));
+                    .filter_map(|item| read_listed_expression(&field.element(item), diagnostics));
                 Shape::Fixed { list: list.collect() }
             }
             Value::Array(items) => {
@@ -160,7 +160,7 @@ fn shape(
             length: keys.length?,
             terms,
         },
-        ShapeKind::Mixed => mixed(parts, table, diagnostics)?,
+        ShapeKind::Mixed => read_mixed_shape(parts, table, diagnostics)?,
     };
 
     if shape.max_operands() > MAX_OPERANDS {
@@ -179,7 +179,11 @@ fn shape(
     Some(shape)
 }
 
-fn mixed(parts: &[Table<PartKeys>], table: &Reader, diagnostics: &mut Diagnostics) -> Option<Shape> {
+fn read_mixed_shape(
+    parts: &[Table<PartKeys>],
+    table: &Reader,
+    diagnostics: &mut Diagnostics,
+) -> Option<Shape> {
     let help = "write it in each of the `parts`";
     table.no_effect(
         &["ops", "values", "decimals"],
@@ -309,7 +313,7 @@ fn operation(text: &str, place: &tally_config::Place, diagnostics: &mut Diagnost
 }
 
 /// One expression of a list.
-fn listed(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<FixedExpression> {
+fn read_listed_expression(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<FixedExpression> {
     let node = field.node;
     if let Some(text) = node.text() {
         check(node, text, None, diagnostics);

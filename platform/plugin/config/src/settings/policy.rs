@@ -47,7 +47,7 @@ impl FromValue for Policy {
             scaler: if program.is_some() {
                 Scaler::Program
             } else {
-                named(field, diagnostics)?
+                read_policy(field, diagnostics)?
             },
             program: program.map(str::to_owned),
         })
@@ -62,7 +62,7 @@ impl FromValue for Shadows {
     ));
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        list(field, false, diagnostics).map(Self)
+        read_policy_list(field, false, diagnostics).map(Self)
     }
 }
 
@@ -74,11 +74,11 @@ impl FromValue for Policies {
     ));
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        list(field, true, diagnostics).map(Self)
+        read_policy_list(field, true, diagnostics).map(Self)
     }
 }
 
-fn named(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Scaler> {
+fn read_policy(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Scaler> {
     let text = field.text(diagnostics)?;
     if !text.starts_with("fixed-") {
         let instead = &[
@@ -108,14 +108,18 @@ fn named(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Scaler> {
     })
 }
 
-fn list(field: &Field<'_>, allows_all: bool, diagnostics: &mut Diagnostics) -> Option<Vec<Scaler>> {
+fn read_policy_list(
+    field: &Field<'_>,
+    allows_all: bool,
+    diagnostics: &mut Diagnostics,
+) -> Option<Vec<Scaler>> {
     let mut scalers = Vec::new();
     for node in Vec::<Node>::from_value(field, diagnostics)? {
         if allows_all && scalers.is_empty() && node.text() == Some("all") {
             scalers = Scaler::ALL.to_vec();
             continue;
         }
-        match named(&field.element(&node), diagnostics) {
+        match read_policy(&field.element(&node), diagnostics) {
             Some(scaler) if scalers.contains(&scaler) => {
                 let message = format!("`{scaler}` is listed twice");
                 diagnostics

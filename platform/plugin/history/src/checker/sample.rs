@@ -49,7 +49,7 @@ impl Part {
         if full && self.kept.last_key_value().is_some_and(|(last, _)| key > *last) {
             return;
         }
-        let tasks = count(line, b"\"dispatched\":");
+        let tasks = count_occurrences(line, b"\"dispatched\":");
         self.kept.insert(key, (line.to_vec(), tasks));
         self.tasks += tasks;
         self.trim();
@@ -105,7 +105,7 @@ fn request_number(line: &[u8], frame: &Frame, path: &Path) -> Result<u64, Histor
     }
 }
 
-fn count(text: &[u8], needle: &[u8]) -> u64 {
+fn count_occurrences(text: &[u8], needle: &[u8]) -> u64 {
     memchr::memmem::find_iter(text, needle).count() as u64
 }
 

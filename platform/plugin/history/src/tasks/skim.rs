@@ -68,20 +68,20 @@ pub(crate) fn read_tasks<'a>(
 fn skim<'a>(line: &'a [u8], tasks: &mut Vec<TaskTimes>) -> Option<Head<'a>> {
     static READY: LazyLock<memmem::Finder<'static>> = LazyLock::new(|| memmem::Finder::new(b"\"ready\":"));
     let intended = memmem::find(line, b"\"intended\":")? + 11;
-    let (intended, rest) = number(&line[intended..])?;
+    let (intended, rest) = leading_number(&line[intended..])?;
     let rest = rest.strip_prefix(b",\"expression\":\"")?;
-    let expression = text(rest)?;
+    let expression = text_until_quote(rest)?;
     let mut rest = rest[expression.len()..].strip_prefix(b"\",\"tasks\":[")?;
     loop {
         rest = rest.strip_prefix(b"{\"job\":{\"task\":\"")?;
-        let id = text(rest)?;
+        let id = text_until_quote(rest)?;
         rest = rest[id.len()..].strip_prefix(b"\",\"operation\":\"")?;
-        let layer = text(rest)?;
+        let layer = text_until_quote(rest)?;
         let whole = rest[layer.len()..].starts_with(b"\",\"expression\":");
         rest = &rest[READY.find(rest)? + 8..];
-        let (ready, more) = number(rest)?;
-        let (dispatched, more) = number(more.strip_prefix(b",\"dispatched\":")?)?;
-        let (done, more) = number(more.strip_prefix(b",\"done\":")?)?;
+        let (ready, more) = leading_number(rest)?;
+        let (dispatched, more) = leading_number(more.strip_prefix(b",\"dispatched\":")?)?;
+        let (done, more) = leading_number(more.strip_prefix(b",\"done\":")?)?;
         let (_, index) = id.rsplit_once('.')?;
         tasks.push(TaskTimes {
             index: index.parse().ok()?,
@@ -104,14 +104,14 @@ fn skim<'a>(line: &'a [u8], tasks: &mut Vec<TaskTimes>) -> Option<Head<'a>> {
 }
 
 /// Parses a leading number; returns it and the remaining bytes.
-fn number(bytes: &[u8]) -> Option<(u64, &[u8])> {
+fn leading_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let length = bytes.iter().take_while(|byte| byte.is_ascii_digit()).count();
     let (digits, rest) = bytes.split_at(length);
     Some((std::str::from_utf8(digits).ok()?.parse().ok()?, rest))
 }
 
 /// A text up to its closing quote; none if anything in it is escaped.
-fn text(bytes: &[u8]) -> Option<&str> {
+fn text_until_quote(bytes: &[u8]) -> Option<&str> {
     let end = memchr::memchr2(b'"', b'\\', bytes)?;
     (bytes[end] == b'"').then(|| std::str::from_utf8(&bytes[..end]).ok())?
 }

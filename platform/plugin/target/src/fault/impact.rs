@@ -59,32 +59,34 @@ struct Answered {
 
 /// Latency beyond which a request counts as a symptom of a fault, as a multiple of the median before the faults.
 const SYMPTOM_FACTOR: u64 = 5;
+/// A latency up to this is no symptom, however low the median is.
+const MIN_SYMPTOM_LATENCY_NANOS: u64 = 1_000_000;
 
 /// Fills in when each fault first had an effect on clients, when the platform noticed it, and when it was repaired.
 ///
 /// `observations` and `answered` are in trial time; observations of one step about one node are in order.
 fn explain(records: &mut [FaultRecord], observations: &[Observation], answered: &[Answered]) {
-    let first = records.iter().filter_map(effective).min().unwrap_or(u64::MAX);
+    let first_fault_at = records.iter().filter_map(effective_at).min().unwrap_or(u64::MAX);
     let mut baseline_latencies: Vec<u64> = answered
         .iter()
-        .filter(|request| request.intended < first)
+        .filter(|request| request.intended < first_fault_at)
         .filter_map(|request| request.done.map(|done| done.saturating_sub(request.intended)))
         .collect();
     baseline_latencies.sort_unstable();
     let median = baseline_latencies.get(baseline_latencies.len() / 2).copied();
     let hits: Vec<(u64, Vec<NodeId>)> = records
         .iter()
-        .filter_map(|record| Some((effective(record)?, targets(record))))
+        .filter_map(|record| Some((effective_at(record)?, victim_nodes(record))))
         .collect();
     for record in records {
-        let Some(effective) = effective(record) else {
+        let Some(effective) = effective_at(record) else {
             continue;
         };
-        record.symptom = symptom(effective, record, answered, median);
+        record.symptom = first_symptom(effective, record, answered, median);
         if record.hits_control_plane() || record.recorded_kind() == RecordedKind::CpuStress {
             explain_control_plane(record, effective, observations, answered);
         } else {
-            let nodes = targets(record);
+            let nodes = victim_nodes(record);
             let hit_again = hits
                 .iter()
                 .filter(|(at, victims)| *at > effective && victims.iter().any(|node| nodes.contains(node)));
@@ -94,21 +96,23 @@ fn explain(records: &mut [FaultRecord], observations: &[Observation], answered: 
     }
 }
 
-fn effective(record: &FaultRecord) -> Option<u64> {
+fn effective_at(record: &FaultRecord) -> Option<u64> {
     record.effective.as_ref().map(|effect| effect.at)
 }
 
-fn at(observation: &Observation) -> u64 {
+fn observed_at(observation: &Observation) -> u64 {
     observation.at.as_nanos()
 }
 
-fn symptom(
+fn first_symptom(
     effective: u64,
     record: &FaultRecord,
     answered: &[Answered],
     median: Option<u64>,
 ) -> Option<Effect> {
-    let limit = median?.saturating_mul(SYMPTOM_FACTOR).max(1_000_000);
+    let limit = median?
+        .saturating_mul(SYMPTOM_FACTOR)
+        .max(MIN_SYMPTOM_LATENCY_NANOS);
     let until = record.healed.as_ref().map_or(u64::MAX, |effect| effect.at);
     let impact_at = answered
         .iter()
@@ -127,7 +131,7 @@ fn symptom(
     })
 }
 
-fn targets(record: &FaultRecord) -> Vec<NodeId> {
+fn victim_nodes(record: &FaultRecord) -> Vec<NodeId> {
     record
         .target
         .split(", ")
@@ -135,24 +139,24 @@ fn targets(record: &FaultRecord) -> Vec<NodeId> {
         .collect()
 }
 
-/// `own` lasts from the fault's effect until another fault hits one of its victims; a later report is about that fault.
+/// `window` lasts from the fault's effect until another fault hits one of its victims; a later report is about that fault.
 fn explain_member(
     record: &mut FaultRecord,
-    own: Range<u64>,
+    window: Range<u64>,
     observations: &[Observation],
     answered: &[Answered],
 ) {
-    let nodes = targets(record);
-    let effective = own.start;
+    let nodes = victim_nodes(record);
+    let effective = window.start;
     let is_about_target =
         |observation: &&Observation| observation.node.is_some_and(|node| nodes.contains(&node));
     let detection = observations
         .iter()
-        .filter(|observation| own.contains(&at(observation)))
+        .filter(|observation| window.contains(&observed_at(observation)))
         .filter(|observation| observation.step == Step::FaultRaised)
         .find(is_about_target);
     record.detected = detection.map(|observation| Effect {
-        at: at(observation),
+        at: observed_at(observation),
         evidence: format!(
             "fault raised: {}",
             observation.note.as_deref().unwrap_or("no remark")
@@ -172,14 +176,14 @@ fn explain_member(
     let healed = record.healed.as_ref().map(|healed| healed.at);
     let restored: Option<Vec<u64>> = nodes
         .iter()
-        .map(|node| restored_at(*node, &own, healed, observations))
+        .map(|node| restored_at(*node, &window, healed, observations))
         .collect();
     let Some(restored_at) = restored.and_then(|times| times.into_iter().max().or(healed)) else {
         return;
     };
 
     let sets: Vec<SetId> = nodes.iter().filter_map(|node| node.set()).collect();
-    let first = |is_relevant: &dyn Fn(&SetId) -> bool| {
+    let first_answer_by = |is_relevant: &dyn Fn(&SetId) -> bool| {
         let relevant = answered
             .iter()
             .filter(|request| request.sets.iter().any(is_relevant));
@@ -190,18 +194,18 @@ fn explain_member(
     // A drained set computed its answers before the fault, however late a client reads them.
     let drained = observations
         .iter()
-        .filter(|event| event.step == Step::DrainStarted && at(event) <= restored_at);
+        .filter(|event| event.step == Step::DrainStarted && observed_at(event) <= restored_at);
     let drained_sets: Vec<SetId> = drained.filter_map(|event| event.set).collect();
-    let own = first(&|set| sets.contains(set) && !drained_sets.contains(set));
+    let repaired_set_answer = first_answer_by(&|set| sets.contains(set) && !drained_sets.contains(set));
     // A set that lost too many members becomes ready again but answers nothing: its tasks go to another set of the layer.
     let is_in_layer =
         |set: &SetId| sets.iter().any(|own| own.layer == set.layer) && !drained_sets.contains(set);
     // A spare set may get no task for a long time, which says nothing about its repair.
-    let spare =
-        caught_up_at(answered, &is_in_layer, restored_at).filter(|done| own.is_some_and(|own| *done < own));
+    let spare = caught_up_at(answered, &is_in_layer, restored_at)
+        .filter(|done| repaired_set_answer.is_some_and(|answer| *done < answer));
 
     let is_left_waiting = |request: &Answered| request.done.is_none() && request.intended >= restored_at;
-    let (at, evidence) = match (own, first(&is_in_layer)) {
+    let (at, evidence) = match (repaired_set_answer, first_answer_by(&is_in_layer)) {
         _ if let Some(done) = spare => (done, "the set is ready again, and no request waits for it"),
         (Some(done), _) => (done, "first answer by the repaired set"),
         (None, Some(done)) => (done, "first answer by another set in its place"),
@@ -222,7 +226,7 @@ fn explain_member(
 
 /// Whether nothing shows that a corrupted worker lied. Unlike a replica, it confirms only that it would.
 fn is_idle_liar(record: &FaultRecord, effective: u64, answered: &[Answered]) -> bool {
-    let [NodeId::Worker(set)] = targets(record)[..] else {
+    let [NodeId::Worker(set)] = victim_nodes(record)[..] else {
         return false;
     };
     let end = effective.saturating_add(record.duration);
@@ -239,7 +243,10 @@ fn is_idle_stall(record: &FaultRecord, effective: u64, answered: &[Answered]) ->
     let (None, Some(healed)) = (&record.detected, &record.healed) else {
         return false;
     };
-    let sets: Vec<SetId> = targets(record).iter().filter_map(|node| node.set()).collect();
+    let sets: Vec<SetId> = victim_nodes(record)
+        .iter()
+        .filter_map(|node| node.set())
+        .collect();
     let is_in_layer = |set: &SetId| sets.iter().any(|own| own.layer == set.layer);
     let may_have_waited = |request: &Answered| {
         request.intended <= healed.at
@@ -277,11 +284,11 @@ fn caught_up_at(
 /// When a victim was replaced, its set was given up, or it simply resumed. None while it is being replaced.
 fn restored_at(
     node: NodeId,
-    own: &Range<u64>,
+    window: &Range<u64>,
     healed: Option<u64>,
     observations: &[Observation],
 ) -> Option<u64> {
-    let first = |step: Step, from: u64| {
+    let first_time_of = |step: Step, from: u64| {
         let is_about_node = |event: &Observation| match step {
             Step::SetReady | Step::DrainStarted => event.set == node.set(),
             _ => event.node == Some(node),
@@ -289,20 +296,21 @@ fn restored_at(
         let matching = observations
             .iter()
             .filter(|event| event.step == step && is_about_node(event));
-        matching.map(at).find(|at| *at >= from)
+        matching.map(observed_at).find(|at| *at >= from)
     };
     // A pause that ended before the platform noticed needs no repair.
-    let Some(reported) = first(Step::FaultRaised, own.start).filter(|at| own.contains(at)) else {
+    let Some(reported) = first_time_of(Step::FaultRaised, window.start).filter(|at| window.contains(at))
+    else {
         return healed;
     };
     // If the set went on without the victim, only the replacement reports that it is ready.
-    let ready = [Step::SetReady, Step::PodReady].map(|step| first(step, reported));
+    let ready = [Step::SetReady, Step::PodReady].map(|step| first_time_of(step, reported));
     if let Some(ready) = ready.into_iter().flatten().min() {
         return Some(ready);
     }
-    match first(Step::DrainStarted, 0) {
+    match first_time_of(Step::DrainStarted, 0) {
         Some(drained) => Some(healed?.max(drained)),
-        None if first(Step::CallAccepted, own.start).is_none() => healed,
+        None if first_time_of(Step::CallAccepted, window.start).is_none() => healed,
         None => None,
     }
 }
@@ -315,9 +323,9 @@ fn explain_control_plane(
 ) {
     let restarted = observations
         .iter()
-        .filter(|observation| at(observation) >= effective && observation.step == Step::RoleStarted)
+        .filter(|observation| observed_at(observation) >= effective && observation.step == Step::RoleStarted)
         .find(|observation| observation.node == Some(NodeId::Control))
-        .map(at);
+        .map(observed_at);
     // These kinds of fault do not end a process.
     let process_survives = matches!(
         record.recorded_kind(),

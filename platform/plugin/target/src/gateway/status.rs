@@ -5,27 +5,30 @@ use tally_model::Layer;
 
 use super::client::Client;
 
+/// The platform's backlog and capacity.
+///
 /// No field has a default, so one that the gateway renames cannot be read as zero.
 #[derive(Debug, Deserialize)]
-pub(crate) struct Status {
+pub struct Status {
     /// Accepted requests without an outcome.
-    pub(crate) pending: u64,
-    pub(crate) layers: Vec<LayerStatus>,
+    pub pending: u64,
+    /// The layers in use.
+    pub layers: Vec<LayerStatus>,
 }
 
 /// The tasks and sets of one layer.
 #[derive(Debug, Deserialize)]
-pub(crate) struct LayerStatus {
+pub struct LayerStatus {
     /// Which layer.
-    pub(crate) operation: Layer,
+    pub operation: Layer,
     /// Tasks that wait.
-    pub(crate) visible: u64,
+    pub visible: u64,
     /// Tasks that were received and are not done.
-    pub(crate) in_flight: u64,
+    pub in_flight: u64,
     /// Sets that take tasks.
-    pub(crate) ready: u32,
+    pub ready: u32,
     /// Sets that are starting.
-    pub(crate) starting: u32,
+    pub starting: u32,
 }
 
 impl Status {

@@ -108,10 +108,10 @@ impl SupervisorService {
             .await
             .map_err(|error| Status::internal(error.to_string()))?;
         let found = found.ok_or_else(|| Status::not_found(format!("there is no pod `{pod}`")))?;
-        found
-            .process
-            .filter(|_| found.phase != PodPhase::Gone)
-            .ok_or_else(gone)
+        if found.phase == PodPhase::Gone {
+            return Err(gone());
+        }
+        found.process.ok_or_else(gone)
     }
 }
 
