@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use serde::Deserialize;
+
 /// Rules for both directions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Behavior {
@@ -43,7 +45,7 @@ pub enum Change {
 }
 
 /// Which of several policies counts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 pub enum Select {
     /// The policy that allows the largest change.
     #[default]
