@@ -6,20 +6,20 @@ use tally_base::Instant;
 
 use crate::filter::LoadFilter;
 
-/// Sums the log-likelihood ratio of two Poisson processes: one at the expected rate, and one [`Self::FACTOR`] times as fast.
+/// Sums the log-likelihood ratio of two Poisson processes: one at the expected rate, and one [`Self::JUMP_FACTOR`] times as fast.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Surge {
-    last: Option<Instant>,
+    last_observed: Option<Instant>,
     /// Since when the sum has been above zero, which is the best guess for the time of the jump.
-    since: Option<Instant>,
-    sum: f64,
+    jump_at: Option<Instant>,
+    log_likelihood: f64,
     /// Arrivals since then.
     count: f64,
 }
 
 impl Surge {
     /// The size of the jump that is detected soonest.
-    const FACTOR: f64 = 2.5;
+    const JUMP_FACTOR: f64 = 2.5;
     /// The sum above which a jump is reported. Chance reaches it less than once in e^8 = 3,000 arrivals.
     const THRESHOLD: f64 = 8.0;
 
@@ -33,14 +33,15 @@ impl Surge {
         interval: Duration,
         start_delay: Duration,
     ) -> Option<f64> {
-        let last = self.last.replace(now)?;
+        let last = self.last_observed.replace(now)?;
         let expected = load.rate(0, 0.0).max(1.0) * now.since(last).as_secs_f64();
-        self.sum += arrivals as f64 * Self::FACTOR.ln() - (Self::FACTOR - 1.0) * expected;
+        self.log_likelihood +=
+            arrivals as f64 * Self::JUMP_FACTOR.ln() - (Self::JUMP_FACTOR - 1.0) * expected;
 
         let is_old = |since: Instant| now.since(since) > interval.saturating_mul(2);
-        if self.sum <= 0.0 || self.since.is_some_and(is_old) {
+        if self.log_likelihood <= 0.0 || self.jump_at.is_some_and(is_old) {
             *self = Self {
-                last: Some(now),
+                last_observed: Some(now),
                 ..Self::default()
             };
             return None;
@@ -50,10 +51,10 @@ impl Surge {
         // A few tasks at once would otherwise be an enormous rate. Slow starts cause such clumps, by stalling the scheduler,
         // and the sets for one would come long after it.
         let shortest = (start_delay / 4).clamp(interval / 4, interval);
-        let elapsed = now.since(*self.since.get_or_insert(last)).max(shortest);
+        let elapsed = now.since(*self.jump_at.get_or_insert(last)).max(shortest);
         // A count that crosses a threshold is biased upwards, so half a standard deviation is taken off.
         let rate = (self.count - self.count.sqrt() / 2.0) / elapsed.as_secs_f64();
-        (self.sum > Self::THRESHOLD * load.dispersion().max(1.0)).then_some(rate)
+        (self.log_likelihood > Self::THRESHOLD * load.dispersion().max(1.0)).then_some(rate)
     }
 }
 

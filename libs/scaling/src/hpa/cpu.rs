@@ -8,7 +8,7 @@ use super::{Metric, PodReading, PodSample, PodState, PodTarget};
 use crate::Signal;
 
 /// Requested by every set: one core, in thousandths. A set works on one task at a time, so it uses at most as much.
-const REQUEST: i64 = 1000;
+const CPU_REQUEST_MILLICORES: i64 = 1000;
 
 /// Busy time per set, averaged over windows as metrics-server does (`--metric-resolution`, 15 s): a reconcile sees the last
 /// window that has ended, so it is up to two windows old. The scheduler reports sums over a layer, so its sets are taken to share
@@ -59,7 +59,7 @@ impl Cpu {
             } else {
                 0.0
             };
-            self.sample = Some(((usage * REQUEST as f64) as i64, signal.now));
+            self.sample = Some(((usage * CPU_REQUEST_MILLICORES as f64) as i64, signal.now));
             self.window = Window::default();
         }
     }
@@ -73,7 +73,7 @@ impl Cpu {
         let pod = |state, usage| PodSample {
             state,
             usage,
-            request: Some(REQUEST),
+            request: Some(CPU_REQUEST_MILLICORES),
         };
         let usage = sample.map(|(usage, _)| usage);
         let ready = std::iter::repeat_n(pod(PodState::Counted, usage), signal.ready.min(MAX_PODS) as usize);

@@ -35,6 +35,10 @@ impl PodSample {
 
     /// The sample, unless the pod is missing.
     pub(super) fn sample(&self) -> Option<i64> {
-        self.usage.filter(|_| self.state != PodState::Missing)
+        if self.state == PodState::Missing {
+            None
+        } else {
+            self.usage
+        }
     }
 }

@@ -112,7 +112,7 @@ impl RateLimiter<'_> {
             };
             let start = i64::from(self.current) - added + removed;
             match policy.change {
-                Change::Pods(pods) => narrow(start + i64::from(pods)),
+                Change::Pods(pods) => saturate_to_i32(start + i64::from(pods)),
                 // Rounded up: otherwise a small target would never grow.
                 Change::Percent(percent) => (start as f64 * (1.0 + f64::from(percent) / 100.0)).ceil() as i32,
             }
@@ -135,7 +135,7 @@ impl RateLimiter<'_> {
             let removed = changed_within(&self.history.downs, policy.period, self.now);
             let start = i64::from(self.current) - added + removed;
             match policy.change {
-                Change::Pods(pods) => narrow(start - i64::from(pods)),
+                Change::Pods(pods) => saturate_to_i32(start - i64::from(pods)),
                 Change::Percent(percent) => (start as f64 * (1.0 - f64::from(percent) / 100.0)) as i32,
             }
         });
@@ -149,6 +149,6 @@ impl RateLimiter<'_> {
 }
 
 /// Saturates to 32 bits.
-fn narrow(wide: i64) -> i32 {
+fn saturate_to_i32(wide: i64) -> i32 {
     wide.clamp(i64::from(i32::MIN), i64::from(i32::MAX)) as i32
 }

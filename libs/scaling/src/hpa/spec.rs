@@ -142,7 +142,10 @@ impl Tolerance {
 
     /// Applies the tolerances of a behavior over the flag's. Versions up to 1.32 know only the flag.
     pub(super) fn overridden(self, behavior: Option<&Behavior>, compat: Compat) -> Self {
-        let Some(behavior) = behavior.filter(|_| compat.has_tolerance_interval()) else {
+        if !compat.has_tolerance_interval() {
+            return self;
+        }
+        let Some(behavior) = behavior else {
             return self;
         };
         Self {

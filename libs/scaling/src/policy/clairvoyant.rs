@@ -10,7 +10,7 @@ use crate::station::Station;
 use crate::{Decision, Policy, Rules, Signal};
 
 /// Assumed seconds that a task takes besides waiting and service.
-const OVERHEAD: f64 = 0.010;
+const TASK_OVERHEAD_SECONDS: f64 = 0.010;
 
 impl Rules {
     fn demand(&self, forecast: &LoadForecast, at: Duration, rate: f64, backlog: f64) -> Demand {
@@ -20,7 +20,7 @@ impl Rules {
             station: Station {
                 rate,
                 service,
-                overhead: OVERHEAD,
+                overhead: TASK_OVERHEAD_SECONDS,
                 arrival_variation: 1.0,
                 service_variation,
             },

@@ -27,7 +27,7 @@ pub struct Kalman {
     steady: u32,
     scale_down: ScaleDown,
     /// The recent peak of needed sets, including those for a backlog.
-    recent: SlidingMax<u32>,
+    recent_peak: SlidingMax<u32>,
     saturation: Saturation,
     /// When a surge or a starting set was last seen.
     last_scale_up: Option<Instant>,
@@ -74,7 +74,7 @@ impl Kalman {
             reserve: Reserve::default(),
             steady: rules.min(),
             scale_down: ScaleDown::default(),
-            recent: SlidingMax::default(),
+            recent_peak: SlidingMax::default(),
             saturation: Saturation::default(),
             last_scale_up: None,
             wanted: rules.min(),
@@ -89,7 +89,7 @@ impl Kalman {
     /// Whether slow starts may be taking CPU time from the sets that work. Tasks then take longer without being more work,
     /// and sets that were asked for on that account would slow them further. A surge counts as a start, because it often
     /// hits other layers too, which may start their sets first.
-    fn is_disturbed(&self, signal: &Signal) -> bool {
+    fn is_slowed_by_starts(&self, signal: &Signal) -> bool {
         let interval = self.rules.interval;
         let are_starts_slow = signal.start_delay.is_some_and(|delay| delay > interval);
         let settle_time = interval.saturating_mul(Self::SETTLE_INTERVALS);
@@ -104,7 +104,7 @@ impl Kalman {
         let start = signal.start_delay.unwrap_or(interval);
         let lead = start.saturating_add(interval.saturating_mul(2));
         let steps = lead.as_secs_f64() / interval.as_secs_f64();
-        let steps = (steps.ceil() as u32).min(MAX_STEPS);
+        let steps = (steps.ceil() as u32).min(MAX_HORIZON_INTERVALS);
 
         let service = self.estimator.service.service(0.0);
         let mut waiting = backlog as f64 - f64::from(self.slots_of(signal.ready));
@@ -134,7 +134,7 @@ impl Kalman {
     }
 
     /// The sets that the prediction needs, within the bounds, and whether they are enough.
-    fn needed(&self, prediction: &Prediction) -> (u32, bool) {
+    fn needed_sets(&self, prediction: &Prediction) -> (u32, bool) {
         let rate = prediction.rate.max(prediction.surge);
         let mut station = self.estimator.station(rate, Self::SERVICE_MARGIN);
         let mut waiting = prediction.backlog;
@@ -183,28 +183,28 @@ impl Kalman {
             backlog: 0.0,
             ..*prediction
         };
-        let steady = self.needed(&steady_state).0.min(needed);
+        let steady = self.needed_sets(&steady_state).0.min(needed);
         let after = self.rules.scale_down_after;
         let window = after.max(prediction.lead.saturating_mul(2));
         self.steady = self.scale_down.next(now, self.steady, steady, window, busy);
 
-        let recent = self.recent.add(now, needed, prediction.lead);
+        let recent = self.recent_peak.add(now, needed, prediction.lead);
         let reserve = (self.reserve.work() / f64::from(self.rules.slots)).ceil() as u32;
         // Sets that have been started stay while tasks wait for them.
-        let working = if backlog > 2 * u64::from(self.slots_of(signal.ready)) {
+        let sets_with_backlog = if backlog > 2 * u64::from(self.slots_of(signal.ready)) {
             signal.ready
         } else {
             0
         };
 
         // Both only keep existing sets, and never add one.
-        let reserve = reserve.max(working).min(self.wanted);
+        let reserve = reserve.max(sets_with_backlog).min(self.wanted);
         self.rules.clamp(u64::from(self.steady.max(recent).max(reserve)))
     }
 }
 
 /// The longest prediction horizon, in intervals.
-const MAX_STEPS: u32 = 256;
+const MAX_HORIZON_INTERVALS: u32 = 256;
 
 impl Policy for Kalman {
     fn name(&self) -> String {
@@ -221,7 +221,7 @@ impl Policy for Kalman {
     fn decide(&mut self, signal: &Signal) -> Decision {
         let service_before = self.estimator.service.clone();
         let learned = self.estimator.learn(signal);
-        if service_before.is_measured() && self.is_disturbed(signal) {
+        if service_before.is_measured() && self.is_slowed_by_starts(signal) {
             self.estimator.service = service_before;
         }
 
@@ -254,7 +254,7 @@ impl Policy for Kalman {
             .observe(signal.now, surge.is_some(), interval.as_ref(), service, retention);
 
         let prediction = self.prediction(signal, backlog, surge.unwrap_or(0.0));
-        let (mut needed, enough) = self.needed(&prediction);
+        let (mut needed, enough) = self.needed_sets(&prediction);
         if !self.estimator.service.has_samples() {
             // Until a task has ended, nothing says how much work the waiting ones are. One set finds out.
             needed = needed.min(self.wanted.max(1));

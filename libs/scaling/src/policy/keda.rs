@@ -53,13 +53,18 @@ impl Keda {
         self.next_poll = Some(now + Self::POLLING_INTERVAL);
         if backlog > 0 {
             self.last_active = Some(now);
-            let is_inactive = self.wanted == 0;
-            return is_inactive.then(|| self.set(1, format!("depth {backlog}: active")));
+            if self.wanted > 0 {
+                return None;
+            }
+            return Some(self.set(1, format!("depth {backlog}: active")));
         }
         let idle = self.last_active.map(|last| now.since(last));
         let cooldown_elapsed = idle.is_none_or(|idle| idle > Self::COOLDOWN_PERIOD);
         let may_deactivate = self.wanted > 0 && self.rules.min() == 0 && cooldown_elapsed;
-        may_deactivate.then(|| self.set(0, "nothing to do for the cooldown period".to_owned()))
+        if !may_deactivate {
+            return None;
+        }
+        Some(self.set(0, "nothing to do for the cooldown period".to_owned()))
     }
 
     fn set(&mut self, sets: u64, why: String) -> Decision {

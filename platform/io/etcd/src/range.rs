@@ -47,7 +47,10 @@ impl Etcd {
             }
             let keys = response.kvs.iter().filter_map(|kv| self.entry(kv));
             snapshot.keys.extend(keys);
-            let Some(last) = response.kvs.last().filter(|_| response.more) else {
+            if !response.more {
+                return Ok(snapshot);
+            }
+            let Some(last) = response.kvs.last() else {
                 return Ok(snapshot);
             };
             from = last.key.clone();

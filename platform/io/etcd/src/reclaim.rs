@@ -68,7 +68,10 @@ impl Etcd {
                 ..RangeRequest::default()
             };
             let mut page = maintenance_call("range", self.kv().range(request)).await?;
-            let Some(last) = page.kvs.pop().filter(|_| page.more) else {
+            if !page.more {
+                break;
+            }
+            let Some(last) = page.kvs.pop() else {
                 break;
             };
             deleted += delete(last.key).await?;

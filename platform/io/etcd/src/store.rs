@@ -94,7 +94,7 @@ impl Etcd {
         let expected = match when {
             Precondition::Any => {
                 let response = self.call_with_timeout("put", kv.put(request)).await?;
-                return written(response.header);
+                return written_at_revision(response.header);
             }
             // A key that does not exist has the modification revision 0.
             Precondition::Absent => 0,
@@ -107,7 +107,7 @@ impl Etcd {
         };
         let response = self.call_with_timeout("put", kv.txn(txn)).await?;
         if response.succeeded {
-            return written(response.header);
+            return written_at_revision(response.header);
         }
         let current = response.responses.into_iter().find_map(|op| match op.response {
             Some(Response::ResponseRange(current)) => Some(current.kvs.first().and_then(versioned)),
@@ -145,7 +145,7 @@ fn operation(request: Request) -> RequestOp {
 }
 
 /// The revision in the response header is the revision of this write.
-fn written(header: Option<ResponseHeader>) -> Result<Put, Error> {
+fn written_at_revision(header: Option<ResponseHeader>) -> Result<Put, Error> {
     match header {
         Some(header) => Ok(Put::Written(header.revision as u64)),
         None => Err(Error::invalid_response("put", "the answer has no header")),

@@ -11,7 +11,7 @@ use tally_model::{Instant, nanos};
 /// CPU time is counted in these fractions of a nanosecond; 64 bits of them last for 200 days.
 const UNITS_PER_NANO: u64 = 1_024;
 /// The weight of a normal thread over a light one: roles request 100 millicores and workers 10 (deploy/base).
-const WEIGHT: u128 = 10;
+const NORMAL_THREAD_WEIGHT: u128 = 10;
 
 /// The job queue of a thread.
 #[derive(Debug)]
@@ -70,14 +70,14 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
             threads[self.class(*thread)] += 1;
         }
         let ([heavy, light], count) = (threads, u128::from(self.count));
-        let all = WEIGHT * heavy + light;
+        let all = NORMAL_THREAD_WEIGHT * heavy + light;
         if heavy + light <= count {
             [(1, 1); 2]
-        } else if count * WEIGHT >= all {
+        } else if count * NORMAL_THREAD_WEIGHT >= all {
             // No thread can use more than one.
             [(1, 1), (count - heavy, light)]
         } else {
-            [(count * WEIGHT, all), (count, all)]
+            [(count * NORMAL_THREAD_WEIGHT, all), (count, all)]
         }
     }
 

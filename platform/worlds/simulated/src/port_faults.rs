@@ -109,7 +109,7 @@ impl World {
 
     /// Returns an error to the caller; the command is still applied if `effective`.
     pub(crate) fn fail_port_command(&mut self, role: Role, command: PortCommand, effective: bool) {
-        let event = failure(&command);
+        let event = failure_event(&command);
         if effective {
             match command {
                 PortCommand::Send { queue, bodies, .. } => self.send_to_queue(None, queue, bodies),
@@ -123,7 +123,7 @@ impl World {
     }
 }
 
-fn failure(command: &PortCommand) -> Option<PortEvent> {
+fn failure_event(command: &PortCommand) -> Option<PortEvent> {
     let timed_out = || PortError {
         transient: true,
         message: "the port did not answer in time".to_owned(),

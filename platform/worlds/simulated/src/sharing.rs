@@ -12,7 +12,7 @@ use crate::world::World;
 use crate::world_event::{WakeTarget, WorldEvent};
 
 /// The steps of a start. Pods that start together take turns, step by step.
-const STEPS: u32 = 8;
+const STEPS_PER_START: u32 = 8;
 
 impl World {
     /// The CPU time that the shared host has spent so far; none without one.
@@ -57,7 +57,7 @@ impl World {
             && let Some(pod) = host.waiting.pop_front()
         {
             host.starting.insert(pod);
-            self.continue_start(pod, STEPS);
+            self.continue_start(pod, STEPS_PER_START);
         }
         self.arm_cpus();
     }
@@ -68,7 +68,7 @@ impl World {
             return;
         };
         let starters = host.costs.starters.max(1);
-        let cpu_time = host.costs.pod_start / (starters * STEPS);
+        let cpu_time = host.costs.pod_start / (starters * STEPS_PER_START);
         for number in 0..starters {
             // All have equal work and equal shares, so they end together.
             let job = if number == 0 {

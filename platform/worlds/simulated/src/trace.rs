@@ -66,7 +66,7 @@ impl Trace {
         self.mix(observation.step as u64);
         if let Some(lines) = self.lines.as_mut().filter(|lines| lines.len() < LINES_MAX) {
             let text = serde_json::to_string(observation).unwrap_or_default();
-            lines.push(format!("{} observed {text}", stamp(observation.at)));
+            lines.push(format!("{} observed {text}", format_timestamp(observation.at)));
         }
     }
 
@@ -128,7 +128,7 @@ const fn packet_kind(packet: &tally_roles::packet::Packet) -> u64 {
     }
 }
 
-fn stamp(at: Instant) -> String {
+fn format_timestamp(at: Instant) -> String {
     let nanos = at.as_nanos();
     format!(
         "{:>6}.{:06}",
@@ -147,7 +147,7 @@ fn line(now: Instant, event: &WorldEvent) -> String {
         WorldEvent::Packet { to, from, .. } => format!("{from} -> pod {}", to.0),
         _ => String::new(),
     };
-    let mut text = format!("{} {who}: ", stamp(now));
+    let mut text = format!("{} {who}: ", format_timestamp(now));
     let written = match event {
         WorldEvent::Role(_, RoleEvent::Gateway(event)) => write!(text, "{event:?}"),
         WorldEvent::Role(_, RoleEvent::Scheduler(event)) => write!(text, "{event:?}"),

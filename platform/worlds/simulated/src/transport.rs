@@ -18,7 +18,7 @@ use crate::world::World;
 use crate::world_event::{Describe, Generation, Probe, RoleEvent, WorldEvent};
 
 /// Backoff before redialing a broken stream; doubles up to [`REDIAL_MAX`], as in the gRPC transport.
-const REDIAL: Duration = Duration::from_millis(20);
+const REDIAL_MIN: Duration = Duration::from_millis(20);
 const REDIAL_MAX: Duration = Duration::from_millis(500);
 /// Timeout of a dial that gets no answer.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
@@ -206,7 +206,9 @@ impl World {
             self.notify_control(RoleEvent::Scheduler(scheduler::Event::PeerUp(node)));
             return;
         }
-        let backoff = REDIAL.saturating_mul(1 << route.failed.min(10)).min(REDIAL_MAX);
+        let backoff = REDIAL_MIN
+            .saturating_mul(1 << route.failed.min(10))
+            .min(REDIAL_MAX);
         route.failed += 1;
         let wait = if is_listening {
             DIAL_TIMEOUT
@@ -226,7 +228,7 @@ impl World {
         };
         route.up = false;
         self.event_queue
-            .push(self.now + REDIAL, WorldEvent::Dial(generation, node, serial));
+            .push(self.now + REDIAL_MIN, WorldEvent::Dial(generation, node, serial));
         self.notify_peer_lost(node);
     }
 
@@ -284,7 +286,8 @@ impl World {
         let pod = pod.and_then(|pod| self.pods.get(pod.0 as usize));
         let is_listening = pod.is_some_and(|pod| pod.machine.is_some());
         let silent = pod.is_some_and(|pod| pod.paused) || !self.connected(node);
-        let (at, event) = match late.filter(|_| !silent) {
+        let answer_delay = if silent { None } else { late };
+        let (at, event) = match answer_delay {
             None => (until, admin::Event::Silent { node, incarnation }),
             Some(late) => {
                 let answer = admin::Event::Probed {

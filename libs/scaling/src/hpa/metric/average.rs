@@ -32,7 +32,7 @@ pub(super) fn propose(
     current: i32,
     calculation: &Calculation,
 ) -> Result<Proposal, String> {
-    check(target, reading)?;
+    check_reading(target, reading)?;
     let counted = reading.pods.iter().filter(|pod| pod.group() == PodState::Counted);
     let mut samples: Vec<Sample> = counted
         .filter_map(|pod| {
@@ -70,7 +70,7 @@ pub(super) fn propose(
 }
 
 /// Rejects an unusable reading before anything is computed.
-fn check(target: PodTarget, reading: &PodReading) -> Result<(), String> {
+fn check_reading(target: PodTarget, reading: &PodReading) -> Result<(), String> {
     let sampled = reading.pods.iter().any(|pod| pod.sample().is_some());
     if !sampled && reading.superfluous.is_empty() {
         return Err("unable to get metrics: no metrics returned from the metrics API".to_owned());
@@ -117,7 +117,7 @@ impl PodTarget {
             Self::Utilization(percent) => utilization(percent, samples),
             Self::AverageValue(target) => {
                 let sum: i128 = samples.iter().map(|sample| i128::from(sample.usage)).sum();
-                let usage = narrow(sum / samples.len().max(1) as i128);
+                let usage = saturate_to_i64(sum / samples.len().max(1) as i128);
                 Ok(Measured {
                     ratio: usage as f64 / target as f64,
                     utilization: None,
@@ -151,7 +151,7 @@ impl PodTarget {
                 } else {
                     100
                 };
-                narrow(i128::from(request.unwrap_or(0)) * i128::from(percent) / 100)
+                saturate_to_i64(i128::from(request.unwrap_or(0)) * i128::from(percent) / 100)
             }
         }
     }
@@ -178,15 +178,16 @@ fn utilization(percent: i32, samples: &[Sample]) -> Result<Measured, String> {
         return Err("no metrics returned matched known pods".to_owned());
     }
 
-    let utilization = narrow(usage * 100 / requested).clamp(i64::from(i32::MIN), i64::from(i32::MAX)) as i32;
+    let utilization =
+        saturate_to_i64(usage * 100 / requested).clamp(i64::from(i32::MIN), i64::from(i32::MAX)) as i32;
     Ok(Measured {
         ratio: f64::from(utilization) / f64::from(percent),
         utilization: Some(utilization),
-        usage: narrow(usage / count.max(1)),
+        usage: saturate_to_i64(usage / count.max(1)),
     })
 }
 
 /// Saturates to 64 bits.
-fn narrow(wide: i128) -> i64 {
+fn saturate_to_i64(wide: i128) -> i64 {
     wide.clamp(i128::from(i64::MIN), i128::from(i64::MAX)) as i64
 }

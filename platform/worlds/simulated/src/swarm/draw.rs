@@ -31,8 +31,8 @@ impl SwarmCase {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let rng = &mut rng;
         let protocol = protocols[rng.random_range(0..protocols.len())];
-        let mut config = config(seed, protocol, rng);
-        config.dispatch = dispatch(protocol, &mut ChaCha8Rng::seed_from_u64(seed ^ DISPATCH_SALT));
+        let mut config = draw_config(seed, protocol, rng);
+        config.dispatch = draw_dispatch(protocol, &mut ChaCha8Rng::seed_from_u64(seed ^ DISPATCH_SALT));
         draw_pools(&mut config, &mut ChaCha8Rng::seed_from_u64(seed ^ POOLS_SALT));
         draw_functions(&mut config, &mut ChaCha8Rng::seed_from_u64(seed ^ FUNCTIONS_SALT));
         let requests = rng.random_range(20..120);
@@ -77,11 +77,11 @@ impl SwarmCase {
         }
         if chance(rng, 50) {
             let count = rng.random_range(1..3);
-            self.fault(rng, count, |rng| FaultKind::Links(links(rng)));
+            self.fault(rng, count, |rng| FaultKind::Links(draw_link_conditions(rng)));
         }
         if chance(rng, 35) {
             let count = rng.random_range(1..3);
-            self.fault(rng, count, |rng| FaultKind::Ports(ports(rng)));
+            self.fault(rng, count, |rng| FaultKind::Ports(draw_port_faults(rng)));
         }
 
         if chance(rng, 20) {
@@ -92,7 +92,7 @@ impl SwarmCase {
         }
         if lies && chance(rng, 70) {
             let count = rng.random_range(1..5);
-            self.fault(rng, count, |rng| FaultKind::Lie(rng.random(), lie(rng)));
+            self.fault(rng, count, |rng| FaultKind::Lie(rng.random(), draw_lie(rng)));
         }
 
         scenario::add(self, rng);
@@ -134,7 +134,7 @@ impl SwarmCase {
     }
 }
 
-fn config(seed: u64, protocol: Protocol, rng: &mut ChaCha8Rng) -> PlatformConfig {
+fn draw_config(seed: u64, protocol: Protocol, rng: &mut ChaCha8Rng) -> PlatformConfig {
     let work = chance(rng, 50).then(|| Work {
         kind: WorkKind::Delay,
         mean: Duration::from_millis(rng.random_range(1..40)),
@@ -197,7 +197,7 @@ fn config(seed: u64, protocol: Protocol, rng: &mut ChaCha8Rng) -> PlatformConfig
 }
 
 /// Mostly event-driven dispatch; sometimes the report's polling or, without replicas, whole expressions.
-fn dispatch(protocol: Protocol, rng: &mut ChaCha8Rng) -> Dispatch {
+fn draw_dispatch(protocol: Protocol, rng: &mut ChaCha8Rng) -> Dispatch {
     match rng.random_range(0..100) {
         0..10 => Dispatch::Report,
         10..40 if protocol == Protocol::None => Dispatch::Whole,
@@ -241,7 +241,7 @@ fn draw_functions(config: &mut PlatformConfig, rng: &mut ChaCha8Rng) {
     }
 }
 
-fn links(rng: &mut ChaCha8Rng) -> LinkConditions {
+fn draw_link_conditions(rng: &mut ChaCha8Rng) -> LinkConditions {
     let maybe_rate = |rng: &mut ChaCha8Rng, percent: u32, max: u32| {
         if chance(rng, percent) {
             rng.random_range(0..max)
@@ -259,7 +259,7 @@ fn links(rng: &mut ChaCha8Rng) -> LinkConditions {
     }
 }
 
-fn ports(rng: &mut ChaCha8Rng) -> PortFaults {
+fn draw_port_faults(rng: &mut ChaCha8Rng) -> PortFaults {
     let maybe_rate = |rng: &mut ChaCha8Rng, max: u32| {
         if chance(rng, 50) {
             rng.random_range(0..max)
@@ -277,7 +277,7 @@ fn ports(rng: &mut ChaCha8Rng) -> PortFaults {
     }
 }
 
-fn lie(rng: &mut ChaCha8Rng) -> Lie {
+fn draw_lie(rng: &mut ChaCha8Rng) -> Lie {
     match rng.random_range(0..13) {
         0 => Lie::Mute,
         1 => Lie::Slow(rng.random_range(20..1_000)),

@@ -84,7 +84,11 @@ impl std::fmt::Display for Fault {
 }
 
 /// Selects a running pod; the same random `selector` picks the same pod in identical worlds.
-fn victim(world: &World, selector: u64, eligible: impl Fn(NodeId) -> bool) -> Option<(String, NodeId)> {
+fn select_victim(
+    world: &World,
+    selector: u64,
+    eligible: impl Fn(NodeId) -> bool,
+) -> Option<(String, NodeId)> {
     let running: Vec<_> = world
         .pods()
         .filter(|pod| pod.phase == PodPhase::Running && eligible(pod.node))
@@ -100,7 +104,7 @@ impl World {
         let any = |_| true;
         match kind {
             FaultKind::Kill(selector) => {
-                if let Some((name, _)) = victim(self, selector, any) {
+                if let Some((name, _)) = select_victim(self, selector, any) {
                     let _gone = self.kill(&name);
                 }
                 Undo::Nothing
@@ -110,12 +114,12 @@ impl World {
                     let mut sets = self.sets();
                     sets.any(|record| record.role_of(node) == Some(MemberRole::Leader))
                 };
-                if let Some((name, _)) = victim(self, selector, leads) {
+                if let Some((name, _)) = select_victim(self, selector, leads) {
                     let _gone = self.kill(&name);
                 }
                 Undo::Nothing
             }
-            FaultKind::Pause(selector) => match victim(self, selector, any) {
+            FaultKind::Pause(selector) => match select_victim(self, selector, any) {
                 Some((name, _)) if self.pause(&name).is_ok() => Undo::Resume(name),
                 _ => Undo::Nothing,
             },
@@ -127,7 +131,7 @@ impl World {
                 self.pause_control();
                 Undo::ResumeControl
             }
-            FaultKind::Cut(selector, directions) => match victim(self, selector, any) {
+            FaultKind::Cut(selector, directions) => match select_victim(self, selector, any) {
                 Some((_, node)) => {
                     self.isolate(node, directions);
                     if directions != 3 && self.open_requests() > 0 {
@@ -137,7 +141,7 @@ impl World {
                 }
                 None => Undo::Nothing,
             },
-            FaultKind::Clog(selector) => match victim(self, selector, any) {
+            FaultKind::Clog(selector) => match select_victim(self, selector, any) {
                 Some((_, node)) => {
                     self.clog(node, true);
                     Undo::Unclog(node)
@@ -168,7 +172,7 @@ impl World {
         let by = Duration::from_millis(u64::from(millis.unsigned_abs()));
         match clock {
             Clock::Pod(selector) => {
-                if let Some((name, _)) = victim(self, selector, |_| true) {
+                if let Some((name, _)) = select_victim(self, selector, |_| true) {
                     let _gone = self.step_clock(&name, by);
                 }
             }
@@ -200,7 +204,7 @@ impl World {
             (NodeId::Replica(..), _) => true,
             _ => false,
         };
-        let Some((name, node)) = victim(self, selector, wanted) else {
+        let Some((name, node)) = select_victim(self, selector, wanted) else {
             return;
         };
         let liars = self

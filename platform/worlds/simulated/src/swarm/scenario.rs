@@ -17,7 +17,7 @@ const SCENARIO_PERCENT: u32 = 15;
 /// Adds some scenarios at random. Each may change the platform's settings so that it can occur.
 pub(super) fn add(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     if chance(rng, SCENARIO_PERCENT) {
-        swizzle(draw, rng);
+        add_swizzle_clog(draw, rng);
     }
     if chance(rng, SCENARIO_PERCENT) {
         force_dead_letters(draw, rng);
@@ -47,7 +47,7 @@ fn random_time(rng: &mut ChaCha8Rng) -> Duration {
     Duration::from_millis(rng.random_range(0..SAFETY_PHASE.as_millis() as u64 * 2 / 3))
 }
 
-fn millis(rng: &mut ChaCha8Rng, from: u64, to: u64) -> Duration {
+fn draw_millis(rng: &mut ChaCha8Rng, from: u64, to: u64) -> Duration {
     Duration::from_millis(rng.random_range(from..to))
 }
 
@@ -56,13 +56,13 @@ fn add_fault(draw: &mut SwarmCase, at: Duration, duration: Duration, kind: Fault
 }
 
 /// Swizzle-clog (FoundationDB): nodes are clogged one by one, and unclogged in a different order.
-fn swizzle(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
+fn add_swizzle_clog(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     let start = random_time(rng);
-    let (nodes, step) = (rng.random_range(3..8_u32), millis(rng, 10, 200));
+    let (nodes, step) = (rng.random_range(3..8_u32), draw_millis(rng, 10, 200));
     let all = start + step * nodes;
     for node in 0..nodes {
         let at = start + step * node;
-        let until = all + millis(rng, 1, 1_500);
+        let until = all + draw_millis(rng, 1, 1_500);
         add_fault(draw, at, until.saturating_sub(at), FaultKind::Clog(rng.random()));
     }
 }
@@ -70,7 +70,7 @@ fn swizzle(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
 /// Receives get lost until messages end in the dead-letter queue.
 fn force_dead_letters(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     draw.config.limits.receives = 2;
-    draw.config.timing.visibility = millis(rng, 300, 800);
+    draw.config.timing.visibility = draw_millis(rng, 300, 800);
     let conditions = PortFaults {
         lost_receive: rng.random_range(300_000..800_000),
         ..PortFaults::default()
@@ -78,7 +78,7 @@ fn force_dead_letters(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     add_fault(
         draw,
         random_time(rng),
-        millis(rng, 1_500, 3_000),
+        draw_millis(rng, 1_500, 3_000),
         FaultKind::Ports(conditions),
     );
 }
@@ -88,7 +88,7 @@ fn restart_with_busy_workers(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     draw.config.limits.in_flight = rng.random_range(1..3);
     let work = Work {
         kind: WorkKind::Delay,
-        mean: millis(rng, 150, 500),
+        mean: draw_millis(rng, 150, 500),
         distribution: WorkDistribution::Exponential,
         replicas: false,
         processor: 0,
@@ -124,7 +124,7 @@ pub(super) fn set_clock(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
         let sign = if chance(rng, 60) { -1 } else { 1 };
         add_fault(draw, at, Duration::ZERO, FaultKind::Clock(Clock::Wall, sign * by));
         let selector = rng.random();
-        let (control, pod) = (at + millis(rng, 0, 800), at + millis(rng, 0, 800));
+        let (control, pod) = (at + draw_millis(rng, 0, 800), at + draw_millis(rng, 0, 800));
         add_fault(draw, control, Duration::ZERO, FaultKind::KillControl);
         add_fault(draw, pod, Duration::ZERO, FaultKind::Kill(selector));
     }
@@ -133,23 +133,28 @@ pub(super) fn set_clock(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
 /// A paused member is suspected, and answers again before it is replaced, because the fault bus is slow.
 fn false_alarm(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     let timing = &mut draw.config.timing;
-    timing.probe_interval = millis(rng, 20, 60);
-    timing.probe_timeout = millis(rng, 20, 60);
+    timing.probe_interval = draw_millis(rng, 20, 60);
+    timing.probe_timeout = draw_millis(rng, 20, 60);
     timing.probe_misses = 1;
     let conditions = PortFaults {
         late: rng.random_range(500_000..1_000_000),
-        late_by: millis(rng, 300, 900),
+        late_by: draw_millis(rng, 300, 900),
         ..PortFaults::default()
     };
     let start = random_time(rng);
     add_fault(
         draw,
         start,
-        millis(rng, 2_000, 3_000),
+        draw_millis(rng, 2_000, 3_000),
         FaultKind::Ports(conditions),
     );
     for _ in 0..rng.random_range(3..6) {
-        let at = start + millis(rng, 0, 1_500);
-        add_fault(draw, at, millis(rng, 150, 600), FaultKind::Pause(rng.random()));
+        let at = start + draw_millis(rng, 0, 1_500);
+        add_fault(
+            draw,
+            at,
+            draw_millis(rng, 150, 600),
+            FaultKind::Pause(rng.random()),
+        );
     }
 }
