@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
-
 /// Rules for both directions.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Behavior {
@@ -45,7 +43,7 @@ pub enum Change {
 }
 
 /// Which of several policies counts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Select {
     /// The policy that allows the largest change.
     #[default]

@@ -2,24 +2,23 @@
 //!
 //! A file is a JSON array of rows. Every row has a `kind`, the values of that kind, and what is expected (`exp`,
 //! `util`, `usage`, `error`, `cond`, `log_len`); `compat` names a version, `id`, `src` and `note` are descriptive.
-//! Amounts are in thousandths, ages and windows in seconds. A file is either evaluated as a whole or refused with the
-//! first problem of each invalid row.
+//! Amounts are in thousandths, ages and windows in seconds. A file is either evaluated as a whole or refused with all
+//! its problems.
 
 mod compare;
 mod fields;
 mod history_rows;
-mod kind;
 mod metric_rows;
 mod reconcile_rows;
 mod row;
-mod values;
 
 use std::fmt;
 
 use serde::Serialize;
 use serde_json::Value;
 
-use row::evaluate_row;
+use fields::{Fields, Sink};
+use row::Row;
 
 /// A parse error and its location.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -69,41 +68,42 @@ pub struct Evaluated {
 /// Evaluates every row of a file.
 ///
 /// # Errors
-/// The first problem of each invalid row.
+/// Every parse error; if there is one, nothing is evaluated.
 pub fn evaluate(text: &str) -> Result<Vec<Evaluated>, Vec<CaseError>> {
-    let file_error = |message: String| {
+    let of_file = |message: String| {
         vec![CaseError {
             row: "file".to_owned(),
             field: String::new(),
             message,
         }]
     };
-    let value: Value =
-        serde_json::from_str(text).map_err(|error| file_error(format!("not JSON: {error}")))?;
+    let value: Value = serde_json::from_str(text).map_err(|error| of_file(format!("not JSON: {error}")))?;
     let Value::Array(rows) = value else {
-        return Err(file_error("a file of cases is a JSON array of rows".to_owned()));
+        return Err(of_file("a file of cases is a JSON array of rows".to_owned()));
     };
     if rows.is_empty() {
-        return Err(file_error("there are no rows".to_owned()));
+        return Err(of_file("there are no rows".to_owned()));
     }
-
-    let mut evaluated = Vec::new();
-    let mut problems = Vec::new();
-    for (index, row) in rows.iter().enumerate() {
-        let name = row["id"].as_str().or_else(|| row["src"].as_str());
-        let name = name.map_or_else(|| format!("row {}", index + 1), str::to_owned);
-        match evaluate_row(&name, row) {
-            Ok(result) => evaluated.push(result),
-            Err(error) => problems.push(CaseError {
-                row: name,
-                field: error.field,
-                message: error.message,
-            }),
-        }
+    let sink = Sink::default();
+    let rows: Vec<Option<(Row, Vec<String>)>> = rows
+        .iter()
+        .enumerate()
+        .map(|(index, value)| {
+            let fields = Fields::of_row(index, value, &sink)?;
+            let row = Row::read(&fields)?;
+            fields.finish();
+            Some((row, sink.take_ignored()))
+        })
+        .collect();
+    let problems = sink.into_problems();
+    if !problems.is_empty() {
+        return Err(problems);
     }
-    if problems.is_empty() {
-        Ok(evaluated)
-    } else {
-        Err(problems)
-    }
+    let evaluated = rows.into_iter().flatten().map(|(row, ignored)| Evaluated {
+        differences: row.expected.differences(&(row.evaluate)()),
+        row: row.name,
+        kind: row.kind,
+        ignored,
+    });
+    Ok(evaluated.collect())
 }

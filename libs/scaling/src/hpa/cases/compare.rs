@@ -1,10 +1,7 @@
 //! Compares what a row expects with the result.
 
-use serde::Deserialize;
-
 use super::Difference;
-use super::fields::{FieldError, Fields};
-use super::values::{Int32, Int64, Integer, Replicas};
+use super::fields::Fields;
 use crate::hpa::{ConditionType, Conditions, Reason};
 
 /// What a row expects; what it omits is not compared.
@@ -42,89 +39,63 @@ pub(super) struct ModelResult {
     pub(super) log_len: Option<usize>,
 }
 
-#[derive(Deserialize)]
-struct MetricExpectation {
-    exp: Option<Replicas>,
-    error: Option<String>,
-    util: Option<Int32>,
-    usage: Option<Int64>,
-}
-
-#[derive(Deserialize)]
-struct StepExpectation {
-    exp: Replicas,
-    cond: Option<ConditionTexts>,
-}
-
-#[derive(Deserialize)]
-#[serde(untagged, expecting = "give a text or an array of texts")]
-enum ConditionTexts {
-    One(String),
-    Many(Vec<String>),
-}
-
-#[derive(Deserialize)]
-struct ReconcileExpectation {
-    error: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct StabilizeExpectation {
-    log_len: Option<Integer<0, { u32::MAX as i64 }>>,
-}
+/// Runs the model on a row. Called only if the whole file could be read, because a row with a problem holds placeholders.
+pub(super) type Evaluation = Box<dyn FnOnce() -> ModelResult>;
 
 impl Expected {
     /// `exp` or `error`, `util`, `usage`.
-    pub(super) fn of_metric(fields: &mut Fields<'_>) -> Result<Self, FieldError> {
-        let input: MetricExpectation = fields.read()?;
-        if input.exp.is_some() == input.error.is_some() {
-            return Err(fields.error("exp", "give exactly one of exp and error"));
-        }
-        Ok(Self {
-            replicas: input.exp.map(Replicas::get),
-            utilization: input.util.map(Integer::get),
-            usage: input.usage.map(|usage| usage.0),
-            error: input.error,
+    pub(super) fn of_metric(fields: &Fields<'_>) -> Self {
+        let error = fields.optional_text("error").map(str::to_owned);
+        let replicas = match &error {
+            None => Some(fields.replicas("exp")),
+            Some(_) => {
+                if fields.value("exp").is_some() {
+                    fields.problem("exp", "an error gives no replicas: leave out exp or error");
+                }
+                None
+            }
+        };
+        Self {
+            replicas,
+            utilization: fields
+                .optional_int("util", i64::from(i32::MIN), i64::from(i32::MAX))
+                .map(|percent| percent as i32),
+            usage: fields.optional_int("usage", i64::MIN, i64::MAX),
+            error,
             fails_on_unexpected_error: true,
             ..Self::default()
-        })
+        }
     }
 
     /// `exp`, `cond`, `error`.
-    pub(super) fn of_reconcile(fields: &mut Fields<'_>) -> Result<Self, FieldError> {
-        let ReconcileExpectation { error } = fields.read()?;
-        Ok(Self {
-            error,
-            ..Self::of_rate(fields)?
-        })
+    pub(super) fn of_reconcile(fields: &Fields<'_>) -> Self {
+        Self {
+            replicas: Some(fields.replicas("exp")),
+            error: fields.optional_text("error").map(str::to_owned),
+            conditions: conditions(fields),
+            ..Self::default()
+        }
     }
 
     /// `exp`, `cond`.
-    pub(super) fn of_rate(fields: &mut Fields<'_>) -> Result<Self, FieldError> {
-        let StepExpectation { exp, cond } = fields.read()?;
-        let texts = match cond {
-            None => Vec::new(),
-            Some(ConditionTexts::One(text)) => vec![text],
-            Some(ConditionTexts::Many(texts)) if texts.iter().any(String::is_empty) => {
-                return Err(fields.error("cond", "no element may be empty"));
-            }
-            Some(ConditionTexts::Many(texts)) => texts,
-        };
-        let conditions = texts.iter().map(|text| parse_condition(fields, text));
-        Ok(Self {
-            replicas: Some(exp.get()),
-            conditions: conditions.collect::<Result<_, _>>()?,
+    pub(super) fn of_rate(fields: &Fields<'_>) -> Self {
+        Self {
+            replicas: Some(fields.replicas("exp")),
+            conditions: conditions(fields),
             ..Self::default()
-        })
+        }
     }
 
     /// `exp`, `cond`, `log_len`.
-    pub(super) fn of_stabilize(fields: &mut Fields<'_>) -> Result<Self, FieldError> {
-        let StabilizeExpectation { log_len } = fields.read()?;
-        Ok(Self {
-            log_len: log_len.map(|len| len.0 as usize),
-            ..Self::of_rate(fields)?
-        })
+    pub(super) fn of_stabilize(fields: &Fields<'_>) -> Self {
+        Self {
+            replicas: Some(fields.replicas("exp")),
+            conditions: conditions(fields),
+            log_len: fields
+                .optional_int("log_len", 0, i64::from(u32::MAX))
+                .map(|len| len as usize),
+            ..Self::default()
+        }
     }
 
     /// Every field in which the two disagree.
@@ -183,8 +154,27 @@ impl ExpectedCondition {
     }
 }
 
-/// Parses `Type=Status/Reason`, or a reason alone.
-fn parse_condition(fields: &Fields<'_>, text: &str) -> Result<ExpectedCondition, FieldError> {
+/// `cond`: one text or an array of texts, each `Type=Status/Reason` or a reason.
+fn conditions(fields: &Fields<'_>) -> Vec<ExpectedCondition> {
+    let texts: Vec<&str> = match fields.value("cond") {
+        None => Vec::new(),
+        Some(value) if value.is_array() => {
+            let texts = fields.optional_array("cond").unwrap_or_default().iter();
+            let texts: Vec<&str> = texts.map(|text| text.as_str().unwrap_or_default()).collect();
+            if texts.contains(&"") {
+                fields.problem("cond", "every element must be text");
+            }
+            texts
+        }
+        Some(_) => fields.optional_text("cond").into_iter().collect(),
+    };
+    texts
+        .iter()
+        .filter_map(|text| parse_condition(fields, text))
+        .collect()
+}
+
+fn parse_condition(fields: &Fields<'_>, text: &str) -> Option<ExpectedCondition> {
     let condition = match text.split_once('=') {
         None => None,
         Some((name, rest)) => {
@@ -194,15 +184,16 @@ fn parse_condition(fields: &Fields<'_>, text: &str) -> Result<ExpectedCondition,
             let has_status = rest.starts_with("True/") || rest.starts_with("False/");
             if found.is_none() || !has_status {
                 let known = ConditionType::ALL.map(|known| known.to_string()).join(", ");
-                return Err(fields.error(
+                fields.problem(
                     "cond",
                     format!("is {text:?}: write Type=True/Reason or Type=False/Reason; types are {known}"),
-                ));
+                );
+                return None;
             }
             found
         }
     };
-    Ok(ExpectedCondition {
+    Some(ExpectedCondition {
         condition,
         text: text.to_owned(),
     })

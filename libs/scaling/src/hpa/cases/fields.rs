@@ -1,254 +1,290 @@
-//! Deserializes the objects of a row, keeping the path of an invalid field and the names of unknown ones.
+//! Reads the fields of a row and collects everything that is wrong with them.
 //!
-//! The fields of an object depend on its `kind`. Serde's `tag` and `flatten` buffer their input, which loses the path, so an
-//! object is read as several structs instead.
+//! A getter that fails reports to the [`Sink`] and returns a harmless value, so that reading goes on to the next problem.
+//! If there is any problem, nothing is evaluated.
 
-use std::fmt;
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::time::Duration;
 
-use serde::de::{self, DeserializeOwned, DeserializeSeed, Error as _, IntoDeserializer, Visitor};
 use serde_json::{Map, Value};
+
+use super::CaseError;
+
+/// All problems so far, and the unknown fields of the current row.
+#[derive(Debug, Default)]
+pub(super) struct Sink {
+    problems: RefCell<Vec<CaseError>>,
+    ignored: RefCell<Vec<String>>,
+}
+
+impl Sink {
+    pub(super) fn into_problems(self) -> Vec<CaseError> {
+        self.problems.into_inner()
+    }
+
+    /// Takes the unknown fields that [`Fields::finish`] has found since the last call.
+    pub(super) fn take_ignored(&self) -> Vec<String> {
+        self.ignored.take()
+    }
+
+    fn report(&self, row: &str, field: String, message: String) {
+        self.problems.borrow_mut().push(CaseError {
+            row: row.to_owned(),
+            field,
+            message,
+        });
+    }
+}
+
+/// The fields of one object of a row.
+#[derive(Debug)]
+pub(super) struct Fields<'a> {
+    /// The row's name in messages.
+    pub(super) row: String,
+    /// Where the object is in its row: empty, or `pods[2].`.
+    path: String,
+    map: &'a Map<String, Value>,
+    used: RefCell<BTreeSet<&'static str>>,
+    sink: &'a Sink,
+}
 
 /// Descriptive fields, which are not evaluated.
 const DESCRIPTIVE_FIELDS: [&str; 3] = ["id", "src", "note"];
 
-/// What is wrong with a field.
-#[derive(Debug)]
-pub(super) struct FieldError {
-    /// A path such as `pods[2].v`; empty for the row itself.
-    pub(super) field: String,
-    pub(super) message: String,
-}
-
-impl fmt::Display for FieldError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for FieldError {}
-
-impl de::Error for FieldError {
-    fn custom<T: fmt::Display>(message: T) -> Self {
-        Self {
-            field: String::new(),
-            message: message.to_string(),
-        }
-    }
-}
-
-/// The fields of a row, or of an object in it.
-pub(super) struct Fields<'a> {
-    map: &'a Map<String, Value>,
-    /// Where the object is in its row: empty, or `pods[2].`.
-    prefix: String,
-    known: Vec<&'static str>,
-    /// The paths of the row's unknown fields.
-    ignored: &'a mut Vec<String>,
-}
+/// Longest time that a field may give, in seconds: some thirty years.
+const MAX_SECONDS: f64 = 1e9;
 
 impl<'a> Fields<'a> {
-    pub(super) fn new(map: &'a Map<String, Value>, prefix: String, ignored: &'a mut Vec<String>) -> Self {
-        Self {
+    /// The fields of the row at `index`, counted from 0.
+    pub(super) fn of_row(index: usize, value: &'a Value, sink: &'a Sink) -> Option<Self> {
+        let name = ["id", "src"]
+            .iter()
+            .find_map(|name| value.get(name).and_then(Value::as_str));
+        let row = name.map_or_else(|| format!("row {}", index + 1), str::to_owned);
+        let Value::Object(map) = value else {
+            sink.report(
+                &row,
+                String::new(),
+                format!("{} is not a row: a row is an object", kind_of(value)),
+            );
+            return None;
+        };
+        Some(Self {
+            row,
+            path: String::new(),
             map,
-            prefix,
-            known: DESCRIPTIVE_FIELDS.to_vec(),
-            ignored,
-        }
+            used: RefCell::default(),
+            sink,
+        })
     }
 
-    /// The fields of `map`, which is the value of the field `name`.
-    pub(super) fn nested<'b>(&'b mut self, name: &str, map: &'b Map<String, Value>) -> Fields<'b> {
-        Fields::new(map, format!("{}{name}.", self.prefix), self.ignored)
+    /// Reports a problem with a field.
+    pub(super) fn problem(&self, name: &str, message: impl Into<String>) {
+        self.sink
+            .report(&self.row, format!("{}{name}", self.path), message.into());
     }
 
-    /// Reads the fields that the struct `T` declares. A missing field is read as null.
-    pub(super) fn read<T: DeserializeOwned>(&mut self) -> Result<T, FieldError> {
-        T::deserialize(self)
+    /// Called when the object has been read: records the fields that were never read.
+    pub(super) fn finish(&self) {
+        let used = self.used.borrow();
+        let unused =
+            |name: &&String| !used.contains(name.as_str()) && !DESCRIPTIVE_FIELDS.contains(&name.as_str());
+        let unused = self.map.keys().filter(unused);
+        let mut ignored = self.sink.ignored.borrow_mut();
+        ignored.extend(unused.map(|name| format!("{}{name}", self.path)));
+    }
+
+    /// The value, unless the field is missing or null.
+    pub(super) fn value(&self, name: &'static str) -> Option<&'a Value> {
+        self.used.borrow_mut().insert(name);
+        self.map.get(name).filter(|value| !value.is_null())
     }
 
     /// True if the field is present, even if it is null.
-    pub(super) fn has(&self, name: &str) -> bool {
+    pub(super) fn has(&self, name: &'static str) -> bool {
+        self.used.borrow_mut().insert(name);
         self.map.contains_key(name)
     }
 
-    pub(super) fn error(&self, name: &str, message: impl Into<String>) -> FieldError {
-        FieldError {
-            field: format!("{}{name}", self.prefix),
-            message: message.into(),
-        }
-    }
-
-    /// Records the fields that no struct has declared.
-    pub(super) fn record_ignored(self) {
-        for name in self.map.keys() {
-            if !self.known.contains(&name.as_str()) {
-                self.ignored.push(format!("{}{name}", self.prefix));
+    /// A whole number within `low..=high`; a problem if it is missing.
+    pub(super) fn int(&self, name: &'static str, low: i64, high: i64) -> i64 {
+        self.optional_int(name, low, high).unwrap_or_else(|| {
+            if self.value(name).is_none() {
+                let what = if self.has(name) { "null" } else { "missing" };
+                self.problem(name, format!("is {what}: give a whole number"));
             }
-        }
-    }
-}
-
-impl<'de> de::Deserializer<'de> for &mut Fields<'_> {
-    type Error = FieldError;
-
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        self.map
-            .clone()
-            .deserialize_any(visitor)
-            .map_err(FieldError::custom)
-    }
-
-    fn deserialize_struct<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        names: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, FieldError> {
-        self.known.extend(names);
-        // A derived struct accepts its fields as a sequence, in the order of declaration.
-        let values = names
-            .iter()
-            .map(|&name| (format!("{}{name}", self.prefix), self.map.get(name)));
-        visitor.visit_seq(Children {
-            values,
-            ignored: self.ignored,
+            low
         })
     }
 
-    serde::forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf unit unit_struct
-        newtype_struct tuple_struct map identifier ignored_any option seq tuple enum
+    /// A whole number within `low..=high`, if the field is there.
+    pub(super) fn optional_int(&self, name: &'static str, low: i64, high: i64) -> Option<i64> {
+        self.integer(name, self.value(name)?, low, high)
     }
-}
 
-/// The fields of a struct or the elements of an array, each with its path.
-struct Children<'a, I> {
-    values: I,
-    ignored: &'a mut Vec<String>,
-}
-
-impl<'de, 'v, I: Iterator<Item = (String, Option<&'v Value>)>> de::SeqAccess<'de> for Children<'_, I> {
-    type Error = FieldError;
-
-    fn next_element_seed<T: DeserializeSeed<'de>>(
-        &mut self,
-        seed: T,
-    ) -> Result<Option<T::Value>, FieldError> {
-        let Some((path, value)) = self.values.next() else {
-            return Ok(None);
-        };
-        let child = Child {
-            value: value.unwrap_or(&Value::Null),
-            path: &path,
-            ignored: self.ignored,
-        };
-        seed.deserialize(child).map(Some).map_err(|mut error| {
-            if value.is_none() {
-                error.message = "is missing".to_owned();
+    /// `value` as a whole number; otherwise reports a problem with field `name`.
+    pub(super) fn integer(&self, name: &str, value: &Value, low: i64, high: i64) -> Option<i64> {
+        // `1e3` and `1000.0` are whole numbers too.
+        let integer = |number: f64| number.fract() == 0.0 && number.abs() < 9e15;
+        let number = value
+            .as_i64()
+            .or_else(|| value.as_f64().filter(|&number| integer(number)).map(|n| n as i64));
+        match number {
+            None => {
+                self.problem(name, format!("is {}: give a whole number", kind_of(value)));
+                None
             }
-            // An error from further inside already has a longer path.
-            if error.field.is_empty() {
-                error.field = path;
+            Some(number) if number < low || number > high => {
+                self.problem(name, format!("is {number}: give a number from {low} to {high}"));
+                None
             }
-            error
-        })
+            some => some,
+        }
     }
-}
 
-/// The value of one field or element.
-struct Child<'a> {
-    value: &'a Value,
-    path: &'a str,
-    ignored: &'a mut Vec<String>,
-}
+    /// A number of replicas; a problem if it is missing.
+    pub(super) fn replicas(&self, name: &'static str) -> i32 {
+        self.int(name, 0, i64::from(i32::MAX)) as i32
+    }
 
-impl<'de> de::Deserializer<'de> for Child<'_> {
-    type Error = FieldError;
+    /// A number of replicas, if the field is there.
+    pub(super) fn optional_replicas(&self, name: &'static str) -> Option<i32> {
+        self.optional_int(name, 0, i64::from(i32::MAX))
+            .map(|number| number as i32)
+    }
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        let Value::Array(elements) = self.value else {
-            return self
-                .value
-                .clone()
-                .deserialize_any(visitor)
-                .map_err(FieldError::custom);
+    /// A target, above 0; a problem if it is missing.
+    pub(super) fn target(&self) -> i64 {
+        self.int("target", 1, i64::MAX)
+    }
+
+    /// Seconds from 0 to `max`, if the field is there.
+    pub(super) fn optional_seconds(&self, name: &'static str, max: Duration) -> Option<Duration> {
+        self.seconds_of(name, self.value(name)?, max)
+    }
+
+    /// Seconds; a problem if the field is missing.
+    pub(super) fn age(&self, name: &'static str) -> Duration {
+        match self.value(name) {
+            Some(value) => self.seconds_of(name, value, Duration::from_secs_f64(MAX_SECONDS)),
+            None => {
+                self.problem(name, "is missing: give seconds");
+                None
+            }
+        }
+        .unwrap_or_default()
+    }
+
+    fn seconds_of(&self, name: &str, value: &Value, max: Duration) -> Option<Duration> {
+        let seconds = value
+            .as_f64()
+            .filter(|&seconds| seconds >= 0.0 && seconds <= max.as_secs_f64());
+        if seconds.is_none() {
+            let max = max.as_secs();
+            self.problem(
+                name,
+                format!("is {}: give seconds from 0 to {max}", kind_of(value)),
+            );
+        }
+        seconds.map(Duration::from_secs_f64)
+    }
+
+    /// A fraction of at least 0; otherwise reports a problem with field `name`.
+    pub(super) fn fraction(&self, name: &str, value: &Value) -> Option<f64> {
+        let number = value
+            .as_f64()
+            .filter(|number| number.is_finite() && *number >= 0.0);
+        if number.is_none() {
+            self.problem(
+                name,
+                format!("is {}: give a fraction of at least 0", kind_of(value)),
+            );
+        }
+        number
+    }
+
+    /// True or false, if the field is there.
+    pub(super) fn optional_bool(&self, name: &'static str) -> Option<bool> {
+        let value = self.value(name)?;
+        if value.as_bool().is_none() {
+            self.problem(name, format!("is {}: give true or false", kind_of(value)));
+        }
+        value.as_bool()
+    }
+
+    /// Text, if the field is there.
+    pub(super) fn optional_text(&self, name: &'static str) -> Option<&'a str> {
+        let value = self.value(name)?;
+        if value.as_str().is_none() {
+            self.problem(name, format!("is {}: give text", kind_of(value)));
+        }
+        value.as_str()
+    }
+
+    /// One of the values that `choices` names; a problem if it is another or missing.
+    pub(super) fn choice<T: Copy>(&self, name: &'static str, choices: &[(&str, T)]) -> Option<T> {
+        let known = || {
+            let names: Vec<&str> = choices.iter().map(|(name, _)| *name).collect();
+            names.join(", ")
         };
-        let values = elements
+        if self.value(name).is_none() {
+            self.problem(name, format!("is missing: give one of {}", known()));
+            return None;
+        }
+        let text = self.optional_text(name)?;
+        let found = choices.iter().find(|(name, _)| *name == text);
+        if found.is_none() {
+            self.problem(name, format!("is {text:?}: give one of {}", known()));
+        }
+        found.map(|(_, value)| *value)
+    }
+
+    /// The elements of an array, if the field is there.
+    pub(super) fn optional_array(&self, name: &'static str) -> Option<&'a [Value]> {
+        let value = self.value(name)?;
+        if !value.is_array() {
+            self.problem(name, format!("is {}: give an array", kind_of(value)));
+        }
+        value.as_array().map(Vec::as_slice)
+    }
+
+    /// The objects of an array, if the field is there; elements that are no objects are problems.
+    pub(super) fn optional_objects(&self, name: &'static str) -> Option<Vec<Fields<'a>>> {
+        let array = self.optional_array(name)?;
+        let each = array
             .iter()
             .enumerate()
-            .map(|(index, value)| (format!("{}[{index}]", self.path), Some(value)));
-        visitor.visit_seq(Children {
-            values,
-            ignored: self.ignored,
-        })
+            .filter_map(|(index, value)| self.inner(format!("{name}[{index}]"), value));
+        Some(each.collect())
     }
 
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        if self.value.is_null() {
-            visitor.visit_none()
-        } else {
-            visitor.visit_some(self)
-        }
+    /// The object of a field, if the field is there.
+    pub(super) fn optional_object(&self, name: &'static str) -> Option<Fields<'a>> {
+        self.inner(name.to_owned(), self.value(name)?)
     }
 
-    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, FieldError> {
-        // `serde_json::Map` would read null as an empty object.
-        if !self.value.is_object() {
-            return Err(wrong_value(self.value, "an object"));
-        }
-        self.deserialize_any(visitor)
-    }
-
-    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, FieldError> {
-        if self.value.as_array().map(Vec::len) != Some(len) {
-            return Err(wrong_value(self.value, &format!("an array of {len} elements")));
-        }
-        self.deserialize_any(visitor)
-    }
-
-    fn deserialize_enum<V: Visitor<'de>>(
-        self,
-        _: &'static str,
-        variants: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, FieldError> {
-        match self.value.as_str() {
-            Some(text) if variants.contains(&text) => visitor.visit_enum(text.into_deserializer()),
-            _ => Err(wrong_value(
-                self.value,
-                &format!("one of {}", variants.join(", ")),
-            )),
-        }
-    }
-
-    fn deserialize_struct<V: Visitor<'de>>(
-        self,
-        name: &'static str,
-        names: &'static [&'static str],
-        visitor: V,
-    ) -> Result<V::Value, FieldError> {
-        let Value::Object(map) = self.value else {
-            return Err(wrong_value(self.value, "an object"));
+    fn inner(&self, name: String, value: &'a Value) -> Option<Fields<'a>> {
+        let Value::Object(map) = value else {
+            self.problem(&name, format!("is {}: give an object", kind_of(value)));
+            return None;
         };
-        let mut fields = Fields::new(map, format!("{}.", self.path), self.ignored);
-        let value = fields.deserialize_struct(name, names, visitor)?;
-        fields.record_ignored();
-        Ok(value)
-    }
-
-    serde::forward_to_deserialize_any! {
-        bool i8 i16 i32 i64 u8 u16 u32 u64 f32 f64 char str string bytes byte_buf unit unit_struct
-        newtype_struct tuple_struct identifier ignored_any seq
+        Some(Fields {
+            row: self.row.clone(),
+            path: format!("{}{name}.", self.path),
+            map,
+            used: RefCell::default(),
+            sink: self.sink,
+        })
     }
 }
 
-/// Says what a value is and what it should be. A long value is described by its type only.
-pub(super) fn wrong_value(value: &Value, expected: &str) -> FieldError {
-    let found = match value {
+/// Describes a value for a message; long values by their type only.
+pub(super) fn kind_of(value: &Value) -> String {
+    match value {
         Value::Array(_) => "an array".to_owned(),
         Value::Object(_) => "an object".to_owned(),
         Value::String(text) if text.len() > 40 => "a long text".to_owned(),
         other => other.to_string(),
-    };
-    FieldError::custom(format!("is {found}: give {expected}"))
+    }
 }

@@ -2,12 +2,11 @@
 
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde_json::Value;
 use tally_base::Instant;
 
-use super::compare::ModelResult;
-use super::fields::{FieldError, Fields};
-use super::values::{Fraction, Int32, Integer, Replicas, Seconds};
+use super::compare::{Evaluation, ModelResult};
+use super::fields::{Fields, kind_of};
 use crate::hpa::{
     Behavior, Change, Compat, Event, History, Reason, Recommendation, ScalingPolicy, ScalingRules, Select,
     Spec, rate, stabilize,
@@ -18,97 +17,65 @@ pub(super) fn now() -> Instant {
     Instant::ZERO + Duration::from_secs(2_000_000_000)
 }
 
-type Window = Seconds<{ ScalingRules::MAX_WINDOW.as_secs() }>;
-type PeriodSeconds = Integer<1, { ScalingRules::MAX_PERIOD.as_secs() as i64 }>;
-
-#[derive(Deserialize)]
-struct StepInput {
-    cur: Replicas,
-    /// What the metrics asked for.
-    pre: Int32,
-}
-
 /// `kind = "rate"`: the limits of a step.
-pub(super) fn rate_row(fields: &mut Fields<'_>, compat: Compat) -> Result<ModelResult, FieldError> {
-    let (min, max) = read_bounds(fields)?;
+pub(super) fn rate_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
+    let (min, max) = bounds(fields);
     let mut spec = Spec::new(min, max);
     spec.compat = compat;
-    let behavior = fields
-        .read::<BehaviorInput>()?
-        .with_defaults(spec.downscale_stabilization);
-    let history = fields.read::<EventsInput>()?.into_history();
-    let StepInput { cur, pre } = fields.read()?;
-    let step = rate::with_behavior(&spec, &behavior, &history, now(), cur.get(), pre.get());
-    Ok(rate_result(step))
+    let behavior = behavior(fields, spec.downscale_stabilization);
+    let history = history(fields, None);
+    let (current, proposal) = (fields.replicas("cur"), proposal(fields));
+    Box::new(move || {
+        let step = rate::with_behavior(&spec, &behavior, &history, now(), current, proposal);
+        limited(step)
+    })
 }
 
 /// `kind = "rate_legacy"`: the limits of a step without a behavior.
-pub(super) fn legacy_rate_row(fields: &mut Fields<'_>) -> Result<ModelResult, FieldError> {
-    let (min, max) = read_bounds(fields)?;
-    let StepInput { cur, pre } = fields.read()?;
-    Ok(rate_result(rate::without_behavior(
-        cur.get(),
-        pre.get(),
-        min,
-        max,
-    )))
-}
-
-#[derive(Deserialize)]
-struct StabilizeInput {
-    up_window: Option<Window>,
-    down_window: Option<Window>,
-    recs: Option<Vec<RecommendationInput>>,
+pub(super) fn legacy_rate_row(fields: &Fields<'_>) -> Evaluation {
+    let (min, max) = bounds(fields);
+    let (current, proposal) = (fields.replicas("cur"), proposal(fields));
+    Box::new(move || limited(rate::without_behavior(current, proposal, min, max)))
 }
 
 /// `kind = "stabilize"`: the windows of a behavior.
-pub(super) fn stabilize_row(fields: &mut Fields<'_>, compat: Compat) -> Result<ModelResult, FieldError> {
-    let input: StabilizeInput = fields.read()?;
-    let StepInput { cur, pre } = fields.read()?;
+pub(super) fn stabilize_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
+    let window = |name| fields.optional_seconds(name, ScalingRules::MAX_WINDOW);
     let mut behavior = Behavior::defaults(Spec::DOWNSCALE_STABILIZATION);
-    behavior.up.window = input.up_window.map_or(behavior.up.window, |window| window.0);
-    behavior.down.window = input.down_window.map_or(behavior.down.window, |window| window.0);
-    let mut history = history_of_recommendations(input.recs);
-    let (stable, reason) =
-        stabilize::both_directions(&mut history, now(), cur.get(), pre.get(), &behavior, compat);
-    Ok(stabilize_result(stable, pre.get(), reason, &history))
-}
-
-#[derive(Deserialize)]
-struct LegacyStabilizeInput {
-    /// The current size does not matter to this rule; rows may give it all the same.
-    #[serde(rename = "cur")]
-    _cur: Option<Replicas>,
-    pre: Int32,
-    down_window: Option<Seconds>,
-    recs: Option<Vec<RecommendationInput>>,
+    behavior.up.window = window("up_window").unwrap_or(behavior.up.window);
+    behavior.down.window = window("down_window").unwrap_or(behavior.down.window);
+    let mut history = recommended(fields);
+    let (current, proposal) = (fields.replicas("cur"), proposal(fields));
+    Box::new(move || {
+        let (stable, stabilization_reason) =
+            stabilize::both_directions(&mut history, now(), current, proposal, &behavior, compat);
+        stabilized(stable, proposal, stabilization_reason, &history)
+    })
 }
 
 /// `kind = "stabilize_legacy"`: the window of the controller's flag.
-pub(super) fn legacy_stabilize_row(fields: &mut Fields<'_>) -> Result<ModelResult, FieldError> {
-    let input: LegacyStabilizeInput = fields.read()?;
-    let proposal = input.pre.get();
-    let window = input
-        .down_window
-        .map_or(Spec::DOWNSCALE_STABILIZATION, |window| window.0);
-    let mut history = history_of_recommendations(input.recs);
-    let stable = stabilize::down_only(&mut history, now(), proposal, window);
-    Ok(stabilize_result(
-        stable,
-        proposal,
-        Reason::ScaleDownStabilized,
-        &history,
-    ))
+pub(super) fn legacy_stabilize_row(fields: &Fields<'_>) -> Evaluation {
+    // The current size does not matter to this rule; rows may give it all the same.
+    let _ = fields.optional_replicas("cur");
+    let (mut history, proposal) = (recommended(fields), proposal(fields));
+    let window = fields
+        .optional_seconds("down_window", Duration::from_secs(1_000_000_000))
+        .unwrap_or(Spec::DOWNSCALE_STABILIZATION);
+    Box::new(move || {
+        let stable = stabilize::down_only(&mut history, now(), proposal, window);
+        stabilized(stable, proposal, Reason::ScaleDownStabilized, &history)
+    })
 }
 
-fn history_of_recommendations(inputs: Option<Vec<RecommendationInput>>) -> History {
+/// A history of only `recs`.
+fn recommended(fields: &Fields<'_>) -> History {
     History {
-        recommendations: Some(to_recommendations(inputs.unwrap_or_default())),
+        recommendations: Some(recommendations(fields).unwrap_or_default()),
         ..History::default()
     }
 }
 
-fn rate_result(step: rate::Limited) -> ModelResult {
+fn limited(step: rate::Limited) -> ModelResult {
     ModelResult {
         replicas: Some(step.replicas),
         reason: Some(step.reason),
@@ -116,12 +83,7 @@ fn rate_result(step: rate::Limited) -> ModelResult {
     }
 }
 
-fn stabilize_result(
-    stable: i32,
-    proposal: i32,
-    stabilization_reason: Reason,
-    history: &History,
-) -> ModelResult {
+fn stabilized(stable: i32, proposal: i32, stabilization_reason: Reason, history: &History) -> ModelResult {
     let reason = if stable == proposal {
         Reason::ReadyForNewScale
     } else {
@@ -135,117 +97,123 @@ fn stabilize_result(
     }
 }
 
-#[derive(Deserialize)]
-struct BoundsInput {
-    min: Option<Replicas>,
-    max: Replicas,
-}
-
 /// `min` (1 if it is missing) and `max`.
-pub(super) fn read_bounds(fields: &mut Fields<'_>) -> Result<(i32, i32), FieldError> {
-    let input: BoundsInput = fields.read()?;
-    let min = input.min.map_or(1, Replicas::get);
-    let max = input.max.get();
-    if max < min {
-        return Err(fields.error("max", format!("is {max}, below min, which is {min}")));
+pub(super) fn bounds(fields: &Fields<'_>) -> (i32, i32) {
+    let (min, max) = (
+        fields.optional_replicas("min").unwrap_or(1),
+        fields.replicas("max"),
+    );
+    if fields.value("max").is_some() && max < min {
+        fields.problem("max", format!("is {max}, below min, which is {min}"));
     }
-    Ok((min, max))
+    (min, max)
 }
 
-#[derive(Deserialize)]
-pub(super) struct EventsInput {
-    up_events: Option<Vec<EventInput>>,
-    down_events: Option<Vec<EventInput>>,
+/// `up_events`, `down_events` and recommendations.
+pub(super) fn history(fields: &Fields<'_>, recommendations: Option<Vec<Recommendation>>) -> History {
+    History {
+        recommendations,
+        ups: events(fields, "up_events"),
+        downs: events(fields, "down_events"),
+    }
 }
 
-#[derive(Deserialize)]
-struct EventInput {
-    n: Replicas,
-    age: Seconds,
-    outdated: Option<bool>,
-}
-
-impl EventsInput {
-    pub(super) fn into_history(self) -> History {
-        let to_event = |input: EventInput| Event {
-            change: input.n.get(),
-            at: now() - input.age.0,
-            outdated: input.outdated.unwrap_or(false),
+fn events(fields: &Fields<'_>, name: &'static str) -> Vec<Event> {
+    let events = fields.optional_objects(name).unwrap_or_default();
+    let read = |event: &Fields<'_>| {
+        let read = Event {
+            change: event.replicas("n"),
+            at: now() - event.age("age"),
+            outdated: event.optional_bool("outdated").unwrap_or(false),
         };
-        History {
-            recommendations: None,
-            ups: self.up_events.into_iter().flatten().map(to_event).collect(),
-            downs: self.down_events.into_iter().flatten().map(to_event).collect(),
-        }
+        event.finish();
+        read
+    };
+    events.iter().map(read).collect()
+}
+
+/// `recs`; none if it is missing or null, which is not the same as empty.
+pub(super) fn recommendations(fields: &Fields<'_>) -> Option<Vec<Recommendation>> {
+    let entries = fields.optional_objects("recs")?;
+    let read = |entry: &Fields<'_>| {
+        let read = Recommendation {
+            replicas: entry.replicas("n"),
+            at: now() - entry.age("age"),
+        };
+        entry.finish();
+        read
+    };
+    Some(entries.iter().map(read).collect())
+}
+
+/// `pre`: what the metrics asked for.
+fn proposal(fields: &Fields<'_>) -> i32 {
+    fields.int("pre", i64::from(i32::MIN), i64::from(i32::MAX)) as i32
+}
+
+/// `up` and `down`, each with the defaults for what it leaves out.
+pub(super) fn behavior(fields: &Fields<'_>, window: Duration) -> Behavior {
+    let direction = |name: &'static str, defaults: ScalingRules| match fields.optional_object(name) {
+        None => defaults,
+        Some(inner) => scaling_rules(&inner, defaults),
+    };
+    Behavior {
+        up: direction("up", ScalingRules::up()),
+        down: direction("down", ScalingRules::down(window)),
     }
 }
 
-#[derive(Deserialize)]
-pub(super) struct RecommendationInput {
-    n: Replicas,
-    age: Seconds,
-}
-
-pub(super) fn to_recommendations(inputs: Vec<RecommendationInput>) -> Vec<Recommendation> {
-    inputs
-        .into_iter()
-        .map(|input| Recommendation {
-            replicas: input.n.get(),
-            at: now() - input.age.0,
-        })
-        .collect()
-}
-
-#[derive(Deserialize)]
-pub(super) struct BehaviorInput {
-    up: Option<RulesInput>,
-    down: Option<RulesInput>,
-}
-
-impl BehaviorInput {
-    pub(super) fn with_defaults(self, down_window: Duration) -> Behavior {
-        Behavior {
-            up: self.up.unwrap_or_default().with_defaults(ScalingRules::up()),
-            down: self
-                .down
-                .unwrap_or_default()
-                .with_defaults(ScalingRules::down(down_window)),
-        }
+fn scaling_rules(fields: &Fields<'_>, mut rules: ScalingRules) -> ScalingRules {
+    const SELECT: &[(&str, Select)] = &[
+        ("Max", Select::Max),
+        ("Min", Select::Min),
+        ("Disabled", Select::Disabled),
+    ];
+    if let Some(policies) = fields.optional_array("policies") {
+        let each = policies.iter().enumerate();
+        rules.policies = each
+            .filter_map(|(index, value)| policy(fields, index, value))
+            .collect();
     }
-}
-
-#[derive(Default, Deserialize)]
-struct RulesInput {
-    /// Each is written as `["Pods", 4, 15]`.
-    policies: Option<Vec<(ChangeUnit, Int32<1>, PeriodSeconds)>>,
-    select: Option<Select>,
-    window: Option<Window>,
-    tolerance: Option<Fraction>,
-}
-
-#[derive(Deserialize)]
-enum ChangeUnit {
-    Pods,
-    Percent,
-}
-
-impl RulesInput {
-    fn with_defaults(self, mut rules: ScalingRules) -> ScalingRules {
-        if let Some(policies) = self.policies {
-            rules.policies.clear();
-            for (unit, amount, period) in policies {
-                let change = match unit {
-                    ChangeUnit::Pods => Change::Pods(amount.get()),
-                    ChangeUnit::Percent => Change::Percent(amount.get()),
-                };
-                rules
-                    .policies
-                    .push(ScalingPolicy::per_seconds(change, period.0 as u64));
-            }
-        }
-        rules.select = self.select.unwrap_or(rules.select);
-        rules.window = self.window.map_or(rules.window, |window| window.0);
-        rules.tolerance = self.tolerance.map(|tolerance| tolerance.0);
-        rules
+    if fields.value("select").is_some() {
+        rules.select = fields.choice("select", SELECT).unwrap_or_default();
     }
+    if let Some(window) = fields.optional_seconds("window", ScalingRules::MAX_WINDOW) {
+        rules.window = window;
+    }
+    rules.tolerance = fields
+        .value("tolerance")
+        .and_then(|value| fields.fraction("tolerance", value));
+    fields.finish();
+    rules
+}
+
+/// `["Pods", 4, 15]`: type, value, seconds.
+fn policy(fields: &Fields<'_>, index: usize, value: &Value) -> Option<ScalingPolicy> {
+    let at = format!("policies[{index}]");
+    let Some([kind, amount, period]) = value.as_array().map(Vec::as_slice) else {
+        fields.problem(
+            &at,
+            format!(
+                "is {}: write [\"Pods\", 4, 15], type, value, seconds",
+                kind_of(value)
+            ),
+        );
+        return None;
+    };
+    let amount = fields.integer(&format!("{at}[1]"), amount, 1, i64::from(i32::MAX));
+    let longest = ScalingRules::MAX_PERIOD.as_secs() as i64;
+    let period = fields.integer(&format!("{at}[2]"), period, 1, longest);
+    let make = match kind.as_str() {
+        Some("Pods") => Change::Pods,
+        Some("Percent") => Change::Percent,
+        _ => {
+            fields.problem(
+                &format!("{at}[0]"),
+                format!("is {}: give Pods or Percent", kind_of(kind)),
+            );
+            return None;
+        }
+    };
+    Some(ScalingPolicy::per_seconds(make(amount? as i32), period? as u64))
 }

@@ -1,100 +1,47 @@
 //! Rows about one metric, and metrics inside of rows about a reconcile.
 
-use serde::Deserialize;
+use serde_json::Value;
 
-use super::compare::ModelResult;
-use super::fields::{FieldError, Fields};
-use super::kind::Kind;
-use super::values::{Fraction, Int32, Int64, Replicas};
+use super::compare::{Evaluation, ModelResult};
+use super::fields::Fields;
 use crate::hpa::{
     Calculation, Compat, Metric, PodReading, PodSample, PodState, PodTarget, Scale, Tolerance, TotalTarget,
 };
 
-/// `cur` replicas, of which `status` exist and `ready` are ready; both default to all.
-#[derive(Deserialize)]
-pub(super) struct ScaleInput {
-    cur: Replicas,
-    status: Option<Replicas>,
-    ready: Option<Replicas>,
-    /// The tolerance, down and up.
-    tol: Option<(Fraction, Fraction)>,
+/// Which metric, and what its target means.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum MetricKind {
+    Resource,
+    ResourceAverage,
+    Container,
+    ContainerAverage,
+    Pods,
+    ObjectValue,
+    ObjectAverage,
+    ExternalValue,
+    ExternalAverage,
 }
 
-impl ScaleInput {
-    pub(super) fn scale(&self) -> Scale {
-        let status = self.status.unwrap_or(self.cur).get();
-        Scale {
-            status,
-            ready: self.ready.map_or(status, Replicas::get),
-            ..Scale::settled(self.cur.get())
-        }
-    }
-
-    pub(super) fn tolerance(&self) -> Tolerance {
-        match self.tol {
-            Some((Fraction(down), Fraction(up))) => Tolerance { down, up },
-            None => Tolerance::default(),
-        }
-    }
-}
-
-#[derive(Deserialize)]
-struct TargetInput<T> {
-    target: T,
-}
-
-#[derive(Deserialize)]
-struct TotalInput {
-    /// Null if nothing could be read.
-    total: Option<Total>,
-}
-
-#[derive(Deserialize)]
-#[serde(untagged, expecting = "give a whole number or an array of them")]
-enum Total {
-    One(Int64),
-    Series(Vec<Int64>),
-}
-
-#[derive(Deserialize)]
-struct PodsInput {
-    pods: Vec<PodInput>,
-    extra_metrics: Option<Vec<Int64>>,
-}
-
-#[derive(Deserialize)]
-struct PodInput {
-    #[serde(rename = "st", with = "PodStateName")]
-    state: PodState,
-    #[serde(rename = "v")]
-    usage: Option<Int64>,
-    #[serde(rename = "req")]
-    request: Option<Int64<0>>,
-}
-
-#[derive(Deserialize)]
-#[serde(remote = "PodState", rename_all = "snake_case")]
-enum PodStateName {
-    #[serde(rename = "ok")]
-    Counted,
-    Unready,
-    Missing,
-    Ignored,
-}
+/// The names of the metric kinds in rows.
+pub(super) const KINDS: &[(&str, MetricKind)] = &[
+    ("resource", MetricKind::Resource),
+    ("resource_avg", MetricKind::ResourceAverage),
+    ("container", MetricKind::Container),
+    ("container_avg", MetricKind::ContainerAverage),
+    ("pods", MetricKind::Pods),
+    ("object_value", MetricKind::ObjectValue),
+    ("object_avg", MetricKind::ObjectAverage),
+    ("external_value", MetricKind::ExternalValue),
+    ("external_avg", MetricKind::ExternalAverage),
+];
 
 /// A row about one metric.
-pub(super) fn metric_row(
-    fields: &mut Fields<'_>,
-    kind: Kind,
-    compat: Compat,
-) -> Result<ModelResult, FieldError> {
-    let input: ScaleInput = fields.read()?;
-    let metric = read_metric(fields, kind)?;
-    let calculation = Calculation {
-        tolerance: input.tolerance(),
-        compat,
-    };
-    Ok(match metric.propose(&input.scale(), &calculation) {
+pub(super) fn metric_row(fields: &Fields<'_>, kind: MetricKind, compat: Compat) -> Evaluation {
+    let scale = scale(fields, fields.replicas("cur"));
+    let metric = metric_of(fields, kind);
+    let tolerance = tolerance(fields);
+    let calculation = Calculation { tolerance, compat };
+    Box::new(move || match metric.propose(&scale, &calculation) {
         Ok(proposal) => ModelResult {
             replicas: Some(proposal.replicas),
             utilization: proposal.utilization,
@@ -108,80 +55,150 @@ pub(super) fn metric_row(
     })
 }
 
-pub(super) fn read_metric(fields: &mut Fields<'_>, kind: Kind) -> Result<Metric, FieldError> {
-    let target = fields.read::<TargetInput<Int64<1>>>()?.target.0;
-    let pod_target = match kind {
-        Kind::Resource | Kind::Container => {
-            PodTarget::Utilization(fields.read::<TargetInput<Int32<1>>>()?.target.get())
-        }
-        _ => PodTarget::AverageValue(target),
-    };
-    let total_target = match kind {
-        Kind::ObjectValue | Kind::ExternalValue => TotalTarget::Value(target),
-        _ => TotalTarget::AverageValue(target),
-    };
+/// `cur` replicas, of which `ready` are ready and `status` exist; both default to all.
+pub(super) fn scale(fields: &Fields<'_>, current: i32) -> Scale {
+    let status = fields.optional_replicas("status").unwrap_or(current);
+    Scale {
+        status,
+        ready: fields.optional_replicas("ready").unwrap_or(status),
+        ..Scale::settled(current)
+    }
+}
 
-    Ok(match kind {
-        Kind::Resource | Kind::ResourceAvg => Metric::Resource {
-            target: pod_target,
-            reading: Ok(read_pods(fields)?),
+/// `tol`: an array of two fractions, down and up.
+pub(super) fn tolerance(fields: &Fields<'_>) -> Tolerance {
+    match fields.optional_array("tol") {
+        None => Tolerance::default(),
+        Some([down, up]) => Tolerance {
+            down: fields.fraction("tol[0]", down).unwrap_or_default(),
+            up: fields.fraction("tol[1]", up).unwrap_or_default(),
         },
-        Kind::Container | Kind::ContainerAvg => Metric::ContainerResource {
-            target: pod_target,
-            reading: Ok(read_pods(fields)?),
+        Some(other) => {
+            fields.problem(
+                "tol",
+                format!("has {} elements: give two, down and up", other.len()),
+            );
+            Tolerance::default()
+        }
+    }
+}
+
+/// Reads a metric from an object that names its kind, or reports a problem. Replica counts in the object go to `scale`.
+pub(super) fn metric(fields: &Fields<'_>, scale: &mut Scale) -> Option<Metric> {
+    let kind = fields.choice("kind", KINDS)?;
+    let metric = metric_of(fields, kind);
+    scale.status = fields.optional_replicas("status").unwrap_or(scale.status);
+    scale.ready = fields.optional_replicas("ready").unwrap_or(scale.ready);
+    fields.finish();
+    Some(metric)
+}
+
+fn metric_of(fields: &Fields<'_>, kind: MetricKind) -> Metric {
+    let target = match kind {
+        MetricKind::Resource | MetricKind::Container => fields.int("target", 1, i64::from(i32::MAX)),
+        _ => fields.target(),
+    };
+    let percent = PodTarget::Utilization(target as i32);
+    let average = PodTarget::AverageValue(target);
+    match kind {
+        MetricKind::Resource => Metric::Resource {
+            target: percent,
+            reading: Ok(pods(fields)),
         },
-        Kind::Pods => Metric::Pods {
+        MetricKind::ResourceAverage => Metric::Resource {
+            target: average,
+            reading: Ok(pods(fields)),
+        },
+        MetricKind::Container => Metric::ContainerResource {
+            target: percent,
+            reading: Ok(pods(fields)),
+        },
+        MetricKind::ContainerAverage => Metric::ContainerResource {
+            target: average,
+            reading: Ok(pods(fields)),
+        },
+        MetricKind::Pods => Metric::Pods {
             target,
-            reading: Ok(read_pods(fields)?),
+            reading: Ok(pods(fields)),
         },
-        Kind::ObjectValue | Kind::ObjectAvg => Metric::Object {
-            target: total_target,
-            reading: read_series(fields)?.map(|series| series.into_iter().fold(0, i64::saturating_add)),
-        },
-        Kind::ExternalValue | Kind::ExternalAvg => Metric::External {
-            target: total_target,
-            reading: read_series(fields)?,
-        },
-        _ => return Err(fields.error("kind", "is not a kind of metric, such as resource or pods")),
-    })
-}
-
-/// Reads `total`. The inner error is valid input: it stands for a metric that could not be fetched.
-fn read_series(fields: &mut Fields<'_>) -> Result<Result<Vec<i64>, String>, FieldError> {
-    if !fields.has("total") {
-        return Err(fields.error(
-            "total",
-            "is missing: give a number, or null if nothing could be read",
-        ));
+        MetricKind::ObjectValue => object(fields, TotalTarget::Value(target)),
+        MetricKind::ObjectAverage => object(fields, TotalTarget::AverageValue(target)),
+        MetricKind::ExternalValue => external(fields, TotalTarget::Value(target)),
+        MetricKind::ExternalAverage => external(fields, TotalTarget::AverageValue(target)),
     }
-    Ok(match fields.read::<TotalInput>()?.total {
-        None => Err("no metrics returned".to_owned()),
-        Some(Total::One(value)) => Ok(vec![value.0]),
-        Some(Total::Series(series)) => Ok(series.iter().map(|value| value.0).collect()),
-    })
 }
 
-fn read_pods(fields: &mut Fields<'_>) -> Result<PodReading, FieldError> {
-    let input: PodsInput = fields.read()?;
-    let mut pods = Vec::new();
-    for (index, pod) in input.pods.iter().enumerate() {
-        if pod.state == PodState::Counted && pod.usage.is_none() {
-            return Err(fields.error(
-                &format!("pods[{index}].v"),
-                "a pod that is ok has a value; without one it is missing",
-            ));
+fn object(fields: &Fields<'_>, target: TotalTarget) -> Metric {
+    let reading = total(fields).map(|series| series.iter().fold(0, |sum, value| value.saturating_add(sum)));
+    Metric::Object { target, reading }
+}
+
+fn external(fields: &Fields<'_>, target: TotalTarget) -> Metric {
+    let reading = total(fields);
+    Metric::External { target, reading }
+}
+
+/// `total`: a number, an array of numbers (series), or null if nothing could be read.
+fn total(fields: &Fields<'_>) -> Result<Vec<i64>, String> {
+    match fields.value("total") {
+        None if fields.has("total") => Err("no metrics returned".to_owned()),
+        None => {
+            fields.problem(
+                "total",
+                "is missing: give a number, or null if nothing could be read",
+            );
+            Ok(Vec::new())
         }
-        pods.push(PodSample {
-            state: pod.state,
-            usage: pod.usage.map(|usage| usage.0),
-            request: pod.request.map(|request| request.0),
-        });
+        Some(Value::Array(series)) => {
+            let series = series.iter().enumerate();
+            let read = |(index, value)| fields.integer(&format!("total[{index}]"), value, i64::MIN, i64::MAX);
+            Ok(series.filter_map(read).collect())
+        }
+        Some(value) => Ok(fields
+            .integer("total", value, i64::MIN, i64::MAX)
+            .into_iter()
+            .collect()),
     }
-    let superfluous = input
-        .extra_metrics
+}
+
+/// `pods` and `extra_metrics`.
+fn pods(fields: &Fields<'_>) -> PodReading {
+    let pods = fields.optional_objects("pods").unwrap_or_else(|| {
+        if fields.value("pods").is_none() {
+            fields.problem("pods", "is missing: give an array of pods");
+        }
+        Vec::new()
+    });
+    let extra = fields
+        .optional_array("extra_metrics")
+        .unwrap_or_default()
         .iter()
-        .flatten()
-        .map(|value| value.0)
-        .collect();
-    Ok(PodReading { pods, superfluous })
+        .enumerate();
+    let superfluous =
+        |(index, value)| fields.integer(&format!("extra_metrics[{index}]"), value, i64::MIN, i64::MAX);
+    PodReading {
+        pods: pods.iter().map(pod).collect(),
+        superfluous: extra.filter_map(superfluous).collect(),
+    }
+}
+
+fn pod(fields: &Fields<'_>) -> PodSample {
+    const STATES: &[(&str, PodState)] = &[
+        ("ok", PodState::Counted),
+        ("unready", PodState::Unready),
+        ("missing", PodState::Missing),
+        ("ignored", PodState::Ignored),
+    ];
+    let state = fields.choice("st", STATES);
+    let usage = fields.optional_int("v", i64::MIN, i64::MAX);
+    if state == Some(PodState::Counted) && fields.value("v").is_none() {
+        fields.problem("v", "a pod that is ok has a value; without one it is missing");
+    }
+    let pod = PodSample {
+        state: state.unwrap_or(PodState::Ignored),
+        usage,
+        request: fields.optional_int("req", 0, i64::MAX),
+    };
+    fields.finish();
+    pod
 }

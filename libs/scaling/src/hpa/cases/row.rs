@@ -1,55 +1,75 @@
-//! Evaluates one row according to its kind.
+//! One row: what is to be evaluated, and what is expected of it.
 
-use serde::Deserialize;
-use serde_json::Value;
-
-use super::Evaluated;
-use super::compare::Expected;
-use super::fields::{FieldError, Fields, wrong_value};
+use super::compare::{Evaluation, Expected};
+use super::fields::Fields;
 use super::history_rows::{legacy_rate_row, legacy_stabilize_row, rate_row, stabilize_row};
-use super::kind::Kind;
-use super::metric_rows::metric_row;
+use super::metric_rows::{self, metric_row};
 use super::reconcile_rows::reconcile_row;
 use crate::hpa::Compat;
 
-#[derive(Deserialize)]
-struct Header {
-    kind: Kind,
-    compat: Option<String>,
+/// A row that could be read.
+pub(super) struct Row {
+    pub(super) name: String,
+    pub(super) kind: String,
+    pub(super) evaluate: Evaluation,
+    pub(super) expected: Expected,
 }
 
-/// Runs the model on a row and compares the result with what the row expects.
-pub(super) fn evaluate_row(name: &str, row: &Value) -> Result<Evaluated, FieldError> {
-    let map = row.as_object().ok_or_else(|| wrong_value(row, "an object"))?;
-    let mut ignored = Vec::new();
-    let mut fields = Fields::new(map, String::new(), &mut ignored);
-    let header: Header = fields.read()?;
-    let compat = match header.compat {
-        None => Compat::default(),
-        Some(text) => Compat::parse(&text)
-            .ok_or_else(|| fields.error("compat", format!("is {text:?}: known are {}", Compat::NAMES)))?,
+#[derive(Clone, Copy)]
+enum Kind {
+    Metric(metric_rows::MetricKind),
+    Reconcile,
+    Rate,
+    RateLegacy,
+    Stabilize,
+    StabilizeLegacy,
+}
+
+impl Row {
+    /// Reads a row; problems are reported through `fields`.
+    pub(super) fn read(fields: &Fields<'_>) -> Option<Self> {
+        let mut kinds: Vec<(&str, Kind)> = metric_rows::KINDS
+            .iter()
+            .map(|&(name, kind)| (name, Kind::Metric(kind)))
+            .collect();
+        kinds.extend([
+            ("reconcile", Kind::Reconcile),
+            ("rate", Kind::Rate),
+            ("rate_legacy", Kind::RateLegacy),
+            ("stabilize", Kind::Stabilize),
+            ("stabilize_legacy", Kind::StabilizeLegacy),
+        ]);
+        let compat = compat(fields);
+        let kind = fields.choice("kind", &kinds)?;
+        let evaluate = match kind {
+            Kind::Metric(kind) => metric_row(fields, kind, compat),
+            Kind::Reconcile => reconcile_row(fields, compat),
+            Kind::Rate => rate_row(fields, compat),
+            Kind::RateLegacy => legacy_rate_row(fields),
+            Kind::Stabilize => stabilize_row(fields, compat),
+            Kind::StabilizeLegacy => legacy_stabilize_row(fields),
+        };
+        let expected = match kind {
+            Kind::Metric(_) => Expected::of_metric(fields),
+            Kind::Reconcile => Expected::of_reconcile(fields),
+            Kind::Rate | Kind::RateLegacy => Expected::of_rate(fields),
+            Kind::Stabilize | Kind::StabilizeLegacy => Expected::of_stabilize(fields),
+        };
+        Some(Self {
+            name: fields.row.clone(),
+            kind: fields.optional_text("kind").unwrap_or_default().to_owned(),
+            evaluate,
+            expected,
+        })
+    }
+}
+
+fn compat(fields: &Fields<'_>) -> Compat {
+    let Some(text) = fields.optional_text("compat") else {
+        return Compat::default();
     };
-
-    let result = match header.kind {
-        Kind::Reconcile => reconcile_row(&mut fields, compat),
-        Kind::Rate => rate_row(&mut fields, compat),
-        Kind::RateLegacy => legacy_rate_row(&mut fields),
-        Kind::Stabilize => stabilize_row(&mut fields, compat),
-        Kind::StabilizeLegacy => legacy_stabilize_row(&mut fields),
-        metric_kind => metric_row(&mut fields, metric_kind, compat),
-    }?;
-    let expected = match header.kind {
-        Kind::Reconcile => Expected::of_reconcile(&mut fields),
-        Kind::Rate | Kind::RateLegacy => Expected::of_rate(&mut fields),
-        Kind::Stabilize | Kind::StabilizeLegacy => Expected::of_stabilize(&mut fields),
-        _ => Expected::of_metric(&mut fields),
-    }?;
-    fields.record_ignored();
-
-    Ok(Evaluated {
-        row: name.to_owned(),
-        kind: row["kind"].as_str().unwrap_or_default().to_owned(),
-        differences: expected.differences(&result),
-        ignored,
+    Compat::parse(text).unwrap_or_else(|| {
+        fields.problem("compat", format!("is {text:?}: known are {}", Compat::NAMES));
+        Compat::default()
     })
 }
