@@ -82,7 +82,7 @@ impl Broker {
     pub(crate) fn admit(&self, messages: impl IntoIterator<Item = Admitted>) {
         let now = self.now();
         let mut state = self.lock();
-        let mut touched = Vec::new();
+        let mut queues_to_notify = Vec::new();
         for Admitted {
             queue,
             id,
@@ -95,12 +95,12 @@ impl Broker {
             } else {
                 state.queues.insert_delayed(id, queue, body, now + delay);
             }
-            if touched.last() != Some(&queue) {
-                touched.push(queue);
+            if queues_to_notify.last() != Some(&queue) {
+                queues_to_notify.push(queue);
             }
         }
 
-        for queue in touched {
+        for queue in queues_to_notify {
             state.notify(queue);
         }
     }
@@ -114,7 +114,7 @@ impl Broker {
         wait: Duration,
         lease: Option<Duration>,
     ) -> Vec<Delivery> {
-        let end = TokioInstant::now() + wait.min(MAX_WAIT);
+        let wait_end = TokioInstant::now() + wait.min(MAX_WAIT);
         let arrivals = Arc::clone(self.lock().arrivals.entry(queue).or_default());
         loop {
             let arrival = arrivals.notified();
@@ -129,24 +129,27 @@ impl Broker {
                 };
                 (deliveries, queues.deadline(queue))
             });
-            if !deliveries.is_empty() || limit == 0 || TokioInstant::now() >= end {
+            if !deliveries.is_empty() || limit == 0 || TokioInstant::now() >= wait_end {
                 return deliveries;
             }
 
-            let until = deadline.map_or(end, |deadline| end.min(self.to_tokio_instant(deadline)));
+            let wake_at = deadline.map_or(wait_end, |deadline| wait_end.min(self.to_tokio_instant(deadline)));
             tokio::select! {
                 () = arrival => {}
-                () = tokio::time::sleep_until(until) => {}
+                () = tokio::time::sleep_until(wake_at) => {}
             }
         }
     }
 
+    /// Deletes messages; returns how many receipts were stale.
     pub(crate) fn delete(&self, queue: QueueId, receipts: &[Receipt]) -> usize {
         self.change(queue, |queues, now| queues.delete(now, queue, receipts))
     }
 
+    /// Sets new leases; returns how many receipts were stale.
     pub(crate) fn extend(&self, queue: QueueId, receipts: &[Receipt], lease: Duration) -> usize {
         let stale = self.change(queue, |queues, now| queues.extend(now, queue, receipts, lease));
+        // A lease of zero releases the messages, into this queue or its dead-letter queue.
         if lease.is_zero() {
             let state = self.lock();
             state.notify(queue);
@@ -173,14 +176,14 @@ impl Broker {
         }
     }
 
-    /// The messages whose body is only in the file.
+    /// For each delivery, the id of its message if the body is only in the file. Empty if all bodies are in memory.
     pub(crate) fn evicted_id(&self, deliveries: &[Delivery]) -> Vec<Option<MessageId>> {
         let state = self.lock();
         if state.queues.held_bytes() == state.queues.bytes() {
             return Vec::new();
         }
-        let kept = |delivery| state.queues.evicted_id(delivery);
-        deliveries.iter().map(kept).collect()
+        let id_if_evicted = |delivery| state.queues.evicted_id(delivery);
+        deliveries.iter().map(id_if_evicted).collect()
     }
 
     /// Bytes of the bodies of all queues.

@@ -13,7 +13,8 @@ use crate::feed::Committed;
 use crate::storage::Storage;
 use crate::tables::versioned;
 
-/// Something to write, and the caller to notify when it is durable. Dropping it without a reply signals failure.
+/// Something to write. The caller gets a reply on the channel `done` once the write is durable; a channel that is dropped
+/// without a reply signals failure.
 #[derive(Debug)]
 pub(crate) enum Work {
     /// Compare and put.
@@ -41,7 +42,7 @@ pub(crate) enum Work {
     Send {
         queue: QueueId,
         messages: Vec<(MessageId, String)>,
-        /// Whether no caller waits for them, so that they can be delayed until another write.
+        /// Whether no client waits for the messages, so that their commit can be delayed until another write.
         deferrable: bool,
         done: oneshot::Sender<()>,
     },

@@ -65,6 +65,7 @@ pub struct Disk(Arc<Shared>);
 struct Shared {
     /// Whether there is a fault, so that fault-free calls need not take the lock.
     is_faulty: AtomicBool,
+    /// The injected fault, and when it ends.
     fault: Mutex<Option<(DiskFault, Instant)>>,
     pages: Mutex<Pages>,
     notify: Box<Listener>,
@@ -102,7 +103,7 @@ enum Pages {
     File,
     /// Some are held back, at least until this instant.
     Overlay(Overlays, Instant),
-    /// Lost.
+    /// The power is off: the held-back pages are lost, and every read and write fails.
     Off,
 }
 

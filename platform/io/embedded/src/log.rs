@@ -14,10 +14,10 @@ use redb::StorageBackend;
 use crate::changes::Changes;
 use crate::limits::SEGMENT_BYTES;
 
-const LENGTH: u64 = 2 * SEGMENT_BYTES as u64;
+const FILE_BYTES: u64 = 2 * SEGMENT_BYTES as u64;
 const SECTOR: usize = 512;
 const PAGE: usize = 4096;
-const HEADER: usize = 8 + 8 + blake3::OUT_LEN;
+const HEADER_BYTES: usize = 8 + 8 + blake3::OUT_LEN;
 
 /// The end of the log, where the writer appends.
 #[derive(Debug)]
@@ -46,8 +46,8 @@ impl Log {
 
     /// Gives the file all its blocks, so that a later sync has no metadata of the file system to write.
     pub(crate) fn allocate(&self) -> std::io::Result<()> {
-        self.file.set_len(LENGTH)?;
-        for offset in (0..LENGTH).step_by(PAGE) {
+        self.file.set_len(FILE_BYTES)?;
+        for offset in (0..FILE_BYTES).step_by(PAGE) {
             self.file.write(offset, &[0; PAGE])?;
         }
         self.file.sync_data()
@@ -69,11 +69,12 @@ impl Log {
 
     /// Writes a record durably; false if the segment has no room for it.
     pub(crate) fn append(&mut self, changes: &Changes) -> std::io::Result<bool> {
-        let Some((header, room)) = self.buffer[..SEGMENT_BYTES - self.end].split_at_mut_checked(HEADER)
+        let Some((header, room)) = self.buffer[..SEGMENT_BYTES - self.end].split_at_mut_checked(HEADER_BYTES)
         else {
             return Ok(false);
         };
         let mut json = Cursor::new(&mut *room);
+        // Writing fails if the JSON does not fit into the rest of the segment.
         if serde_json::to_writer(&mut json, &(self.count, changes)).is_err() {
             return Ok(false);
         }
@@ -84,9 +85,9 @@ impl Log {
         header[8..16].copy_from_slice(&length.to_le_bytes());
         header[16..].copy_from_slice(blake3::hash(json).as_bytes());
 
-        let bytes = HEADER + json.len();
+        let bytes = HEADER_BYTES + json.len();
         self.file
-            .write(start(self.salt) + self.end as u64, &self.buffer[..bytes])?;
+            .write(segment_offset(self.salt) + self.end as u64, &self.buffer[..bytes])?;
         self.file.sync_data()?;
 
         self.end += bytes.next_multiple_of(SECTOR);
@@ -96,12 +97,13 @@ impl Log {
 
     /// The commits from this salt on, in order. Only the last one can be torn; it was not acknowledged and is left out.
     pub(crate) fn recover(&mut self, salt: u64) -> Result<Vec<Changes>, redb::Error> {
-        if self.file.len()? != LENGTH {
+        if self.file.len()? != FILE_BYTES {
             return Err(damaged("has its last writes, but is missing or incomplete"));
         }
 
         let first = self.read(salt)?;
         let second = self.read(salt.wrapping_add(1))?;
+        // The second segment must continue the numbering of the first, or records are missing in between.
         if let Some((next, _)) = second.first()
             && first.last().is_none_or(|(last, _)| last + 1 != *next)
         {
@@ -115,24 +117,25 @@ impl Log {
             .collect())
     }
 
-    /// The records of one segment.
+    /// The records of one segment, each with its number.
     fn read(&mut self, salt: u64) -> Result<Vec<(u64, Changes)>, redb::Error> {
-        self.file.read(start(salt), &mut self.buffer)?;
+        self.file.read(segment_offset(salt), &mut self.buffer)?;
         let mut records = Vec::new();
         let mut end = 0;
         while let Some(json) = record(&self.buffer[end..], salt) {
             records
                 .push(serde_json::from_slice(json).map_err(|_| damaged("has a record of another layout"))?);
-            end += (HEADER + json.len()).next_multiple_of(SECTOR);
+            end += (HEADER_BYTES + json.len()).next_multiple_of(SECTOR);
         }
 
+        // A torn write can only be the last one. A whole record after the unreadable one means that the file is damaged.
         if (end..SEGMENT_BYTES)
             .step_by(SECTOR)
             .any(|later| record(&self.buffer[later..], salt).is_some())
         {
             return Err(damaged(&format!(
                 "is damaged at byte {}",
-                start(salt) + end as u64
+                segment_offset(salt) + end as u64
             )));
         }
         Ok(records)
@@ -140,7 +143,7 @@ impl Log {
 }
 
 /// Where the segment with this salt begins.
-const fn start(salt: u64) -> u64 {
+const fn segment_offset(salt: u64) -> u64 {
     salt % 2 * SEGMENT_BYTES as u64
 }
 

@@ -73,10 +73,10 @@ impl Queue for Memory {
     }
 
     async fn depth(&self, queue: QueueName) -> Result<Depth, Error> {
-        let census = self.0.broker.message_counts(queue.into());
+        let counts = self.0.broker.message_counts(queue.into());
         Ok(Depth {
-            visible: census.visible,
-            in_flight: census.in_flight,
+            visible: counts.visible,
+            in_flight: counts.in_flight,
         })
     }
 }

@@ -178,9 +178,9 @@ impl Embedded {
     /// [`Error::Broken`].
     pub fn message_counts(&self, queue: impl Into<QueueId>) -> Result<MessageCounts, Error> {
         self.check()?;
-        let census = self.0.parts.broker.message_counts(queue.into());
+        let counts = self.0.parts.broker.message_counts(queue.into());
         self.flush_changes();
-        Ok(census)
+        Ok(counts)
     }
 
     /// Bytes of the messages of all queues together.
@@ -231,10 +231,10 @@ impl Queue for Embedded {
     }
 
     async fn depth(&self, queue: QueueName) -> Result<Depth, Error> {
-        let census = self.message_counts(queue)?;
+        let counts = self.message_counts(queue)?;
         Ok(Depth {
-            visible: census.visible,
-            in_flight: census.in_flight,
+            visible: counts.visible,
+            in_flight: counts.in_flight,
         })
     }
 }

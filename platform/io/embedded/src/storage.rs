@@ -83,6 +83,7 @@ impl Storage {
             .collect();
         drop(view);
 
+        // Each deletion in the log may hide a row of the tables, so that many more rows are read.
         let deleted = logged.iter().filter(|(_, row)| row.is_none()).count();
         let mut listed = BTreeMap::from_iter(tables.list(prefix, limit.saturating_add(deleted))?);
         for (key, row) in logged {

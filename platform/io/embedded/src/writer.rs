@@ -39,7 +39,7 @@ pub(crate) struct Parts {
 pub(crate) struct Writer {
     requests: Option<SyncSender<Request>>,
     permits: Arc<Semaphore>,
-    flushing: Arc<AtomicBool>,
+    is_flush_queued: Arc<AtomicBool>,
     health: Arc<Health>,
     thread: Option<JoinHandle<()>>,
 }
@@ -48,13 +48,13 @@ impl Writer {
     pub(crate) fn start(parts: Parts, log: Log) -> std::io::Result<Self> {
         // Every request holds a permit, and one flush needs none: the channel is never full.
         let (requests, receiver) = sync_channel(MAX_PERMITS + 1);
-        let flushing = Arc::new(AtomicBool::new(false));
+        let is_flush_queued = Arc::new(AtomicBool::new(false));
         let health = Arc::clone(&parts.health);
         let work = Thread {
             appender: Appender::new(log, Arc::clone(&parts.storage), Arc::clone(&health)),
             parts,
             receiver,
-            flushing: Arc::clone(&flushing),
+            is_flush_queued: Arc::clone(&is_flush_queued),
         };
         let thread = std::thread::Builder::new()
             .name("tally-writer".to_owned())
@@ -64,7 +64,7 @@ impl Writer {
         Ok(Self {
             requests: Some(requests),
             permits,
-            flushing,
+            is_flush_queued,
             health,
             thread: Some(thread),
         })
@@ -79,20 +79,23 @@ impl Writer {
         on_enqueued: impl FnOnce(),
     ) -> Result<T, Error> {
         self.health.check()?;
-        let units = (1 + bytes / PERMIT_BYTES).min(MAX_PERMITS) as u32;
+        let permit_count = (1 + bytes / PERMIT_BYTES).min(MAX_PERMITS) as u32;
         // The semaphore is never closed; without a permit the work would merely not be counted.
-        let permit = Arc::clone(&self.permits).acquire_many_owned(units).await.ok();
+        let permit = Arc::clone(&self.permits)
+            .acquire_many_owned(permit_count)
+            .await
+            .ok();
 
-        let (done, wait) = oneshot::channel();
+        let (reply_sender, reply_receiver) = oneshot::channel();
         let request = Request {
-            work: work(done),
+            work: work(reply_sender),
             permit,
         };
         if self.enqueue(request) {
             on_enqueued();
         }
 
-        match wait.await {
+        match reply_receiver.await {
             Ok(reply) => Ok(reply),
             // Only a failure drops a waiter; it is recorded at the latest when the thread ends.
             Err(_) => Err(self.health.broken().await),
@@ -101,7 +104,7 @@ impl Writer {
 
     /// Schedules a write of the changes of the queues.
     pub(crate) fn flush_soon(&self) {
-        if !self.flushing.swap(true, Ordering::AcqRel) {
+        if !self.is_flush_queued.swap(true, Ordering::AcqRel) {
             self.enqueue(Request {
                 work: Work::Flush,
                 permit: None,
@@ -130,7 +133,7 @@ struct Thread {
     parts: Parts,
     appender: Appender,
     receiver: Receiver<Request>,
-    flushing: Arc<AtomicBool>,
+    is_flush_queued: Arc<AtomicBool>,
 }
 
 impl Thread {
@@ -145,7 +148,7 @@ impl Thread {
             gather(&self.receiver, &mut batch);
 
             // Cleared before the changes are taken, so that a later change requests another flush.
-            self.flushing.store(false, Ordering::Release);
+            self.is_flush_queued.store(false, Ordering::Release);
             // Taken before the rest of the batch. A message can be deleted as soon as it was handed over, so these changes
             // only concern messages that are written already or wait here.
             let moved = self.parts.broker.take_changes();

@@ -35,7 +35,7 @@ pub(crate) fn packet_channel() -> (Outgoing, mpsc::Receiver<Vec<u8>>) {
 }
 
 impl Peers {
-    fn with<T>(&self, node: NodeId, f: impl FnOnce(&mut Peer) -> T) -> T {
+    fn with_peer<T>(&self, node: NodeId, f: impl FnOnce(&mut Peer) -> T) -> T {
         f(self
             .table
             .lock()
@@ -46,7 +46,7 @@ impl Peers {
 
     /// Records a new address. Returns a cancellation token if a new dialer is needed.
     pub(crate) fn route(&self, node: NodeId, address: Option<&str>) -> Option<CancellationToken> {
-        self.with(node, |peer| {
+        self.with_peer(node, |peer| {
             if let Some((old, token)) = &peer.route {
                 if Some(old.as_str()) == address {
                     return None;
@@ -59,17 +59,19 @@ impl Peers {
         })
     }
 
+    /// Records the stream that this node opened to `node`; `None` once it has ended.
     pub(crate) fn dialed(&self, node: NodeId, outgoing: Option<Outgoing>) {
-        self.with(node, |peer| peer.dialed = outgoing);
+        self.with_peer(node, |peer| peer.dialed = outgoing);
     }
 
+    /// Records a stream that `node` opened, in place of any earlier one.
     pub(crate) fn accepted(&self, node: NodeId, stream_id: u64, outgoing: Outgoing) {
-        self.with(node, |peer| peer.accepted = Some((stream_id, outgoing)));
+        self.with_peer(node, |peer| peer.accepted = Some((stream_id, outgoing)));
     }
 
     /// Forgets an accepted stream unless a newer one took its place; true if it was the current one.
     pub(crate) fn ended(&self, node: NodeId, stream_id: u64) -> bool {
-        self.with(node, |peer| {
+        self.with_peer(node, |peer| {
             let current = peer
                 .accepted
                 .as_ref()

@@ -14,7 +14,7 @@ use tonic_health::pb::health_client::HealthClient;
 
 use crate::Error;
 
-/// Connections kept for probing; the oldest address goes first.
+/// Connections kept for probing. Beyond that, the address that sorts first is dropped.
 const CHANNELS_MAX: usize = 1_024;
 
 /// The identity that a node reports.

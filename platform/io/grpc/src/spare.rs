@@ -10,6 +10,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
+/// Sends on the node id and incarnation that a `Describe` call assigns to the spare.
 struct Spare(mpsc::Sender<(NodeId, u32)>);
 
 fn not_a_member<T>() -> Result<T, Status> {

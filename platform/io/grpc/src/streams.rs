@@ -134,6 +134,7 @@ impl Streams {
         frames(me, packets)
     }
 
+    /// Keeps a stream to `node` open until `stop`, reconnecting with exponential backoff.
     async fn dial(self, node: NodeId, address: String, stop: CancellationToken) {
         let mut backoff = REDIAL_MIN;
         loop {
@@ -292,6 +293,7 @@ async fn receive(incoming: &mut Streaming<Frame>, node: NodeId, shared: &Shared)
     }
 }
 
+/// Reports the packets of a frame; false if the receiver of events is gone.
 async fn deliver(frame: Frame, from: NodeId, shared: &Shared) -> bool {
     for payload in frame.packets {
         let message = Message {

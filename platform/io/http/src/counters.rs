@@ -16,9 +16,13 @@ pub(crate) const COUNTED_STATUSES: [u16; 14] = [
 /// Counts since the start of the process.
 #[derive(Debug, Default)]
 pub(crate) struct Metrics {
+    /// Answers with a value.
     pub(crate) values: AtomicU64,
+    /// Answers with a failure, in the order of `Failure::ALL`.
     pub(crate) failures: [AtomicU64; Failure::ALL.len()],
+    /// The latency histogram, not cumulative. The last bucket has no upper bound.
     pub(crate) buckets: [AtomicU64; LATENCY_BOUNDS.len() + 1],
+    /// The sum of all latencies.
     pub(crate) latency_micros: AtomicU64,
     pub(crate) statuses: [AtomicU64; COUNTED_STATUSES.len()],
     /// Requests in a handler now.

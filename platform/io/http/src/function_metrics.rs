@@ -49,12 +49,12 @@ impl FunctionMetrics {
     }
 
     fn record_call(&self, function: &str, duration: Duration, is_error: bool) {
-        let mut all = self.counts();
-        let labels = all.len() - usize::from(all.contains_key(OVERFLOW_LABEL));
-        let has_label = labels < MAX_LABELS || all.contains_key(function);
+        let mut by_function = self.counts();
+        let labels = by_function.len() - usize::from(by_function.contains_key(OVERFLOW_LABEL));
+        let has_label = labels < MAX_LABELS || by_function.contains_key(function);
         let label = if has_label { function } else { OVERFLOW_LABEL };
 
-        let counts = all.entry(label.to_owned()).or_default();
+        let counts = by_function.entry(label.to_owned()).or_default();
         counts.errors += u64::from(is_error);
         counts.buckets[LATENCY_BOUNDS.partition_point(|bound| *bound < duration.as_secs_f64())] += 1;
         counts.duration += duration;
@@ -65,12 +65,12 @@ impl FunctionMetrics {
         self.counts().remove(function);
     }
 
-    /// Appends them in OpenMetrics text. A function's name has nothing that a label must escape.
+    /// Appends the metrics in OpenMetrics text. A function's name has nothing that a label must escape.
     pub(crate) fn write(&self, text: &mut String) -> std::fmt::Result {
-        let all = self.counts();
+        let by_function = self.counts();
         writeln!(text, "# HELP tally_function_calls Calls of a function.")?;
         writeln!(text, "# TYPE tally_function_calls counter")?;
-        for (name, counts) in all.iter() {
+        for (name, counts) in by_function.iter() {
             let calls: u64 = counts.buckets.iter().sum();
             writeln!(text, "tally_function_calls_total{{function=\"{name}\"}} {calls}")?;
         }
@@ -80,7 +80,7 @@ impl FunctionMetrics {
             "# HELP tally_function_errors Calls that failed, or gave a status of 500 or more."
         )?;
         writeln!(text, "# TYPE tally_function_errors counter")?;
-        for (name, counts) in all.iter() {
+        for (name, counts) in by_function.iter() {
             writeln!(
                 text,
                 "tally_function_errors_total{{function=\"{name}\"}} {}",
@@ -94,7 +94,7 @@ impl FunctionMetrics {
             "# HELP {DURATION} From handing a call to a set until its certified result."
         )?;
         writeln!(text, "# TYPE {DURATION} histogram")?;
-        for (name, counts) in all.iter() {
+        for (name, counts) in by_function.iter() {
             let bounds = LATENCY_BOUNDS
                 .iter()
                 .map(|bound| format!("{bound:?}"))

@@ -55,6 +55,7 @@ pub async fn serve_health(
     tally_listen::serve(listener, listen, shutdown).await;
 }
 
+/// The response to a request whose body length is ambiguous.
 fn ambiguous() -> Response<Body> {
     let close = [(axum::http::header::CONNECTION, "close")];
     (StatusCode::BAD_REQUEST, close).into_response()

@@ -72,7 +72,8 @@ pub(crate) async fn read_body(
     Ok(bytes)
 }
 
-/// Whether a body has at most `limit` bytes. Of one without a stated length, it reads about so many and puts them back.
+/// Whether a body has at most `limit` bytes. Without `Content-Length`, the body is read until it ends or exceeds the limit,
+/// and the bytes read are put back.
 pub(crate) async fn is_within(
     limits: &Limits,
     limit: usize,
@@ -197,9 +198,9 @@ pub(crate) fn token_header(
         return Ok(None);
     };
     let text = value.as_bytes();
-    let plain = (1..=max_len).contains(&text.len()) && text.iter().all(u8::is_ascii_graphic);
+    let is_valid = (1..=max_len).contains(&text.len()) && text.iter().all(u8::is_ascii_graphic);
     match value.to_str() {
-        Ok(text) if plain && values.next().is_none() => Ok(Some(text.into())),
+        Ok(text) if is_valid && values.next().is_none() => Ok(Some(text.into())),
         _ => Err(ApiError::bad_request(format!(
             "`{name}` must be given once, with 1 to {max_len} visible ASCII characters and no spaces"
         ))),

@@ -18,11 +18,13 @@ const PAGE_SIZE: usize = 256;
 #[derive(Debug)]
 pub(crate) struct Journal {
     ring: Mutex<Ring>,
+    /// The number that the next entry will have; readers wait for it to grow.
     next: watch::Sender<u64>,
 }
 
 #[derive(Debug, Default)]
 struct Ring {
+    /// The number of the oldest entry that is kept.
     first: u64,
     entries: VecDeque<Arc<str>>,
 }

@@ -60,13 +60,13 @@ fn check_may_see_request(answer: &AnswerMessage, headers: &HeaderMap) -> Result<
     };
 
     // Hashes are compared in constant time.
-    let is_given = |(name, value): &(String, String)| {
-        let mut given = headers.get_all(name.as_str()).iter();
-        given.any(|given| {
-            blake3::hash(input::text(given.as_bytes()).as_bytes()) == blake3::hash(value.as_bytes())
+    let is_presented = |(name, value): &(String, String)| {
+        let mut presented = headers.get_all(name.as_str()).iter();
+        presented.any(|presented| {
+            blake3::hash(input::text(presented.as_bytes()).as_bytes()) == blake3::hash(value.as_bytes())
         })
     };
-    if credentials(&request.headers).all(is_given) {
+    if credentials(&request.headers).all(is_presented) {
         return Ok(());
     }
     let message =

@@ -39,6 +39,7 @@ pub async fn serve(listener: TcpListener, handle: GatewayHandle, shutdown: impl 
     tally_listen::serve(listener, listen, shutdown).await;
 }
 
+/// The response to a request whose body length is ambiguous.
 fn ambiguous() -> Response<Body> {
     let message = "Content-Length together with Transfer-Encoding, or a pipelined chunked request";
     ApiError::bad_request(message).closing().into_response()

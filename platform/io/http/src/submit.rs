@@ -62,13 +62,13 @@ pub(crate) async fn submit(
     }
 }
 
-/// The functions that an expression calls, up to the first that it cannot call. The gateway decides about that one,
+/// The functions that an expression calls, up to the first that is missing or deployed for HTTP. Refusing is left to the gateway,
 /// because it may have accepted the same request before the function was removed or replaced.
 #[derive(Debug, Default)]
 pub(crate) struct Resolved {
-    /// Their current versions.
+    /// The current version of each function.
     pub(crate) versions: Versions,
-    /// The reason for a refusal, if that function is deployed for HTTP.
+    /// The error to give if the gateway refuses; set if the expression calls a function that is deployed for HTTP.
     pub(crate) wrong_kind: Option<ApiError>,
 }
 

@@ -17,17 +17,18 @@ pub(crate) async fn close(request: Request, next: Next) -> Response {
     if request.body().is_end_stream() {
         return next.run(request).await;
     }
-    let read = Arc::new(AtomicBool::new(false));
-    let end = {
-        let read = Arc::clone(&read);
+    let is_fully_read = Arc::new(AtomicBool::new(false));
+    // An empty stream after the body, which is polled only once the handler has read the whole body.
+    let end_marker = {
+        let is_fully_read = Arc::clone(&is_fully_read);
         futures::stream::poll_fn(move |_| {
-            read.store(true, Ordering::Release);
+            is_fully_read.store(true, Ordering::Release);
             Poll::Ready(None)
         })
     };
-    let request = request.map(|body| Body::from_stream(body.into_data_stream().chain(end)));
+    let request = request.map(|body| Body::from_stream(body.into_data_stream().chain(end_marker)));
     let mut response = next.run(request).await;
-    if !read.load(Ordering::Acquire) {
+    if !is_fully_read.load(Ordering::Acquire) {
         let close = HeaderValue::from_static("close");
         response.headers_mut().insert(header::CONNECTION, close);
     }

@@ -10,7 +10,7 @@ use tally_ports::Clock;
 #[derive(Clone, Copy, Debug)]
 pub struct SystemClock {
     origin: std::time::Instant,
-    epoch: u64,
+    origin_unix_nanos: u64,
 }
 
 impl SystemClock {
@@ -21,24 +21,24 @@ impl SystemClock {
 
     /// Starts a clock that is `millis` ahead of the wall clock; behind, if negative.
     pub fn ahead(millis: i64) -> Self {
-        let epoch = SystemTime::now()
+        let origin_unix_nanos = SystemTime::now()
             .duration_since(SystemTime::UNIX_EPOCH)
             .map_or(0, |d| d.as_nanos() as u64);
         Self {
             origin: std::time::Instant::now(),
-            epoch: epoch.saturating_add_signed(millis.saturating_mul(1_000_000)),
+            origin_unix_nanos: origin_unix_nanos.saturating_add_signed(millis.saturating_mul(1_000_000)),
         }
     }
 
     /// Converts to the standard library's instant.
     pub fn to_std(&self, at: Instant) -> std::time::Instant {
-        self.origin + at.since(Instant::from_nanos(self.epoch))
+        self.origin + at.since(Instant::from_nanos(self.origin_unix_nanos))
     }
 }
 
 impl Clock for SystemClock {
     fn now(&self) -> Instant {
-        Instant::from_nanos(self.epoch) + self.origin.elapsed()
+        Instant::from_nanos(self.origin_unix_nanos) + self.origin.elapsed()
     }
 
     fn sleep_until(&self, at: Instant) -> impl Future<Output = ()> + Send {

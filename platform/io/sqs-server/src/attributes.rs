@@ -12,7 +12,7 @@ use crate::fault::{ErrorKind, SqsError};
 pub(crate) struct Attributes(BTreeMap<String, String>);
 
 /// Name, minimum, maximum, default. `MaximumMessageSize` is bounded by the server.
-const NUMBERS: &[(&str, u64, u64, u64)] = &[
+const NUMERIC_ATTRIBUTES: &[(&str, u64, u64, u64)] = &[
     ("DelaySeconds", 0, 900, 0),
     ("MaximumMessageSize", 1024, u64::MAX, u64::MAX),
     ("MessageRetentionPeriod", 60, 1_209_600, 345_600),
@@ -25,7 +25,9 @@ const REDRIVE: &str = "RedrivePolicy";
 /// A redrive policy, as the client wrote it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RedrivePolicy {
+    /// The ARN of the dead-letter queue.
     pub(crate) target: String,
+    /// `maxReceiveCount`.
     pub(crate) receives: u32,
 }
 
@@ -35,8 +37,10 @@ impl Attributes {
     pub(crate) fn read(given: BTreeMap<String, String>, max_bytes: usize) -> Result<Self, SqsError> {
         let mut read = BTreeMap::new();
         for (name, value) in given {
-            let value = match NUMBERS.iter().find(|row| row.0 == name) {
-                Some(&(_, min, max, _)) => number(&name, &value, min, max.min(bound(&name, max_bytes)))?,
+            let value = match NUMERIC_ATTRIBUTES.iter().find(|row| row.0 == name) {
+                Some(&(_, min, max, _)) => {
+                    number(&name, &value, min, max.min(server_maximum(&name, max_bytes)))?
+                }
                 None if name == REDRIVE && value.is_empty() => value,
                 None if name == REDRIVE => {
                     redrive(&value)?;
@@ -49,7 +53,7 @@ impl Attributes {
         Ok(Self(read))
     }
 
-    /// Sets what is given.
+    /// Overwrites attributes with those of `given`. An empty redrive policy removes the policy.
     pub(crate) fn merge(&mut self, given: Self) {
         self.0.extend(given.0);
         self.0.retain(|name, value| name != REDRIVE || !value.is_empty());
@@ -59,6 +63,7 @@ impl Attributes {
     pub(crate) fn differs_from(&self, queue: &Self, max_bytes: usize) -> Option<&str> {
         let differs = |(name, value): &(&String, &String)| {
             let current = queue.text(name, max_bytes);
+            // An empty value equals an attribute that is not set.
             current.as_deref() != Some(value.as_str()) && !(value.is_empty() && current.is_none())
         };
         self.0.iter().find(differs).map(|(name, _)| name.as_str())
@@ -68,15 +73,16 @@ impl Attributes {
     pub(crate) fn text(&self, name: &str, max_bytes: usize) -> Option<String> {
         let set = self.0.get(name).cloned();
         set.or_else(|| {
-            let row = NUMBERS.iter().find(|row| row.0 == name)?;
-            Some(row.3.min(bound(name, max_bytes)).to_string())
+            let row = NUMERIC_ATTRIBUTES.iter().find(|row| row.0 == name)?;
+            // The default, capped by the server.
+            Some(row.3.min(server_maximum(name, max_bytes)).to_string())
         })
     }
 
     /// Names of everything that has a value.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         let redrive = self.0.contains_key(REDRIVE).then_some(REDRIVE);
-        NUMBERS.iter().map(|row| row.0).chain(redrive)
+        NUMERIC_ATTRIBUTES.iter().map(|row| row.0).chain(redrive)
     }
 
     /// The value of a numeric attribute; 0 for any other name.
@@ -92,7 +98,7 @@ impl Attributes {
 }
 
 /// The server's own bound of an attribute.
-fn bound(name: &str, max_bytes: usize) -> u64 {
+fn server_maximum(name: &str, max_bytes: usize) -> u64 {
     if name == "MaximumMessageSize" {
         max_bytes as u64
     } else {
@@ -100,6 +106,7 @@ fn bound(name: &str, max_bytes: usize) -> u64 {
     }
 }
 
+/// Checks that `value` is a number from `min` to `max`, and returns it in canonical form.
 fn number(name: &str, value: &str, min: u64, max: u64) -> Result<String, SqsError> {
     let number = value.trim().parse::<u64>().ok();
     match number.filter(|number| (min..=max).contains(number)) {

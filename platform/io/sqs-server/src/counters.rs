@@ -26,7 +26,7 @@ pub(crate) const ACTIONS: &[&str] = &[
     "SetQueueAttributes",
 ];
 
-/// How an action may end.
+/// How an action may end: with success, or with an error that is the fault of the client ("sender") or the server ("receiver").
 pub(crate) const OUTCOMES: [&str; 3] = ["ok", "sender", "receiver"];
 
 /// Counts since the start of the process.
@@ -44,6 +44,7 @@ pub(crate) struct Metrics {
 impl Metrics {
     /// Counts an action by its result. Unknown actions are not counted, because clients can make up any number of names.
     pub(crate) fn performed(&self, action: &str, fault: Option<&SqsError>) {
+        // An index into `OUTCOMES`.
         let outcome = fault.map_or(0, |fault| if fault.is_sender_fault() { 1 } else { 2 });
         if let Some(index) = ACTIONS.iter().position(|known| *known == action) {
             self.actions[index][outcome].fetch_add(1, Ordering::Relaxed);

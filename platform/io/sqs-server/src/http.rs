@@ -20,11 +20,11 @@ use crate::metrics;
 use crate::service::{Call, Service};
 
 /// What an action is prefixed with in the header `x-amz-target`.
-const TARGET: &str = "AmazonSQS.";
+const ACTION_PREFIX: &str = "AmazonSQS.";
 /// The media type of requests and responses.
 const JSON: &str = "application/x-amz-json-1.0";
 /// Bytes of requests are counted in units of this many.
-const UNIT: usize = 1024;
+const BUDGET_UNIT_BYTES: usize = 1024;
 
 /// A response of this server.
 pub(crate) type HttpResponse = Response<Full<Bytes>>;
@@ -36,23 +36,24 @@ pub(crate) struct App {
     /// The memory budget for request bodies, in units.
     budget: Arc<Semaphore>,
     /// Whether it answers actions, or probes and metrics alone.
-    actions: bool,
+    serves_actions: bool,
 }
 
 impl App {
     pub(crate) fn new(service: Arc<Service>) -> Self {
-        let units = (service.config.request_bytes / UNIT).max(service.config.max_request_bytes() / UNIT + 1);
+        let units = (service.config.request_bytes / BUDGET_UNIT_BYTES)
+            .max(service.config.max_request_bytes() / BUDGET_UNIT_BYTES + 1);
         Self {
             service,
             budget: Arc::new(Semaphore::new(units.min(Semaphore::MAX_PERMITS))),
-            actions: true,
+            serves_actions: true,
         }
     }
 
     /// A copy that serves only probes and metrics.
     pub(crate) fn probes(&self) -> Self {
         Self {
-            actions: false,
+            serves_actions: false,
             ..self.clone()
         }
     }
@@ -62,10 +63,10 @@ impl App {
             (&Method::GET | &Method::HEAD, "/livez" | "/readyz" | "/healthz") => self.health(),
             (&Method::GET | &Method::HEAD, "/metrics") => {
                 let page = metrics::page(&self.service);
-                let (kind, page) = tally_listen::exposition(request.headers(), page);
-                respond(StatusCode::OK, kind, page)
+                let (content_type, page) = tally_listen::exposition(request.headers(), page);
+                respond(StatusCode::OK, content_type, page)
             }
-            (&Method::POST, _) if self.actions => self.handle_action(request).await,
+            (&Method::POST, _) if self.serves_actions => self.handle_action(request).await,
             _ => respond(
                 StatusCode::NOT_FOUND,
                 "text/plain",
@@ -99,7 +100,7 @@ impl App {
         };
 
         // The semaphore is never closed, and has room for the largest request.
-        let units = (length / UNIT + 1) as u32;
+        let units = (length / BUDGET_UNIT_BYTES + 1) as u32;
         let Ok(_permit) = self.budget.acquire_many(units).await else {
             return closing(refuse(&SqsError::new(
                 ErrorKind::Internal,
@@ -164,14 +165,18 @@ impl Tower<Request<Incoming>> for App {
 
 /// The action that a request asks for.
 fn target(headers: &HeaderMap) -> Option<&str> {
-    headers.get("x-amz-target")?.to_str().ok()?.strip_prefix(TARGET)
+    headers
+        .get("x-amz-target")?
+        .to_str()
+        .ok()?
+        .strip_prefix(ACTION_PREFIX)
 }
 
-fn respond(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> HttpResponse {
+fn respond(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> HttpResponse {
     let mut response = Response::new(Full::new(body.into()));
     *response.status_mut() = status;
     let headers = response.headers_mut();
-    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type));
     if let Ok(id) = HeaderValue::from_str(&uuid(rand::random())) {
         headers.insert("x-amzn-requestid", id);
     }

@@ -23,13 +23,13 @@ fn actions(text: &mut String, metrics: &Metrics) -> Result {
         "# HELP tally_sqs_requests Actions by how they ended: ok, the sender's fault, the server's."
     )?;
     writeln!(text, "# TYPE tally_sqs_requests counter")?;
-    for (action, ends) in ACTIONS.iter().zip(&metrics.actions) {
-        for (end, count) in OUTCOMES.iter().zip(ends) {
+    for (action, counters) in ACTIONS.iter().zip(&metrics.actions) {
+        for (outcome, count) in OUTCOMES.iter().zip(counters) {
             let count = count.load(Ordering::Relaxed);
             if count > 0 {
                 writeln!(
                     text,
-                    "tally_sqs_requests_total{{action=\"{action}\",end=\"{end}\"}} {count}"
+                    "tally_sqs_requests_total{{action=\"{action}\",end=\"{outcome}\"}} {count}"
                 )?;
             }
         }
@@ -87,16 +87,16 @@ fn depths(text: &mut String, service: &Service) -> Result {
     )?;
     for name in service.registry.names("", None, usize::MAX) {
         let entry = service.registry.get(&name);
-        let Some(census) = entry
+        let Some(counts) = entry
             .ok()
             .and_then(|entry| service.store.message_counts(entry.id()).ok())
         else {
             continue;
         };
         for (state, count) in [
-            ("visible", census.visible),
-            ("in_flight", census.in_flight),
-            ("delayed", census.delayed),
+            ("visible", counts.visible),
+            ("in_flight", counts.in_flight),
+            ("delayed", counts.delayed),
         ] {
             writeln!(
                 text,

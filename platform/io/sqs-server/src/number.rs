@@ -1,9 +1,9 @@
 //! What an attribute of the type `Number` may hold (developer guide, "Message attribute data types").
 
 /// The limit on significant digits.
-const DIGITS: usize = 38;
+const MAX_DIGITS: usize = 38;
 /// Powers of ten that a number may lie between.
-const RANGE: std::ops::RangeInclusive<i64> = -128..=126;
+const EXPONENT_RANGE: std::ops::RangeInclusive<i64> = -128..=126;
 
 /// A decimal number, with an exponent or without, of at most 38 digits from 10^-128 to 10^126; or zero.
 pub(crate) fn is_number(text: &str) -> bool {
@@ -24,10 +24,10 @@ pub(crate) fn is_number(text: &str) -> bool {
     if significant.is_empty() {
         return true;
     }
-    let zeros = digits.len() - significant.len();
+    let leading_zeros = digits.len() - significant.len();
     // The power of ten of the first significant digit.
-    let first = whole.len() as i64 - 1 - zeros as i64 + exponent;
-    significant.trim_end_matches('0').len() <= DIGITS && RANGE.contains(&first)
+    let magnitude = whole.len() as i64 - 1 - leading_zeros as i64 + exponent;
+    significant.trim_end_matches('0').len() <= MAX_DIGITS && EXPONENT_RANGE.contains(&magnitude)
 }
 
 #[cfg(test)]

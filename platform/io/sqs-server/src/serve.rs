@@ -111,15 +111,15 @@ impl Server {
                 tally_listen::serve(listener, listen_config(probes), stop.cancelled()).await;
             }
         };
-        let end = async {
-            let end = tokio::select! {
+        let stop_reason = async {
+            let stop_reason = tokio::select! {
                 () = shutdown => Ok(()),
                 error = service.store.broken() => Err(Error::Store(error)),
             };
             stop.cancel();
-            end
+            stop_reason
         };
-        tokio::join!(main, health, end).2
+        tokio::join!(main, health, stop_reason).2
     }
 }
 

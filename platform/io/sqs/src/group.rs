@@ -25,12 +25,12 @@ pub(crate) struct Coalescer<T>(Arc<Mutex<State<T>>>);
 struct State<T> {
     /// The entries of the next call. Each caller waits for its outcome, so there are no more than the callers hold themselves.
     entries: Vec<T>,
-    /// How many of them each caller brought, and where its outcome goes.
+    /// For each caller, the number of its entries and the channel for its outcome.
     callers: Vec<(usize, oneshot::Sender<Outcome>)>,
     /// Calls that have begun and not ended.
     in_flight: usize,
     /// When the last call began, and whether several callers shared it.
-    last: Option<(Instant, bool)>,
+    last_call: Option<(Instant, bool)>,
 }
 
 impl<T> Default for Coalescer<T> {
@@ -39,7 +39,7 @@ impl<T> Default for Coalescer<T> {
             entries: Vec::new(),
             callers: Vec::new(),
             in_flight: 0,
-            last: None,
+            last_call: None,
         })))
     }
 }
@@ -60,10 +60,14 @@ impl<T: Clone + Send + 'static> Coalescer<T> {
             let mut state = lock(&self.0);
             state.entries.extend_from_slice(&entries);
             state.callers.push((entries.len(), sender));
+            // The first caller schedules the call. The call waits for more callers only if the last one was shared or any is
+            // still in flight.
             if state.callers.len() == 1 {
-                let last = state.last.filter(|(_, shared)| *shared || state.in_flight > 0);
+                let last_call = state
+                    .last_call
+                    .filter(|(_, shared)| *shared || state.in_flight > 0);
                 // Spawned, so that cancelling this caller does not affect the others.
-                let due = last.map(|(began, _)| began + MIN_INTERVAL);
+                let due = last_call.map(|(began, _)| began + MIN_INTERVAL);
                 tokio::spawn(flush(Arc::clone(&self.0), due, call.clone()));
             }
         }
@@ -85,7 +89,7 @@ where
     let (entries, callers) = {
         let mut state = lock(&state);
         state.in_flight += 1;
-        state.last = Some((Instant::now(), state.callers.len() > 1));
+        state.last_call = Some((Instant::now(), state.callers.len() > 1));
         (
             std::mem::take(&mut state.entries),
             std::mem::take(&mut state.callers),
@@ -93,13 +97,13 @@ where
     };
     let outcome = call(entries).await;
     lock(&state).in_flight -= 1;
-    // One caller's entry may have failed the whole call.
+    // One caller's entry may have failed the whole call. Dropping the channels makes each caller try again alone.
     if callers.len() > 1 && outcome.as_ref().is_err_and(|error| !error.is_transient()) {
         return;
     }
     let mut offset = 0;
     for (count, caller) in callers {
-        let own = |failed: &FailedEntry| {
+        let own_failure = |failed: &FailedEntry| {
             let index = failed.index.checked_sub(offset).filter(|index| *index < count)?;
             Some(FailedEntry {
                 index,
@@ -108,7 +112,7 @@ where
         };
         let part = outcome
             .as_ref()
-            .map(|failed| failed.iter().filter_map(own).collect());
+            .map(|failed| failed.iter().filter_map(own_failure).collect());
         // A caller that has gone needs no outcome.
         let _ = caller.send(part.map_err(Clone::clone));
         offset += count;

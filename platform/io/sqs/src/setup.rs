@@ -13,7 +13,7 @@ use crate::error::strip_namespace;
 use crate::{Error, SqsConfig};
 
 /// Dead letters and requests may wait for somebody to look at them: the longest that SQS keeps messages, 14 days.
-const RETENTION: &str = "1209600";
+const RETENTION_SECONDS: &str = "1209600";
 /// How long a new queue or a changed attribute may take to propagate (API reference, `SetQueueAttributes`).
 pub(crate) const PROPAGATION_TIME: Duration = Duration::from_mins(1);
 /// The wait before a new queue may be used (API reference, `CreateQueue`), and between lookups of a missing queue.
@@ -25,13 +25,15 @@ pub(crate) async fn urls(client: &Client, config: &SqsConfig) -> Result<Vec<Stri
         return try_join_all(QueueName::ALL.map(|queue| find(client, config.name(queue)))).await;
     }
     // The other queues name the dead-letter queue, so it is created first.
-    let dead = create(client, config, QueueName::Dead, None).await?;
-    let arn = retry_while_missing(async || arn(client, &config.name(QueueName::Dead), &dead).await).await?;
+    let dead_letter_url = create(client, config, QueueName::Dead, None).await?;
+    let arn =
+        retry_while_missing(async || arn(client, &config.name(QueueName::Dead), &dead_letter_url).await)
+            .await?;
     let create = QueueName::ALL.map(|queue| {
-        let (dead, arn) = (&dead, &arn);
+        let (dead_letter_url, arn) = (&dead_letter_url, &arn);
         async move {
             match queue {
-                QueueName::Dead => Ok(dead.clone()),
+                QueueName::Dead => Ok(dead_letter_url.clone()),
                 _ => create(client, config, queue, Some(arn)).await,
             }
         }
@@ -63,10 +65,10 @@ async fn create(
     client: &Client,
     config: &SqsConfig,
     queue: QueueName,
-    dead: Option<&String>,
+    dead_letter_arn: Option<&String>,
 ) -> Result<String, Error> {
     let name = config.name(queue);
-    let desired = attributes(config, dead);
+    let desired = attributes(config, dead_letter_arn);
     let created = client
         .create_queue()
         .queue_name(&name)
@@ -99,19 +101,22 @@ async fn create(
     Ok(url)
 }
 
-fn attributes(config: &SqsConfig, dead: Option<&String>) -> HashMap<QueueAttributeName, String> {
+fn attributes(config: &SqsConfig, dead_letter_arn: Option<&String>) -> HashMap<QueueAttributeName, String> {
     let mut desired = HashMap::from([
         (
             QueueAttributeName::VisibilityTimeout,
             config.visibility.as_secs().to_string(),
         ),
-        (QueueAttributeName::MessageRetentionPeriod, RETENTION.to_owned()),
+        (
+            QueueAttributeName::MessageRetentionPeriod,
+            RETENTION_SECONDS.to_owned(),
+        ),
         (
             QueueAttributeName::MaximumMessageSize,
             config.message_bytes.to_string(),
         ),
     ]);
-    if let Some(arn) = dead {
+    if let Some(arn) = dead_letter_arn {
         let policy = serde_json::json!({ "deadLetterTargetArn": arn, "maxReceiveCount": config.receives });
         desired.insert(QueueAttributeName::RedrivePolicy, policy.to_string());
     }
@@ -119,14 +124,14 @@ fn attributes(config: &SqsConfig, dead: Option<&String>) -> HashMap<QueueAttribu
 }
 
 async fn arn(client: &Client, name: &str, url: &str) -> Result<String, Error> {
-    let requested = client
+    let response = client
         .get_queue_attributes()
         .queue_url(url)
         .attribute_names(QueueAttributeName::QueueArn)
         .send()
         .await;
-    let requested = requested.map_err(|error| Error::call("GetQueueAttributes", name, &error))?;
-    requested
+    let response = response.map_err(|error| Error::call("GetQueueAttributes", name, &error))?;
+    response
         .attributes()
         .and_then(|attributes| attributes.get(&QueueAttributeName::QueueArn))
         .cloned()

@@ -5,9 +5,9 @@ use std::time::Duration;
 use wasmi::ResourceLimiter;
 use wasmi::errors::{LimiterError, MemoryError, TableError};
 
-/// About one unit for each instruction.
+/// The fuel of a call. The engine charges about one unit for each instruction.
 pub(crate) const FUEL: u64 = 1_000_000_000;
-/// The fuel of a brief call.
+/// The fuel of a brief call, which is one by `Program::call_briefly`.
 pub(crate) const BRIEF_FUEL: u64 = FUEL / 25;
 /// The CPU time of a brief call.
 pub(crate) const BRIEF_TIME: Duration = Duration::from_millis(500);
@@ -31,7 +31,7 @@ pub(crate) const MAX_STDERR_BYTES: usize = 2 << 10;
 const MAX_TABLES: usize = 4;
 const MAX_TABLE_ELEMENTS: usize = 200_000;
 
-/// Bounds memory and tables, and tells the guest's excess from the host's shortage.
+/// Bounds memory and tables, and records whether the guest asked for too much memory or the host ran out of it.
 #[derive(Debug, Default)]
 pub(crate) struct Limiter {
     pub(crate) has_refused_memory: bool,

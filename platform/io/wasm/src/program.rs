@@ -28,12 +28,12 @@ const PAGE_BYTES: usize = 64 << 10;
 /// Why bytes cannot be a function.
 #[derive(Debug, thiserror::Error)]
 pub enum BadModule {
-    /// They lack the header of a core module.
+    /// The bytes lack the header of a core module.
     #[error(
         "this is not a WebAssembly module; build the program for WASI preview 1 (wasip1), not as a component"
     )]
     NotAModule,
-    /// The engine refuses them.
+    /// The engine refuses the module.
     #[error("the module is invalid, or uses an unsupported feature such as SIMD or threads: {0:.300}")]
     Invalid(String),
     /// The module needs something from its host that is not WASI.
@@ -42,7 +42,7 @@ pub enum BadModule {
     /// The module is a library.
     #[error("the module is not a WASI command: it must export `_start` and `memory`")]
     NotACommand,
-    /// No call could start.
+    /// The initial memory exceeds the limit, so no call could start.
     #[error("the module starts with more than {} MiB of memory", MAX_MEMORY_BYTES >> 20)]
     Memory,
 }
@@ -260,7 +260,7 @@ fn engine() -> Engine {
 }
 
 fn link(module: &Module) -> Result<Linker<Guest>, BadModule> {
-    /// Those of `path_open`. More would make a WASI call take longer than its fuel pays for.
+    /// As many as `path_open` has. More would make a WASI call take longer than its fuel pays for.
     const MAX_PARAMETERS: usize = 9;
     let mut linker = Linker::new(module.engine());
     // Go imports some functions twice.
@@ -312,6 +312,7 @@ fn enter(syscall: Syscall, mut caller: Caller<'_, Guest>, values: &[Val]) -> Res
 
     let cost = FUEL_PER_SYSCALL + memory.touched;
     let fuel = caller.get_fuel()?;
+    // The cost is paid from the store's fuel first, and the rest from the reserve.
     let reserve = caller.data().reserve_fuel.checked_sub(cost.saturating_sub(fuel));
     caller.data_mut().reserve_fuel = reserve.ok_or(TrapCode::OutOfFuel)?;
     caller.set_fuel(fuel.saturating_sub(cost))?;

@@ -12,6 +12,7 @@ pub type Salt = [u8; 32];
 pub(crate) const MODULE_HEADER: &[u8] = b"\0asm\x01\0\0\0";
 /// The id of a custom section, its size in LEB128, and its name after its length.
 const SECTION_HEADER: &[u8] = b"\0\xb0\x20\x0ftally.variables";
+// The size in the header (`b0 20` in LEB128) must equal the length of what follows the 3 bytes of id and size.
 const _: () =
     assert!(SECTION_HEADER.len() - 3 + size_of::<Salt>() + MAX_VARIABLE_BYTES == 0x30 + (0x20 << 7));
 /// Shorter values are not masked: they keep no secret, and `1` would garble every number.

@@ -14,7 +14,7 @@ use crate::memory::{Memory, OutOfBounds};
 /// Where the clocks of a call without an HTTP request start: 2000-01-01 in nanoseconds since 1970. Go refuses a clock that reads 0.
 const START_TIME: u64 = 946_684_800_000_000_000;
 /// Each reading advances the clock by so many nanoseconds, so that busy waiting ends.
-const TICK: u64 = 1_000;
+const TICK_NANOS: u64 = 1_000;
 /// Realtime, monotonic, and the CPU time of process and thread. All read the same.
 const CLOCKS: usize = 4;
 /// The most buffers or subscriptions in one call, as `IOV_MAX`.
@@ -60,10 +60,12 @@ pub(crate) fn syscall(name: &str) -> Syscall {
             |process, memory, parameters| write_strings(&process.environment, memory, parameters)
         }
         "sched_yield" => |_, _, _| Ok(()),
-        "clock_res_get" => |_, memory, [clock, result, ..]| write_time(memory, clock, result, TICK),
-        "clock_time_get" => |process, memory, [clock, _, result, _]| {
-            process.now = process.now.saturating_add(TICK);
-            write_time(memory, clock, result, process.now)
+        "clock_res_get" => {
+            |_, memory, [clock, result_address, ..]| write_time(memory, clock, result_address, TICK_NANOS)
+        }
+        "clock_time_get" => |process, memory, [clock, _, result_address, _]| {
+            process.now = process.now.saturating_add(TICK_NANOS);
+            write_time(memory, clock, result_address, process.now)
         },
         "random_get" => |process, memory, [address, length, ..]| {
             process.random.fill(memory.slice(address, length)?);
@@ -74,9 +76,9 @@ pub(crate) fn syscall(name: &str) -> Syscall {
         "fd_read" => Process::fd_read,
         "fd_write" => Process::fd_write,
         "fd_fdstat_get" => Process::fd_fdstat_get,
-        "fd_filestat_get" => |process, memory, [fd, result, ..]| {
+        "fd_filestat_get" => |process, memory, [fd, result_address, ..]| {
             process.check_open(fd)?;
-            Ok(memory.write(result, &[0; 64])?)
+            Ok(memory.write(result_address, &[0; 64])?)
         },
         "fd_fdstat_set_flags" => |process, _, [fd, ..]| process.check_open(fd),
         "fd_close" => |process, _, [fd, ..]| {
@@ -134,7 +136,9 @@ pub(crate) struct Process {
     max_stdout_bytes: usize,
     /// Also as much beyond [`MAX_STDERR_BYTES`] as it takes to recognise a variable's value there.
     pub(crate) stderr: Vec<u8>,
+    /// By file descriptor: standard input, output and error.
     is_open: [bool; 3],
+    /// The virtual clock, in nanoseconds since 1970.
     now: u64,
     random: blake3::OutputReader,
 }
@@ -163,7 +167,7 @@ impl Process {
                 (BTreeMap::new(), stdin, MAX_OUTPUT_BYTES, START_TIME)
             }
         };
-        // They come last, so that no header can replace a variable such as `HTTP_TIMEOUT`.
+        // The function's own variables come last, so that no header can replace a variable such as `HTTP_TIMEOUT`.
         environment.extend(
             variables
                 .iter()
@@ -198,7 +202,7 @@ impl Process {
     fn fd_read(
         &mut self,
         memory: &mut Memory<'_>,
-        [fd, buffers, count, result]: Parameters,
+        [fd, buffers, count, result_address]: Parameters,
     ) -> Result<(), Stop> {
         self.check_open(fd)?;
         if fd != 0 {
@@ -212,13 +216,13 @@ impl Process {
             memory.write(address, &self.stdin[self.stdin_read..end])?;
             self.stdin_read = end;
         }
-        Ok(memory.write_size(result, self.stdin_read - start)?)
+        Ok(memory.write_size(result_address, self.stdin_read - start)?)
     }
 
     fn fd_write(
         &mut self,
         memory: &mut Memory<'_>,
-        [fd, buffers, count, result]: Parameters,
+        [fd, buffers, count, result_address]: Parameters,
     ) -> Result<(), Stop> {
         self.check_open(fd)?;
         let (stream, limit) = match fd {
@@ -237,29 +241,37 @@ impl Process {
             }
             written += length;
         }
-        Ok(memory.write_size(result, written)?)
+        Ok(memory.write_size(result_address, written)?)
     }
 
     /// The streams are of an unknown file type, like pipes, so that no guest takes them for a terminal.
-    fn fd_fdstat_get(&mut self, memory: &mut Memory<'_>, [fd, result, ..]: Parameters) -> Result<(), Stop> {
+    fn fd_fdstat_get(
+        &mut self,
+        memory: &mut Memory<'_>,
+        [fd, result_address, ..]: Parameters,
+    ) -> Result<(), Stop> {
         const READ: u64 = 1 << 1;
         const WRITE: u64 = 1 << 6;
         const POLL: u64 = 1 << 27;
         self.check_open(fd)?;
 
         let rights = POLL | if fd == 0 { READ } else { WRITE };
-        Ok(memory.write(result, [0, rights, 0].map(u64::to_le_bytes).as_flattened())?)
+        Ok(memory.write(
+            result_address,
+            [0, rights, 0].map(u64::to_le_bytes).as_flattened(),
+        )?)
     }
 
     /// Streams are always ready. If the guest waits for none, the clock jumps to its first timeout.
     fn poll_oneoff(
         &mut self,
         memory: &mut Memory<'_>,
-        [input, output, count, result]: Parameters,
+        [input, output, count, result_address]: Parameters,
     ) -> Result<(), Stop> {
         if count > MAX_ELEMENTS {
             return Err(INVAL);
         }
+        // A subscription has 48 bytes and an event 32.
         let mut events = Vec::with_capacity(count);
         for index in 0..count {
             events.push(self.event_of(memory, input + 48 * index)?);
@@ -270,12 +282,14 @@ impl Process {
         for (index, (_, event)) in events.iter().enumerate() {
             memory.write(output + 32 * index, event)?;
         }
-        Ok(memory.write_size(result, events.len())?)
+        Ok(memory.write_size(result_address, events.len())?)
     }
 
     /// When a subscription is due, and the event that reports it.
     fn event_of(&self, memory: &mut Memory<'_>, subscription: usize) -> Result<(u64, [u8; 32]), Stop> {
         const CLOCK: u64 = 0;
+        // Offsets in a subscription: user data 0, kind 8, file descriptor 16, timeout 24, flags 40.
+        // Offsets in an event: user data 0, kind 10.
         let kind = memory.read(subscription + 8, 1)?;
         let mut event = [0; 32];
         event[..8].copy_from_slice(memory.slice(subscription, 8)?);

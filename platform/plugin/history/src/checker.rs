@@ -136,11 +136,13 @@ struct SampledAnswer {
 pub(crate) struct PlatformChecker {
     sample: Sample,
     oracle: Oracle,
+    /// The answers that the plan states, by request number.
     expected: BTreeMap<u64, String>,
     /// How long the platform keeps an answer, if the trial has its settings.
     retention: Option<Duration>,
     entries: Vec<Entry>,
     reads: Vec<LaterRead>,
+    /// What the history says about the answers in `sample`, by request number.
     sampled: BTreeMap<u64, SampledAnswer>,
     accepted: u64,
     answered: u64,
@@ -174,6 +176,7 @@ impl Checker for PlatformChecker {
         trial: &Trial<'_>,
         report: &mut CheckReport,
     ) -> Result<Option<CheckResult>> {
+        // The trial is the platform's if it has platform requests, or has neither requests nor the contract of a service.
         report.is_asynchronous |=
             !self.entries.is_empty() || (report.requests == 0 && trial.reader.contract()?.is_none());
         self.entries.sort_unstable();

@@ -2,7 +2,8 @@
 //!
 //! Formulas after the SPEC Research Group's elasticity metrics (Herbst et al., "Ready for Rain? A View from SPEC Research on the
 //! Future of Cloud Metrics", SPEC-RG-2016-01, arXiv 1604.03470), under-provisioning and over-provisioning apart; V and K are
-//! the pair of DC2. `docs/platform/scaling-policies.md` has them in words.
+//! the pair of DC2: V is the percentage of windows that violate the response time objective, K the cost in replica-seconds.
+//! `docs/platform/scaling-policies.md` has them in words.
 
 use serde::Serialize;
 

@@ -7,6 +7,7 @@ use tally_model::{Layer, Observation, SetId, Step};
 
 /// When sets changed their view: the first replica of a set that enters a view counts, and the view an epoch opens with does not.
 pub(crate) fn view_changes(events: &[Observation]) -> Vec<u64> {
+    // (set, epoch) -> view -> when the first replica entered it, in nanoseconds.
     let mut entered: BTreeMap<(SetId, &str), BTreeMap<u64, u64>> = BTreeMap::new();
     for event in events.iter().filter(|event| event.step == Step::ViewEntered) {
         if let (Some(set), Some(view), Some(epoch)) = (event.set, event.value, event.note.as_deref()) {
@@ -29,14 +30,16 @@ pub(crate) fn view_changes(events: &[Observation]) -> Vec<u64> {
 
 /// The times at which any layer's policy changed direction; none if the platform reported no events at all.
 pub(crate) fn policy_reversals(events: &[Observation]) -> Option<Vec<u64>> {
-    let decided = |layer: Layer| {
-        let own = events
+    let decisions_of = |layer: Layer| {
+        let decisions = events
             .iter()
             .filter(move |event| event.step == Step::Decision && event.operation == Some(layer));
-        own.filter_map(|event| Some((event.at.as_nanos(), event.value?)))
+        decisions.filter_map(|event| Some((event.at.as_nanos(), event.value?)))
     };
     let layers: BTreeSet<Layer> = events.iter().filter_map(|event| event.operation).collect();
-    let all = layers.into_iter().flat_map(|layer| reversals(decided(layer)));
+    let all = layers
+        .into_iter()
+        .flat_map(|layer| reversals(decisions_of(layer)));
     (!events.is_empty()).then(|| all.collect())
 }
 

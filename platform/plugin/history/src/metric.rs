@@ -3,6 +3,8 @@
 use tally_history::Known::{AtTheEnd, DuringTrial};
 use tally_history::{Form, Metric, MetricDef, Source, Subject};
 
+/// Defines a constant for each metric. A row has the fields of `MetricDef`: name, the metric that it is listed after, when its
+/// value is known, source, other names, help text.
 macro_rules! metrics {
     ($($id:ident = $name:literal, after $after:literal, $known:expr, $source:expr, $other_names:expr, $help:literal;)+) => {
         /// All of them.
@@ -39,6 +41,7 @@ metrics! {
 
 const USE_CRITICAL_PATH: &str = "`critical_path` is the time of computing and voting together";
 const USE_RATIO: &str = "`p95(dag_wait / critical_path)` compares a request with its longest chain of tasks";
+/// Names that users may try for a metric, each with a hint on what to write instead.
 const TASK_NAMES: &[(&str, &str)] = &[
     ("compute", USE_CRITICAL_PATH),
     ("vote", USE_CRITICAL_PATH),

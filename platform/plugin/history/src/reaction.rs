@@ -112,7 +112,7 @@ impl ScaleUp {
         self.at(Stage::Decision).is_some()
     }
 
-    /// The first stage that was seen.
+    /// The time of the first stage that was seen.
     pub fn begin(&self) -> u64 {
         self.stages.iter().flatten().min().copied().unwrap_or(0)
     }
@@ -175,9 +175,11 @@ impl NewSet {
 #[derive(Debug, Default)]
 struct EpisodeTracker {
     episodes: Vec<ScaleUp>,
-    /// Per layer: the open episode, the latest episode in which the policy acted, and the desired number of sets.
+    /// Per layer, the index in `episodes` of the open episode.
     open: ByLayer<Option<usize>>,
+    /// Per layer, the index of the latest episode in which the policy asked for more sets.
     last_scaled: ByLayer<Option<usize>>,
+    /// Per layer, the desired number of sets.
     desired: ByLayer<Option<f64>>,
     /// The sets that exist, with the scale-up that they belong to, if any.
     sets: BTreeMap<SetId, (Option<usize>, NewSet)>,
@@ -219,17 +221,19 @@ impl EpisodeTracker {
     }
 
     fn decision(&mut self, layer: Layer, desired: f64, at: u64) {
-        let before = self.desired[layer].replace(desired);
-        let Some(before) = before.filter(|before| desired > *before) else {
+        let previous_desired = self.desired[layer].replace(desired);
+        let Some(previous_desired) = previous_desired.filter(|previous_desired| desired > *previous_desired)
+        else {
             return;
         };
         let episode = self.episode(layer);
         episode.reach(Stage::Decision, at);
-        episode.from.get_or_insert(before as u32);
+        episode.from.get_or_insert(previous_desired as u32);
         episode.to = episode.to.max(Some(desired as u32));
         self.last_scaled[layer] = self.open[layer];
     }
 
+    /// The open episode of a layer; opens one if there is none.
     fn episode(&mut self, layer: Layer) -> &mut ScaleUp {
         let next = self.episodes.len();
         let open = *self.open[layer].get_or_insert(next);
@@ -240,13 +244,13 @@ impl EpisodeTracker {
     }
 
     fn on_set_event(&mut self, set: SetId, event: &Observation, at: u64) {
-        let owner = self.last_scaled[set.layer];
+        let episode_index = self.last_scaled[set.layer];
         match event.step {
             Step::CallAccepted | Step::PodStarted => {
-                let (_, new) = self.sets.entry(set).or_insert((owner, NewSet::default()));
+                let (_, new_set) = self.sets.entry(set).or_insert((episode_index, NewSet::default()));
                 // Later members are repairs.
-                if new.ready.is_none() {
-                    let (_, started) = new.called(event.node, at);
+                if new_set.ready.is_none() {
+                    let (_, started) = new_set.called(event.node, at);
                     if event.step == Step::PodStarted {
                         *started = Some(at);
                     }
@@ -254,17 +258,17 @@ impl EpisodeTracker {
             }
             Step::SetReady => {
                 // A set whose calls were not seen was there before.
-                let (_, new) = self.sets.entry(set).or_insert((None, NewSet::default()));
-                new.ready.get_or_insert(at);
+                let (_, new_set) = self.sets.entry(set).or_insert((None, NewSet::default()));
+                new_set.ready.get_or_insert(at);
             }
             Step::FirstAnswer => {
-                if let Some((_, new)) = self.sets.get_mut(&set) {
-                    new.answered.get_or_insert(at);
+                if let Some((_, new_set)) = self.sets.get_mut(&set) {
+                    new_set.answered.get_or_insert(at);
                 }
             }
             Step::SetDeleted => {
-                if let Some((Some(owner), new)) = self.sets.remove(&set) {
-                    self.deleted.push((owner, set, new));
+                if let Some((Some(episode_index), new_set)) = self.sets.remove(&set) {
+                    self.deleted.push((episode_index, set, new_set));
                 }
             }
             _ => {}
@@ -275,22 +279,22 @@ impl EpisodeTracker {
         let alive = self
             .sets
             .into_iter()
-            .filter_map(|(set, (owner, new))| Some((owner?, set, new)));
+            .filter_map(|(set, (episode_index, new_set))| Some((episode_index?, set, new_set)));
         let mut all: Vec<(usize, SetId, NewSet)> = self.deleted.into_iter().chain(alive).collect();
         // Prefer the set that reached the latest stage; among those, the one that reached it first.
-        let rank = |new: &NewSet| {
+        let rank = |new_set: &NewSet| {
             let or_never = |at: Option<u64>| at.unwrap_or(u64::MAX);
-            let [called, started, ready, answered] = new.reached().map(|(_, at)| or_never(at));
+            let [called, started, ready, answered] = new_set.reached().map(|(_, at)| or_never(at));
             [answered, ready, started, called]
         };
-        all.sort_by_key(|(owner, set, new)| (*owner, rank(new), *set));
-        for (owner, set, new) in all {
-            let scale_up = &mut self.episodes[owner];
+        all.sort_by_key(|(episode_index, set, new_set)| (*episode_index, rank(new_set), *set));
+        for (episode_index, set, new_set) in all {
+            let scale_up = &mut self.episodes[episode_index];
             if scale_up.set.is_some() {
                 continue;
             }
             scale_up.set = Some(set);
-            for (stage, at) in new.reached() {
+            for (stage, at) in new_set.reached() {
                 scale_up.stages[stage as usize] = at;
             }
         }

@@ -1,5 +1,6 @@
 //! Requests to Tally's own platform as the record has them, and what is needed to check their certificates.
 //!
+//! Times are nanoseconds since the trial began, unless a field says otherwise.
 //! Times inside a [`CertifiedTask`] are the platform's: only their differences are used.
 
 use serde::{Deserialize, Serialize};

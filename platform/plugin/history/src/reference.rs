@@ -110,17 +110,17 @@ impl<'t> Reader<'t> {
         if self.text.len() > TEXT_LIMIT {
             return Err(Failure::TooLarge);
         }
-        let mut operand_next = true;
+        let mut expects_operand = true;
         loop {
             while self.byte().is_some_and(|b| b.is_ascii_whitespace()) {
                 self.at += 1;
             }
             let Some(byte) = self.byte() else { break };
-            operand_next = match byte {
-                b'0'..=b'9' | b'.' => self.number(operand_next)?,
+            expects_operand = match byte {
+                b'0'..=b'9' | b'.' => self.number(expects_operand)?,
                 b'+' | b'-' | b'*' | b'/' | b'(' | b')' => {
                     self.at += 1;
-                    if operand_next {
+                    if expects_operand {
                         self.before_operand(byte)?
                     } else {
                         self.after_operand(byte)?
@@ -129,7 +129,7 @@ impl<'t> Reader<'t> {
                 _ => return Err(self.word()),
             };
         }
-        if operand_next {
+        if expects_operand {
             return Err(Failure::Syntax);
         }
         while let Some(operator) = self.operators.pop() {
@@ -160,7 +160,7 @@ impl<'t> Reader<'t> {
         Ok(true)
     }
 
-    /// Handles an operator or parenthesis after an operand.
+    /// Handles an operator or parenthesis after an operand. Returns whether an operand must follow.
     fn after_operand(&mut self, byte: u8) -> Result<bool, Failure> {
         let operation = match byte {
             b'+' => Operation::Add,
@@ -203,6 +203,7 @@ impl<'t> Reader<'t> {
         }
     }
 
+    /// Applies the minus signs that precede the operand just read. Returns false, because no operand may follow.
     fn operand_complete(&mut self) -> Result<bool, Failure> {
         while self.operators.last() == Some(&Operator::Minus) {
             self.operators.pop();
@@ -234,7 +235,7 @@ impl<'t> Reader<'t> {
     }
 
     /// Parses a run of digits and points as a number, or returns its error.
-    fn number(&mut self, operand_next: bool) -> Result<bool, Failure> {
+    fn number(&mut self, expects_operand: bool) -> Result<bool, Failure> {
         let start = self.at;
         while self.byte().is_some_and(|b| b.is_ascii_digit() || b == b'.') {
             self.at += 1;
@@ -244,7 +245,7 @@ impl<'t> Reader<'t> {
         }
         let digits = std::str::from_utf8(&self.text[start..self.at]).unwrap_or_default();
         let number = parse_decimal(digits)?;
-        if !operand_next {
+        if !expects_operand {
             return Err(Failure::Syntax);
         }
         self.count_node()?;

@@ -42,8 +42,8 @@ impl PlatformScaling {
         members: Option<u32>,
         end: u64,
     ) -> Self {
-        let kept = events.iter().rfind(|event| event.step == Step::SparesKept);
-        let spares = kept.and_then(|event| event.value).unwrap_or(0.0);
+        let spares_event = events.iter().rfind(|event| event.step == Step::SparesKept);
+        let spares = spares_event.and_then(|event| event.value).unwrap_or(0.0);
         let pods = match members {
             Some(members) if samples.len() > 1 => samples
                 .iter()
@@ -100,8 +100,8 @@ impl PlatformScaling {
         let inside = self
             .scale_ups
             .iter()
-            .filter(|one| Window::any_contains(spans, one.begin()));
-        let periods = inside.flat_map(|one| self.backlogs_of(one, self.common.end_of(spans)));
+            .filter(|overload| Window::any_contains(spans, overload.begin()));
+        let periods = inside.flat_map(|overload| self.backlogs_of(overload, self.common.end_of(spans)));
         Some(periods.map(|period| period.to - period.from).sum::<u64>() as f64)
     }
 

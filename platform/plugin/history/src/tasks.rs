@@ -33,6 +33,7 @@ pub struct LayerTimes {
 
 /// One thread's partial result.
 struct Part {
+    /// For each layer, the histograms of queue wait and of service time.
     layers: [[Histogram<u64>; 2]; Layer::NAMED.len()],
     /// Operation counts by kind, in unsplit expressions.
     operations: [u64; 4],
@@ -96,7 +97,7 @@ pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<
         }
     }
 
-    let any_whole = total.operations != [0; 4];
+    let has_unsplit_expressions = total.operations != [0; 4];
     let layers = Layer::NAMED
         .into_iter()
         .zip(&total.layers)
@@ -105,7 +106,7 @@ pub(crate) fn read(path: &Path, threads: usize) -> Result<(Vec<LayerTimes>, Vec<
             operation,
             queue_wait: Quantiles::of(wait),
             compute: Quantiles::of(compute),
-            operations: if any_whole {
+            operations: if has_unsplit_expressions {
                 total.operations.get(operation.index()).copied()
             } else {
                 None

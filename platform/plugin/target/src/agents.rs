@@ -38,13 +38,13 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     };
     let (_stream, answers) =
         open_before_start(trial_start.start, || driver.subscribe(trial_start, share.index()))?;
-    let (done, emit) = (&AtomicBool::new(false), &|event: Event| {
+    let (is_sending_over, emit) = (&AtomicBool::new(false), &|event: Event| {
         harness.emit(event.encode());
     });
     std::thread::scope(|scope| {
-        scope.spawn(move || driver.listen(&answers, done, emit));
+        scope.spawn(move || driver.listen(&answers, is_sending_over, emit));
         let sent = harness.run(trial_start, |cx| driver.send(trial_start, cx, emit));
-        done.store(true, Ordering::Release);
+        is_sending_over.store(true, Ordering::Release);
         sent
     })
 }

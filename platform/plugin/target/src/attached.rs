@@ -31,8 +31,8 @@ pub fn attached(wanted: &PlatformConfig) -> Result<State, TrialError> {
     Ok(state)
 }
 
-/// The changes, as for `--set`, with which experiments describe the shared pool of a plain `tally up`. There are none
-/// unless that platform runs, and each experiment has either its pool or the default one of a file.
+/// The `--set` overrides that make experiments match the shared pool of a plain `tally up`. They are returned only if
+/// such a platform runs, and every experiment that differs from it has the default pool settings.
 pub fn changes_for_shared_pool(wanted: &[&PlatformConfig]) -> Vec<(String, String)> {
     let state = StateFile::locate().read().ok().flatten();
     let Some(running) = state.and_then(|state| running_config(state.http).ok()) else {
@@ -42,12 +42,15 @@ pub fn changes_for_shared_pool(wanted: &[&PlatformConfig]) -> Vec<(String, Strin
     let pool_of = |config: &PlatformConfig| (config.pools, config.slots, config.scaler);
     let shared = pool_of(&PlatformConfig::shared_pool());
     let default = pool_of(&PlatformConfig::default());
-    let others: Vec<_> = wanted
+    let differing_pools: Vec<_> = wanted
         .iter()
         .map(|config| pool_of(config))
         .filter(|pool| *pool != shared)
         .collect();
-    if pool_of(&running) != shared || others.is_empty() || others.iter().any(|pool| *pool != default) {
+    if pool_of(&running) != shared
+        || differing_pools.is_empty()
+        || differing_pools.iter().any(|pool| *pool != default)
+    {
         return Vec::new();
     }
     vec![

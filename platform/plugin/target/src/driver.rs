@@ -40,6 +40,8 @@ pub(crate) enum Event {
 }
 
 impl Event {
+    /// The frame that an agent sends to the harness. Kind 1 is `Sent` as JSON; kind 2 is the time, id and JSON of an answer;
+    /// kind 3 is the number of dropped answers. Numbers outside JSON are little-endian.
     pub(crate) fn encode(&self) -> Data {
         let (kind, body) = match self {
             // It has only numbers, which always serialise.
@@ -143,15 +145,15 @@ impl LoadDriver {
         })
     }
 
-    /// Reads answers from the stream until `done` is set, and then those that are already waiting.
-    pub(crate) fn listen(&self, answers: &Receiver<StreamEvent>, done: &AtomicBool, emit: &Emit<'_>) {
+    /// Reads answers from the stream until `should_stop` is set, and then those that are already waiting.
+    pub(crate) fn listen(&self, answers: &Receiver<StreamEvent>, should_stop: &AtomicBool, emit: &Emit<'_>) {
         loop {
             match answers.recv_timeout(POLL_INTERVAL) {
                 Ok(event) => self.forward(event, emit),
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
-            if done.load(Ordering::Acquire) {
+            if should_stop.load(Ordering::Acquire) {
                 // Bounded, so that this ends even if the platform keeps answering.
                 let waiting = answers.try_iter().take(STREAM_CAPACITY);
                 return waiting.for_each(|event| self.forward(event, emit));

@@ -72,6 +72,7 @@ impl<'w> PlatformFaults<'w> {
         )
     }
 
+    /// Builds the fault that applies `action` to the selected members; `None` stands for an unsupported action.
     fn members<'a>(&'a self, action: Option<Action>, injection: Injection<'a>) -> Built<'a> {
         let action = action.ok_or_else(|| injection.unsupported())?;
         let victims = self.victims(&injection)?;
@@ -107,6 +108,7 @@ impl<'w> PlatformFaults<'w> {
         }
     }
 
+    /// Builds a fault of pods or nodes, which only a cluster supports.
     fn pods<'a>(&'a self, action: PodAction, injection: Injection<'a>) -> Built<'a> {
         let Site::Cluster(operator) = &self.site else {
             return Err(injection.unsupported());
@@ -121,6 +123,7 @@ impl<'w> PlatformFaults<'w> {
         )))
     }
 
+    /// Builds a fault of the control plane's disk or clock, which only a local platform supports.
     fn control_plane<'a>(&self, fault: DiskOrClockFault, injection: Injection<'a>) -> Built<'a> {
         let Site::Local(supervisor) = self.site else {
             return Err(injection.unsupported());

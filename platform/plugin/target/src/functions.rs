@@ -46,7 +46,8 @@ impl Functions {
         }
 
         functions.expressions = calling_expressions(experiment);
-        let calls_echo = |one: &CallingExpression| one.expression.calls().any(|(name, _)| name == ECHO);
+        let calls_echo =
+            |calling: &CallingExpression| calling.expression.calls().any(|(name, _)| name == ECHO);
         if !functions.versions.contains_key(ECHO) && functions.expressions.iter().any(calls_echo) {
             functions.add(ECHO, ECHO_MODULE.to_vec())?;
         }
@@ -67,7 +68,7 @@ impl Functions {
     pub fn oracle(&self, cx: &dyn Context) -> Result<Oracle, TrialError> {
         let mut oracle = Oracle::default();
         for (
-            done,
+            computed_count,
             CallingExpression {
                 text,
                 expression,
@@ -76,7 +77,7 @@ impl Functions {
         ) in self.expressions.iter().enumerate()
         {
             cx.status(&format!(
-                "computing the answers of functions: {done} of {}",
+                "computing the answers of functions: {computed_count} of {}",
                 self.expressions.len()
             ));
             oracle.learn(text, expression.dag().pinned(&self.versions), |job| {

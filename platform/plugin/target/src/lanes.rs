@@ -1,4 +1,7 @@
 //! Turns a plan into lanes of requests and runs the load generator.
+//!
+//! A lane is what one run of the generator sends: all open loads together, or one closed load. A share is the part of the
+//! requests that one process sends when several agents generate the load.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -78,7 +81,9 @@ enum Origin {
     Closed {
         first: u64,
         users: u32,
+        /// The index of the load in the experiment.
         load: u16,
+        /// A user's think time in nanoseconds.
         think: u64,
         requests: Arc<Vec<Payload>>,
     },
@@ -111,6 +116,7 @@ impl Source for Requests {
                 let (round, user) = (index / own_users, self.share.nth((index % own_users) as u64));
                 ScheduledRequest {
                     n: first + round as u64 * u64::from(*users) + user,
+                    // In a closed loop this field carries the think time.
                     due_ns: *think,
                 }
             }
@@ -194,11 +200,11 @@ pub(crate) fn of(plan: &Arc<Plan>, address: &Address, share: Share) -> std::io::
         Ok(())
     };
     add(Origin::Plan(Arc::clone(plan)), Loop::Open, 1)?;
-    let mut next = plan.schedule.len() as u64;
+    let mut next_number = plan.schedule.len() as u64;
     for load in &plan.closed {
         let requests = closed_load_payloads(load);
-        let first = next;
-        next += requests.len() as u64;
+        let first = next_number;
+        next_number += requests.len() as u64;
         let origin = Origin::Closed {
             first,
             users: load.users,

@@ -62,7 +62,7 @@ impl<'a> PlatformLoad<'a> {
         })
     }
 
-    /// Acts as an activator without any delay of its own: when the first request is due.
+    /// Starts the workers of on-demand `layers` at the moment when the first request is due.
     fn activate(&self, layers: &[Layer]) {
         let trial = self.trial;
         let first = trial.plan.schedule.iter().next();
@@ -153,13 +153,17 @@ impl Load for PlatformLoad<'_> {
     fn drain(&self) {
         let (trial, drain) = (self.trial, self.trial.plan.phases.drain);
         let now = || tally_model::Instant::from_nanos(trial.now());
-        let slowest = if self.has_calls {
+        let slowest_operation = if self.has_calls {
             Operation::Call
         } else {
             Operation::Add
         };
         let platform = trial.experiment.platform();
-        let mut deadline = DrainDeadline::new(now(), drain, &platform.timing_of(platform.layer_of(slowest)));
+        let mut deadline = DrainDeadline::new(
+            now(),
+            drain,
+            &platform.timing_of(platform.layer_of(slowest_operation)),
+        );
 
         let cx = trial.with_grace(2 * CANCELLATION_GRACE);
         let mut rereader = Rereader::new(self.world.http(), &self.recorder, &cx);
@@ -167,25 +171,25 @@ impl Load for PlatformLoad<'_> {
             rereader.resubmit_unresolved(&self.driver.address);
         }
 
-        let mut end = None;
-        let mut next = Instant::now() + REREAD_INTERVAL;
+        let mut end_reason = None;
+        let mut next_reread = Instant::now() + REREAD_INTERVAL;
         while !self.recorder.outstanding().is_empty() {
             if trial.is_cancelled() {
                 deadline.shorten(now(), CANCELLATION_GRACE.min(drain));
             }
-            end = deadline.check(now(), self.recorder.counts().answered);
-            if end.is_some() {
+            end_reason = deadline.check(now(), self.recorder.counts().answered);
+            if end_reason.is_some() {
                 break;
             }
-            if Instant::now() >= next {
+            if Instant::now() >= next_reread {
                 rereader.read_next_batch();
-                next = Instant::now() + REREAD_INTERVAL;
+                next_reread = Instant::now() + REREAD_INTERVAL;
             }
             std::thread::sleep(POLL_INTERVAL);
         }
 
         let pending = rereader.read_outstanding();
-        if end == Some(DrainEnd::StillAnswering) {
+        if end_reason == Some(DrainEnd::StillAnswering) {
             self.recorder.overdue(&pending);
         }
         rereader.reread_sample();

@@ -7,17 +7,17 @@ use std::time::Duration;
 
 #[derive(Debug)]
 pub(crate) struct Missed {
-    wake: SyncSender<()>,
-    woken: Mutex<Receiver<()>>,
+    wake_sender: SyncSender<()>,
+    wake_receiver: Mutex<Receiver<()>>,
     dropped: AtomicU64,
 }
 
 impl Missed {
     pub(crate) fn new() -> Self {
-        let (wake, woken) = sync_channel(1);
+        let (wake_sender, wake_receiver) = sync_channel(1);
         Self {
-            wake,
-            woken: Mutex::new(woken),
+            wake_sender,
+            wake_receiver: Mutex::new(wake_receiver),
             dropped: AtomicU64::new(0),
         }
     }
@@ -26,13 +26,13 @@ impl Missed {
     pub(crate) fn report(&self, dropped: u64) {
         self.dropped.fetch_add(dropped, Ordering::Relaxed);
         // If a wake-up is already pending, its round covers this report too.
-        let _ = self.wake.try_send(());
+        let _ = self.wake_sender.try_send(());
     }
 
     /// Whether something was reported since the last call, or is within `timeout`.
     pub(crate) fn wait(&self, timeout: Duration) -> bool {
-        let woken = self.woken.lock().unwrap_or_else(PoisonError::into_inner);
-        woken.recv_timeout(timeout).is_ok()
+        let wake_receiver = self.wake_receiver.lock().unwrap_or_else(PoisonError::into_inner);
+        wake_receiver.recv_timeout(timeout).is_ok()
     }
 
     /// Answers that are known to have been dropped.

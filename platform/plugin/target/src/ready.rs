@@ -22,7 +22,7 @@ pub fn wait_until_ready(
     timeout: Duration,
     cx: &dyn Context,
 ) -> Result<(), String> {
-    let wanted = match platform.scaler {
+    let wanted_sets = match platform.scaler {
         Scaler::Fixed(sets) => u64::from(sets),
         _ => u64::from(platform.bounds.min),
     };
@@ -39,8 +39,9 @@ pub fn wait_until_ready(
             .map(|layer| u64::from(layer.ready))
             .collect();
 
-        if ready.len() == layers && ready.iter().all(|sets| *sets >= wanted) {
+        if ready.len() == layers && ready.iter().all(|sets| *sets >= wanted_sets) {
             let sets: u64 = ready.iter().sum();
+            // The 2 further processes are the supervisor and the control plane of a local platform.
             cx.step(&format!(
                 "platform healthy: {sets} set(s), {} process(es), protocol {}",
                 sets * u64::from(platform.members_per_set()) + 2,
@@ -51,15 +52,15 @@ pub fn wait_until_ready(
 
         if poller.is_expired() || cx.is_cancelled() {
             return Err(format!(
-                "not every layer has {wanted} ready set(s) after {:.0} s (ready: {ready:?}); logs are in {}",
+                "not every layer has {wanted_sets} ready set(s) after {:.0} s (ready: {ready:?}); logs are in {}",
                 poller.elapsed().as_secs_f64(),
                 world.logs()
             ));
         }
 
-        let served = ready.iter().filter(|sets| **sets >= wanted).count();
+        let ready_layers = ready.iter().filter(|sets| **sets >= wanted_sets).count();
         cx.status(&format!(
-            "waiting for workers: {served} of {layers} layer(s) have theirs"
+            "waiting for workers: {ready_layers} of {layers} layer(s) have theirs"
         ));
         poller.pause();
     }

@@ -42,10 +42,11 @@ struct Table {
     open: HashMap<u64, Operation>,
     /// The ids that the gateway has assigned.
     ids: Ids,
-    /// Answers that came before their 202, in the order of arrival.
+    /// Answers that came before their 202, each with its time of arrival in nanoseconds, in that order.
     early: HashMap<RequestId, Vec<(u64, AnswerMessage)>>,
     /// For the fault log.
     impact: Option<Impact>,
+    /// A sample of the answered requests, which are read again at the end.
     reread: Reservoir,
     counts: Counts,
 }
@@ -82,30 +83,30 @@ impl Recorder {
         }
     }
 
-    fn with<T>(&self, act: impl FnOnce(&mut Table) -> T) -> T {
+    fn with_table<T>(&self, act: impl FnOnce(&mut Table) -> T) -> T {
         act(&mut self.table.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Records that the generator has finished a request.
     pub(crate) fn sent(&self, sent: &Sent) {
-        self.with(|table| table.sent(sent));
+        self.with_table(|table| table.sent(sent));
     }
 
     /// An answer arrived on the stream.
     pub(crate) fn answer(&self, answer: &Answer) {
         if let Ok(message) = serde_json::from_slice::<AnswerMessage>(&answer.json) {
-            self.with(|table| table.answer(answer.at_ns, message, Sight::Delivery));
+            self.with_table(|table| table.answer(answer.at_ns, message, Sight::Delivery));
         }
     }
 
     /// Records an answer that was read by its id.
     pub(super) fn read(&self, at: u64, message: AnswerMessage) {
-        self.with(|table| table.answer(at, message, Sight::Read));
+        self.with_table(|table| table.answer(at, message, Sight::Read));
     }
 
     /// Records that the platform no longer knows an answer that it gave before.
     pub(super) fn vanished(&self, n: u64, at: u64) {
-        self.with(|table| {
+        self.with_table(|table| {
             let read = Read {
                 n,
                 at,
@@ -119,12 +120,12 @@ impl Recorder {
 
     /// Accepted requests without an answer.
     pub(super) fn outstanding(&self) -> Vec<RequestId> {
-        self.with(|table| table.open.values().filter_map(|operation| operation.id).collect())
+        self.with_table(|table| table.open.values().filter_map(|operation| operation.id).collect())
     }
 
     /// Marks answers that may still come, but are no longer awaited.
     pub(super) fn overdue(&self, pending: &[RequestId]) {
-        self.with(|table| {
+        self.with_table(|table| {
             for id in pending {
                 let n = table.ids.get(*id).map(u64::from);
                 if let Some(operation) = n.and_then(|n| table.open.get_mut(&n)) {
@@ -136,7 +137,7 @@ impl Recorder {
 
     /// Requests with an unknown outcome: sent, and no response came.
     pub(super) fn unresolved(&self) -> Vec<(u64, PlannedRequest)> {
-        self.with(|table| {
+        self.with_table(|table| {
             let unknown = table.open.values().filter(|operation| operation.id.is_none());
             let mut unknown: Vec<u64> = unknown.map(|operation| operation.n).collect();
             unknown.sort_unstable();
@@ -149,7 +150,7 @@ impl Recorder {
 
     /// A request whose acceptance was unknown was sent again under its key: it has an id, or it was refused.
     pub(super) fn resolved(&self, n: u64, id: Option<RequestId>, status: u16) {
-        self.with(|table| {
+        self.with_table(|table| {
             let Some(mut operation) = table.open.remove(&n) else {
                 return;
             };
@@ -173,20 +174,20 @@ impl Recorder {
 
     /// A sample of the answered requests, to be read again.
     pub(super) fn sample(&self) -> Vec<(u64, RequestId)> {
-        self.with(|table| table.reread.sorted())
+        self.with_table(|table| table.reread.sorted())
     }
 
     pub(super) fn counts(&self) -> Counts {
-        self.with(|table| table.counts)
+        self.with_table(|table| table.counts)
     }
 
     pub(super) fn take_impact(&self) -> Option<Impact> {
-        self.with(|table| table.impact.take())
+        self.with_table(|table| table.impact.take())
     }
 
     /// Records the requests that are unfinished.
     pub(crate) fn finish(&self) {
-        self.with(|table| {
+        self.with_table(|table| {
             let mut unfinished: Vec<Operation> = std::mem::take(&mut table.open).into_values().collect();
             unfinished.sort_by_key(|operation| operation.n);
             for operation in unfinished {
@@ -238,10 +239,12 @@ impl Table {
         }
     }
 
+    /// Completes the open request that `message` answers. An answer with an unknown id is kept for its 202; one to a finished
+    /// request is recorded as a later read.
     fn answer(&mut self, at: u64, message: AnswerMessage, sight: Sight) {
         let Some(n) = self.ids.get(message.id).map(u64::from) else {
-            let known = self.early.get(&message.id).map_or(0, Vec::len);
-            if self.early.len() < MAX_EARLY_ANSWERS && known < MAX_COPIES {
+            let copy_count = self.early.get(&message.id).map_or(0, Vec::len);
+            if self.early.len() < MAX_EARLY_ANSWERS && copy_count < MAX_COPIES {
                 self.early.entry(message.id).or_default().push((at, message));
             }
             return;

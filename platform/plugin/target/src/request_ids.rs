@@ -80,12 +80,13 @@ pub struct Reservoir {
 }
 
 impl Reservoir {
-    /// Offers an item to the sample.
+    /// Offers a request, as its number and id, to the sample.
     pub fn offer(&mut self, item: (u64, RequestId)) {
         self.offered += 1;
         if self.items.len() < SAMPLE_SIZE {
             return self.items.push(item);
         }
+        // A linear congruential generator; the multiplication below scales its state to `0..offered`.
         self.rng_state = self
             .rng_state
             .wrapping_mul(6_364_136_223_846_793_005)

@@ -45,6 +45,7 @@ pub(super) struct Rereader<'a> {
     cx: &'a dyn Context,
     /// Rounds so far.
     round: usize,
+    /// Failed reads or submissions in a row.
     failures: u32,
 }
 
@@ -117,6 +118,7 @@ impl<'a> Rereader<'a> {
             let id = serde_json::from_slice::<SubmitResponse>(&reply.body)
                 .ok()
                 .map(|response| response.id);
+            // Counted as a failure first, and reset below if the response resolves the request.
             self.failures += 1;
             match (reply.status, id) {
                 (200 | 202, Some(id)) => self.recorder.resolved(n, Some(id), reply.status),

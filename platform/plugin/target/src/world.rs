@@ -21,15 +21,15 @@ pub(crate) use local::{OwnedPlatform, STORE_FILES};
 /// Resident bytes of the platform's processes, and their CPU time.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MemoryUsage {
-    /// Of the control plane, now.
+    /// The current resident bytes of the control plane.
     pub control_plane: u64,
-    /// Of the largest worker or replica, now.
+    /// The current resident bytes of the largest worker or replica.
     pub member: u64,
     /// The control plane's peak.
     pub control_plane_peak: u64,
     /// The highest memory use of any worker or replica that is running now.
     pub member_peak: u64,
-    /// Of all processes so far, including those that have ended.
+    /// The CPU time of all processes so far, including those that have ended.
     pub cpu_time: Option<Duration>,
 }
 

@@ -17,15 +17,15 @@ pub struct Announcement {
     pub http: Option<SocketAddr>,
 }
 
-/// Reads the configuration line, and dies with the process that `parent` finds in it.
-pub(crate) fn read_config<T: DeserializeOwned>(parent: impl Fn(&T) -> Option<u32>) -> Result<T, Error> {
+/// Reads the configuration line. If `parent_of` finds a process id in it, this process is made to end with that one.
+pub(crate) fn read_config<T: DeserializeOwned>(parent_of: impl Fn(&T) -> Option<u32>) -> Result<T, Error> {
     let config = child::receive().map_err(|reason| {
         Error::Config(format!(
             "no configuration on standard input ({reason}); `tally serve` is started by `tally up` and `tally run`"
         ))
     })?;
-    if let Some(parent) = parent(&config) {
-        child::die_with_parent(parent).map_err(Error::system("cannot follow the parent"))?;
+    if let Some(parent_pid) = parent_of(&config) {
+        child::die_with_parent(parent_pid).map_err(Error::system("cannot follow the parent"))?;
     }
     Ok(config)
 }

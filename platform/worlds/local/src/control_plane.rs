@@ -108,9 +108,10 @@ async fn run(config: ControlPlaneConfig) -> Result<(), Error> {
     gateway::start(&context, servers.handle.clone(), servers.events);
     status::start(&context, &servers.status);
 
-    let (announcement, served) = listen(&context, servers.handle.clone(), &config, trigger_sender).await?;
+    let (announcement, gateway_stopped) =
+        listen(&context, servers.handle.clone(), &config, trigger_sender).await?;
     announce(&announcement)?;
-    wait_for_exit(&store, &context.shutdown, &servers.handle, served).await
+    wait_for_exit(&store, &context.shutdown, &servers.handle, gateway_stopped).await
 }
 
 fn servers(config: &ControlPlaneConfig, clock: SystemClock) -> Result<Servers, Error> {
@@ -143,7 +144,7 @@ fn role_context(
         .map_err(|error| Error::Start(error.to_string()))?;
     let handle = servers.handle.clone();
     let status = Arc::clone(&servers.status);
-    let ahead = config.clock;
+    let ahead_millis = config.clock;
 
     Ok(RoleContext {
         platform: config.platform.clone(),
@@ -158,8 +159,8 @@ fn role_context(
         clock,
         observer: Arc::new(move |observation| {
             // Remove the injected clock offset, so that the record has true times.
-            let corrected = (ahead != 0).then(|| Observation {
-                at: remove_offset(observation.at, ahead),
+            let corrected = (ahead_millis != 0).then(|| Observation {
+                at: remove_offset(observation.at, ahead_millis),
                 ..observation.clone()
             });
             let observation = corrected.as_ref().unwrap_or(observation);
@@ -172,9 +173,9 @@ fn role_context(
     })
 }
 
-/// The true time of an instant read from a clock that is `ahead` milliseconds ahead.
-fn remove_offset(at: Instant, ahead: i64) -> Instant {
-    Instant::from_nanos(at.as_nanos().saturating_add_signed(-ahead * 1_000_000))
+/// The true time of an instant read from a clock that is `ahead_millis` milliseconds ahead.
+fn remove_offset(at: Instant, ahead_millis: i64) -> Instant {
+    Instant::from_nanos(at.as_nanos().saturating_add_signed(-ahead_millis * 1_000_000))
 }
 
 /// The scheduler's hints to other roles. They are dropped if an inbox is full: that role is busy and finds out by itself.
@@ -220,7 +221,7 @@ async fn open_store(
 
     let (listener, _) = bind(config.http).await?;
     let stop = CancellationToken::new();
-    let served = tokio::spawn(tally_http::serve(
+    let gateway_stopped = tokio::spawn(tally_http::serve(
         listener,
         handle.clone(),
         stop.clone().cancelled_owned(),
@@ -239,7 +240,7 @@ async fn open_store(
 
     stop.cancel();
     // The same address is listened on again right after this.
-    drop(served.await);
+    drop(gateway_stopped.await);
     handle.open();
     Ok(store)
 }
@@ -269,6 +270,7 @@ fn pod_config(config: &ControlPlaneConfig) -> Result<String, Error> {
     serde_json::to_string(&pod).map_err(|error| Error::Start(error.to_string()))
 }
 
+/// Starts the gateway and the gRPC server. Returns their addresses, and a channel that closes when the gateway has stopped.
 async fn listen(
     context: &RoleContext<Local>,
     handle: GatewayHandle,
@@ -294,14 +296,14 @@ async fn listen(
     });
 
     let gateway = tally_http::serve(http, handle, context.shutdown.clone().cancelled_owned());
-    let (served_sender, served) = oneshot::channel();
+    let (gateway_stopped_sender, gateway_stopped) = oneshot::channel();
     spawn_critical(
         &context.tasks,
         &context.shutdown,
         "the gateway's server",
         async move {
             gateway.await;
-            drop(served_sender);
+            drop(gateway_stopped_sender);
         },
     );
 
@@ -309,7 +311,7 @@ async fn listen(
         grpc: grpc_address,
         http: Some(http_address),
     };
-    Ok((announcement, served))
+    Ok((announcement, gateway_stopped))
 }
 
 /// Waits for SIGTERM, for the end of a role, or for a broken store. With a broken store nothing may be acknowledged any
@@ -318,7 +320,7 @@ async fn wait_for_exit(
     store: &Embedded,
     shutdown: &CancellationToken,
     handle: &GatewayHandle,
-    served: oneshot::Receiver<()>,
+    gateway_stopped: oneshot::Receiver<()>,
 ) -> Result<(), Error> {
     let error = tokio::select! {
         result = until_terminated_or_failed(shutdown) => {
@@ -335,7 +337,7 @@ async fn wait_for_exit(
     handle.close(store_error_message(&detail));
     shutdown.cancel();
     // Clients that have not read their response by then get none.
-    drop(tokio::time::timeout(SHUTDOWN_GRACE, served).await);
+    drop(tokio::time::timeout(SHUTDOWN_GRACE, gateway_stopped).await);
     Err(Error::Start(format!(
         "the store failed, so this process ends: {error}"
     )))

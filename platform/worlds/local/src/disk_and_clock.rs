@@ -68,17 +68,17 @@ pub(crate) fn wall_clock() -> u64 {
 #[derive(Debug)]
 pub(crate) struct FaultyDisk {
     pub(crate) disk: Disk,
-    ends: mpsc::Receiver<Instant>,
+    fault_end_times: mpsc::Receiver<Instant>,
 }
 
 impl FaultyDisk {
     /// Starts reading faults from standard input; `spec` is a fault that is already active.
     pub(crate) fn listen(spec: Option<DiskFaultSpec>) -> Result<Self, Error> {
         let disk = Disk::new(on_disk_event);
-        let (sender, ends) = mpsc::channel(FAULT_END_CAPACITY);
+        let (sender, fault_end_times) = mpsc::channel(FAULT_END_CAPACITY);
         let reader = DiskFaultReader {
             disk: disk.clone(),
-            ends: sender,
+            fault_end_times: sender,
         };
         if let Some(spec) = spec {
             reader.inject(spec);
@@ -87,12 +87,15 @@ impl FaultyDisk {
             .name("orders".to_owned())
             .spawn(move || reader.read_faults())
             .map_err(Error::system("cannot start a thread"))?;
-        Ok(Self { disk, ends })
+        Ok(Self {
+            disk,
+            fault_end_times,
+        })
     }
 
     /// Writes to the store after each fault has ended, and reports when that write is durable.
     pub(crate) async fn confirm_recoveries(mut self, store: Arc<Embedded>) {
-        while let Some(end) = self.ends.recv().await {
+        while let Some(end) = self.fault_end_times.recv().await {
             tokio::time::sleep_until(end.into()).await;
             if store.probe_disk().await.is_ok() {
                 report(&FaultNotice::Durable);
@@ -104,7 +107,7 @@ impl FaultyDisk {
 /// Receives disk faults from the supervisor.
 struct DiskFaultReader {
     disk: Disk,
-    ends: mpsc::Sender<Instant>,
+    fault_end_times: mpsc::Sender<Instant>,
 }
 
 impl DiskFaultReader {
@@ -127,7 +130,7 @@ impl DiskFaultReader {
                 std::thread::sleep(cache + POWER_CUT_TIMEOUT);
                 disk.cut_power();
             });
-        } else if self.ends.try_send(until).is_err() {
+        } else if self.fault_end_times.try_send(until).is_err() {
             tracing::warn!("the end of a fault will not be shown");
         }
     }

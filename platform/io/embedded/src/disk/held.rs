@@ -15,6 +15,7 @@ const SECTOR: usize = 512;
 /// Blocks that differ from the file, and the length that it should have.
 #[derive(Debug)]
 pub(super) struct Overlay {
+    /// The bytes of each block, by its offset in the file.
     blocks: BTreeMap<u64, Vec<u8>>,
     len: u64,
     /// Length of the part of the file that is still valid: truncated bytes read as zero if the file grows again.
@@ -63,11 +64,12 @@ impl Overlay {
         zeroed.fill(0);
 
         let first = offset - offset % BLOCK as u64;
-        for (block, bytes) in self.blocks.range(first..end) {
-            let from = offset.max(*block);
-            let to = end.min(block + BLOCK as u64);
-            out[(from - offset) as usize..(to - offset) as usize]
-                .copy_from_slice(&bytes[(from - block) as usize..(to - block) as usize]);
+        for (block_offset, bytes) in self.blocks.range(first..end) {
+            let overlap_start = offset.max(*block_offset);
+            let overlap_end = end.min(block_offset + BLOCK as u64);
+            out[(overlap_start - offset) as usize..(overlap_end - offset) as usize].copy_from_slice(
+                &bytes[(overlap_start - block_offset) as usize..(overlap_end - block_offset) as usize],
+            );
         }
         Ok(())
     }
@@ -76,21 +78,23 @@ impl Overlay {
         let end = offset + data.len() as u64;
         self.len = self.len.max(end);
 
-        let mut block = offset - offset % BLOCK as u64;
-        while block < end {
-            if !self.blocks.contains_key(&block) {
+        let mut block_offset = offset - offset % BLOCK as u64;
+        while block_offset < end {
+            if !self.blocks.contains_key(&block_offset) {
                 let mut bytes = vec![0; BLOCK];
-                let available = (self.len - block).min(BLOCK as u64) as usize;
-                self.read(file, block, &mut bytes[..available])?;
-                self.blocks.insert(block, bytes);
+                let available = (self.len - block_offset).min(BLOCK as u64) as usize;
+                self.read(file, block_offset, &mut bytes[..available])?;
+                self.blocks.insert(block_offset, bytes);
             }
-            if let Some(bytes) = self.blocks.get_mut(&block) {
-                let from = offset.max(block);
-                let to = end.min(block + BLOCK as u64);
-                bytes[(from - block) as usize..(to - block) as usize]
-                    .copy_from_slice(&data[(from - offset) as usize..(to - offset) as usize]);
+            if let Some(bytes) = self.blocks.get_mut(&block_offset) {
+                let overlap_start = offset.max(block_offset);
+                let overlap_end = end.min(block_offset + BLOCK as u64);
+                bytes[(overlap_start - block_offset) as usize..(overlap_end - block_offset) as usize]
+                    .copy_from_slice(
+                        &data[(overlap_start - offset) as usize..(overlap_end - offset) as usize],
+                    );
             }
-            block += BLOCK as u64;
+            block_offset += BLOCK as u64;
         }
         Ok(())
     }

@@ -40,6 +40,7 @@ struct State {
 #[derive(Debug)]
 pub(crate) struct FaultInjector {
     state: Mutex<State>,
+    /// Takes each delayed message with the time at which it is due.
     delayed: mpsc::Sender<(Instant, Message)>,
     /// Time 0 of `faults`.
     started: tokio::time::Instant,
@@ -50,19 +51,19 @@ impl FaultInjector {
         Instant::ZERO + self.started.elapsed()
     }
 
-    fn with<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
+    fn with_state<T>(&self, f: impl FnOnce(&mut State) -> T) -> T {
         f(&mut self.state.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Returns the message if it passes now. Otherwise it is dropped or delayed.
     pub(crate) fn pass(&self, message: Message) -> Option<Message> {
         let now = self.now();
-        self.with(|state| {
-            let copies = state.pass(message.inbound, message.peer, now);
-            if copies == [Duration::ZERO] && state.waiting == 0 {
+        self.with_state(|state| {
+            let copy_delays = state.pass(message.inbound, message.peer, now);
+            if copy_delays == [Duration::ZERO] && state.waiting == 0 {
                 return Some(message);
             }
-            for delay in copies {
+            for delay in copy_delays {
                 let sent = self.delayed.try_send((now + delay, message.clone()));
                 state.waiting += usize::from(sent.is_ok());
             }
@@ -99,13 +100,14 @@ impl FaultInjector {
                 } else if !shared.forward(message).await {
                     return;
                 }
-                injector.with(|state| state.waiting -= 1);
+                injector.with_state(|state| state.waiting -= 1);
             }
         }
     }
 }
 
 impl State {
+    /// The delay of each copy of a message that arrives: no copy if it is lost, several if it is duplicated.
     fn pass(&mut self, inbound: bool, peer: NodeId, now: Instant) -> Vec<Duration> {
         let Self { faults, random, .. } = self;
         faults.pass(inbound, peer, now, &mut || random.next_u64())
@@ -151,7 +153,7 @@ impl Streams {
         }
 
         let now = injector.now();
-        let started = injector.with(|state| {
+        let started = injector.with_state(|state| {
             state.random = ChaCha8Rng::seed_from_u64(seed);
             state.faults.begin(name, fault, now, now + duration)
         });
@@ -167,7 +169,7 @@ impl Streams {
             return Vec::new();
         };
         let now = injector.now();
-        injector.with(|state| {
+        injector.with_state(|state| {
             let counts = state.faults.counts(now);
             let counts = counts.map(|(name, count, is_over)| HarmCount {
                 name: name.to_owned(),
@@ -186,8 +188,8 @@ impl Streams {
         };
         for inbound in [true, false] {
             let now = injector.now();
-            let copies = injector.with(|state| state.pass(inbound, NodeId::Control, now));
-            match copies.into_iter().min() {
+            let copy_delays = injector.with_state(|state| state.pass(inbound, NodeId::Control, now));
+            match copy_delays.into_iter().min() {
                 Some(Duration::ZERO) => {}
                 Some(delay) => tokio::time::sleep(delay).await,
                 None => self.shared.shutdown.cancelled().await,

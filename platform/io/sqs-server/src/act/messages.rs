@@ -91,8 +91,8 @@ pub(crate) async fn send_batch(call: Call<'_>, input: Batch<Draft>) -> Result<Re
 
 /// The longest message that a queue takes.
 fn max_bytes(call: Call<'_>, entry: &Entry) -> usize {
-    let server = call.service.config.message_bytes;
-    (entry.attributes.number("MaximumMessageSize", server) as usize).min(server)
+    let server_limit = call.service.config.message_bytes;
+    (entry.attributes.number("MaximumMessageSize", server_limit) as usize).min(server_limit)
 }
 
 /// Stores messages durably; those with the same delay in one commit.
@@ -104,12 +104,12 @@ async fn store(call: Call<'_>, entry: &Entry, validated: Vec<Validated>) -> Resu
             format!("This server keeps at most {budget} bytes of messages. Receive and delete some first.");
         return Err(SqsError::new(ErrorKind::Throttled, message));
     }
-    let default = entry.attributes.number("DelaySeconds", 0);
+    let default_delay = entry.attributes.number("DelaySeconds", 0);
     let mut by_delay: BTreeMap<u64, Vec<String>> = BTreeMap::new();
     let mut sent = Vec::with_capacity(validated.len());
     for item in validated {
         by_delay
-            .entry(item.delay.unwrap_or(default))
+            .entry(item.delay.unwrap_or(default_delay))
             .or_default()
             .push(item.stored);
         sent.push(Sent {
@@ -205,19 +205,19 @@ pub(crate) async fn receive(call: Call<'_>, input: Receive) -> Result<Received, 
         return Ok(Received { messages: Vec::new() });
     }
 
-    let end = Instant::now() + wait;
+    let wait_end = Instant::now() + wait;
     loop {
-        let left = end.saturating_duration_since(Instant::now());
+        let time_left = wait_end.saturating_duration_since(Instant::now());
         let deliveries = tokio::select! {
             biased;
-            deliveries = store.receive_from(entry.id(), max_messages, left, lease) => deliveries?,
+            deliveries = store.receive_from(entry.id(), max_messages, time_left, lease) => deliveries?,
             () = call.service.stop.cancelled() => Vec::new(),
         };
 
-        let ended = deliveries.is_empty();
+        let is_wait_over = deliveries.is_empty();
         let messages = drop_expired(call, &entry, deliveries, &input)?;
         // If all received messages had expired and were deleted, a long poll goes on waiting.
-        if ended || !messages.is_empty() {
+        if is_wait_over || !messages.is_empty() {
             call.service.metrics.received(messages.len());
             return Ok(Received { messages });
         }
@@ -231,11 +231,12 @@ fn drop_expired(
     deliveries: Vec<Delivery>,
     input: &Receive,
 ) -> Result<Vec<Message>, SqsError> {
-    let oldest = now().saturating_sub(entry.attributes.number("MessageRetentionPeriod", 0) * 1000);
+    let oldest_retained_millis =
+        now().saturating_sub(entry.attributes.number("MessageRetentionPeriod", 0) * 1000);
     let (mut messages, mut expired) = (Vec::with_capacity(deliveries.len()), Vec::new());
     for delivery in deliveries {
         match Envelope::decode(&delivery.body) {
-            Some((envelope, body)) if envelope.sent >= oldest => {
+            Some((envelope, body)) if envelope.sent >= oldest_retained_millis => {
                 messages.push(message(call, entry, envelope, body, &delivery, input));
             }
             _ => expired.push(delivery.receipt),
@@ -263,15 +264,18 @@ fn message(
     delivery: &Delivery,
     input: &Receive,
 ) -> Message {
-    let first = call.service.first_receives.record(&delivery.receipt, now());
+    let first_receive_millis = call.service.first_receives.record(&delivery.receipt, now());
     let sent_to = envelope.queue.map(QueueId).filter(|queue| *queue != entry.id());
     let redrive_source = sent_to.and_then(|queue| call.service.registry.redrive_source(queue, entry.id()));
     let (source, earlier_receives) = redrive_source.unzip();
-    let received = delivery.received + earlier_receives.unwrap_or(0);
-    let known = [
-        ("ApproximateFirstReceiveTimestamp", Some(first.to_string())),
+    let receive_count = delivery.received + earlier_receives.unwrap_or(0);
+    let system_attributes = [
+        (
+            "ApproximateFirstReceiveTimestamp",
+            Some(first_receive_millis.to_string()),
+        ),
         // Across all queues.
-        ("ApproximateReceiveCount", Some(received.to_string())),
+        ("ApproximateReceiveCount", Some(receive_count.to_string())),
         ("DeadLetterQueueSourceArn", source.map(|name| call.arn_of(&name))),
         ("SenderId", Some(ACCOUNT.to_owned())),
         ("SentTimestamp", Some(envelope.sent.to_string())),
@@ -284,7 +288,7 @@ fn message(
             .chain(&input.message_system_attribute_names);
         names.any(|requested| requested == "All" || requested == name)
     };
-    let system = known.into_iter().filter(|(name, _)| requested(name));
+    let system = system_attributes.into_iter().filter(|(name, _)| requested(name));
     let system = system.filter_map(|(name, value)| Some((name.to_owned(), value?)));
 
     let wanted = |name: &str| {

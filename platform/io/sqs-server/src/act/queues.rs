@@ -62,10 +62,10 @@ pub(crate) async fn create(call: Call<'_>, input: Create) -> Result<Url, SqsErro
     }
     let service = call.service;
     let max_bytes = service.config.message_bytes;
-    let given = Attributes::read(input.attributes.unwrap_or_default(), max_bytes)?;
+    let attributes_to_set = Attributes::read(input.attributes.unwrap_or_default(), max_bytes)?;
     service
         .registry
-        .create(&service.store, &name, given, max_bytes)
+        .create(&service.store, &name, attributes_to_set, max_bytes)
         .await?;
     Ok(Url {
         queue_url: call.url_of(&name),
@@ -129,10 +129,10 @@ pub(crate) fn list(call: Call<'_>, input: List) -> Result<Listed, SqsError> {
     // The token is the last name of the page before.
     let after = input.next_token.as_deref();
     let mut names = call.service.registry.names(&prefix, after, limit + 1);
-    let more = names.len() > limit;
+    let has_more = names.len() > limit;
     names.truncate(limit);
     Ok(Listed {
-        next_token: names.last().filter(|_| more).cloned(),
+        next_token: names.last().filter(|_| has_more).cloned(),
         queue_urls: names.iter().map(|name| call.url_of(name)).collect(),
     })
 }
@@ -161,11 +161,11 @@ pub(crate) struct Set {
 
 pub(crate) async fn set(call: Call<'_>, input: Set) -> Result<Nothing, SqsError> {
     let (name, _) = call.queue(input.queue_url.as_deref())?;
-    let given = required("Attributes", input.attributes)?;
-    let given = Attributes::read(given, call.service.config.message_bytes)?;
+    let attributes_to_set = required("Attributes", input.attributes)?;
+    let attributes_to_set = Attributes::read(attributes_to_set, call.service.config.message_bytes)?;
     call.service
         .registry
-        .set(&call.service.store, &name, given)
+        .set(&call.service.store, &name, attributes_to_set)
         .await?;
     Ok(Nothing {})
 }
@@ -203,11 +203,11 @@ pub(crate) fn attributes(call: Call<'_>, input: Describe) -> Result<Described, S
 
 /// The value of an attribute; `None` for one that is known and not set.
 fn attribute(call: Call<'_>, name: &str, entry: &Entry, requested: &str) -> Result<Option<String>, SqsError> {
-    let census = || call.service.store.message_counts(entry.id());
+    let counts = || call.service.store.message_counts(entry.id());
     Ok(Some(match requested {
-        "ApproximateNumberOfMessages" => census()?.visible.to_string(),
-        "ApproximateNumberOfMessagesDelayed" => census()?.delayed.to_string(),
-        "ApproximateNumberOfMessagesNotVisible" => census()?.in_flight.to_string(),
+        "ApproximateNumberOfMessages" => counts()?.visible.to_string(),
+        "ApproximateNumberOfMessagesDelayed" => counts()?.delayed.to_string(),
+        "ApproximateNumberOfMessagesNotVisible" => counts()?.in_flight.to_string(),
         "CreatedTimestamp" => entry.created.to_string(),
         "LastModifiedTimestamp" => entry.modified.to_string(),
         "QueueArn" => call.arn_of(name),

@@ -114,20 +114,24 @@ fn check_attributes(attributes: &BTreeMap<String, Attribute>) -> Result<(), SqsE
 
     for (name, attribute) in attributes {
         let is_valid_byte = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-        let dotted = name.starts_with('.') || name.ends_with('.') || name.contains("..");
+        let has_misplaced_dot = name.starts_with('.') || name.ends_with('.') || name.contains("..");
         let lower = name.to_ascii_lowercase();
         let reserved = lower.starts_with("aws.") || lower.starts_with("amazon.");
-        if !(1..=256).contains(&name.len()) || !name.bytes().all(is_valid_byte) || dotted || reserved {
+        if !(1..=256).contains(&name.len())
+            || !name.bytes().all(is_valid_byte)
+            || has_misplaced_dot
+            || reserved
+        {
             return invalid(format!("Message attribute name '{name}' is invalid."));
         }
 
         let kind = attribute.data_type.split('.').next().unwrap_or_default();
-        let text = attribute
+        let has_text = attribute
             .string_value
             .as_ref()
             .is_some_and(|text| !text.is_empty());
         let valid = match kind {
-            "String" | "Number" => text && attribute.binary_value.is_none(),
+            "String" | "Number" => has_text && attribute.binary_value.is_none(),
             "Binary" => {
                 attribute.string_value.is_none() && attribute.binary().is_some_and(|bytes| !bytes.is_empty())
             }

@@ -72,6 +72,7 @@ impl Auditor<'_> {
         };
         self.current = (n, sampled.id);
         let reference = self.oracle.trace(&sampled.expression);
+        // For each task of the expression, whether the answer contains it.
         let mut present = vec![false; reference.tasks.len()];
         for task in &line.tasks {
             self.task(sampled, &reference, &mut present, task);
@@ -271,7 +272,7 @@ pub(super) fn audit(
 ) -> AuditResult {
     let lines: Vec<(&u64, &Vec<u8>)> = sample.lines.iter().collect();
     let chunk_size = lines.len().div_ceil(options.threads.max(1)).max(1);
-    let work = |part: &[(&u64, &Vec<u8>)]| {
+    let audit_chunk = |part: &[(&u64, &Vec<u8>)]| {
         let mut auditor = Auditor {
             oracle,
             verifier: keys.and_then(verifier),
@@ -288,7 +289,7 @@ pub(super) fn audit(
     let parts: Vec<_> = std::thread::scope(|scope| {
         let handles: Vec<_> = lines
             .chunks(chunk_size)
-            .map(|part| scope.spawn(move || work(part)))
+            .map(|part| scope.spawn(move || audit_chunk(part)))
             .collect();
         handles.into_iter().map(|handle| handle.join()).collect()
     });

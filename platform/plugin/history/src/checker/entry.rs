@@ -13,7 +13,7 @@ impl Id {
         RequestId(u128::from_be_bytes(self.0))
     }
 
-    /// The half of it that is compared first when ids are sorted.
+    /// The low 64 bits, which are compared first in the search for shared ids.
     pub(crate) fn low(self) -> u64 {
         self.request_id().0 as u64
     }
@@ -48,12 +48,15 @@ impl OutcomeDigest {
 /// One operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Entry {
+    /// The number of the request in the plan.
     pub(crate) n: u64,
+    /// The id that the platform gave the request.
     pub(crate) key: Option<Id>,
     pub(crate) outcome: Option<OutcomeDigest>,
+    /// When the platform computed the answer, by its own clock.
     pub(crate) folded: Option<u64>,
     pub(crate) fate: RequestOutcome,
-    /// When it was due. Its answer is not older than this.
+    /// When the request was due, in nanoseconds since the trial began. Its answer is not older than this.
     pub(crate) intended: u64,
     /// Whether the request was sent at all.
     pub(crate) sent: bool,
@@ -94,6 +97,7 @@ fn has_tasks(expression: &str) -> bool {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LaterRead {
     pub(crate) n: u64,
+    /// When the read was received, in nanoseconds since the trial began.
     pub(crate) at: u64,
     pub(crate) sight: Sight,
     pub(crate) outcome: Option<OutcomeDigest>,

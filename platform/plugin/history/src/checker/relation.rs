@@ -81,15 +81,17 @@ impl PlatformChecker {
 
     /// Checks later reads and deliveries of the outcome of `entry`, in order of time.
     fn check_reads(&mut self, entry: &Entry, reads: &[LaterRead]) {
-        let (mut known, mut record) = (entry.outcome, entry.folded);
+        // `folded` is the time at which an outcome record was created, so two different times mean two records.
+        let (mut first_outcome, mut first_folded) = (entry.outcome, entry.folded);
         for read in reads {
-            let at = || format!("at {} ms", read.at / 1_000_000);
+            let time_label = || format!("at {} ms", read.at / 1_000_000);
             let Some(outcome) = read.outcome else {
                 let age = Duration::from_nanos(read.at.saturating_sub(entry.intended));
                 let may_have_expired = self.retention.is_some_and(|retention| age >= retention);
-                if known.is_some() && read.sight == Sight::Read && !may_have_expired {
-                    self.non_monotonic
-                        .note_id(entry.n, entry.id(), || format!("{}: the answer is gone", at()));
+                if first_outcome.is_some() && read.sight == Sight::Read && !may_have_expired {
+                    self.non_monotonic.note_id(entry.n, entry.id(), || {
+                        format!("{}: the answer is gone", time_label())
+                    });
                 }
                 continue;
             };
@@ -97,26 +99,26 @@ impl PlatformChecker {
                 let detail = || {
                     format!(
                         "{}: an outcome for a request that was refused or never sent",
-                        at()
+                        time_label()
                     )
                 };
                 self.unexpected.note_id(entry.n, entry.id(), detail);
             }
-            if known.is_some_and(|known| known != outcome) {
+            if first_outcome.is_some_and(|first_outcome| first_outcome != outcome) {
                 self.conflicting.note_id(entry.n, entry.id(), || {
-                    format!("{}: another outcome than before", at())
+                    format!("{}: another outcome than before", time_label())
                 });
                 if read.sight == Sight::Read {
                     self.non_monotonic.note_id(entry.n, entry.id(), || {
-                        format!("{}: the answer has changed", at())
+                        format!("{}: the answer has changed", time_label())
                     });
                 }
-            } else if matches!((record, read.folded), (Some(x), Some(y)) if x != y) {
-                let detail = || format!("{}: the same outcome in a second outcome record", at());
+            } else if matches!((first_folded, read.folded), (Some(x), Some(y)) if x != y) {
+                let detail = || format!("{}: the same outcome in a second outcome record", time_label());
                 self.duplicated.note_id(entry.n, entry.id(), detail);
             }
-            known = known.or(Some(outcome));
-            record = record.or(read.folded);
+            first_outcome = first_outcome.or(Some(outcome));
+            first_folded = first_folded.or(read.folded);
         }
     }
 

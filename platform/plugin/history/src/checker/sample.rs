@@ -16,7 +16,7 @@ use crate::record::CertificateLine;
 pub(crate) struct Sample {
     /// Numbers of all answers that have a line, sorted.
     pub(crate) answers: Vec<u64>,
-    /// The sampled ones, as text: parsed again by the audit, several times smaller until then.
+    /// The sampled lines by request number. They stay text until the audit, which is several times smaller than parsed.
     pub(crate) lines: BTreeMap<u64, Vec<u8>>,
     /// Whether the file ends in a torn frame.
     pub(crate) is_torn: bool,
@@ -25,10 +25,11 @@ pub(crate) struct Sample {
 /// One thread's partial result.
 struct Part {
     answers: Vec<u64>,
-    /// Hash and number; the text and how many tasks are in it.
+    /// (hash, request number) -> (line, number of tasks in the line).
     kept: BTreeMap<(u64, u64), (Vec<u8>, u64)>,
+    /// The number of tasks in `kept`.
     tasks: u64,
-    limit: u64,
+    wanted_tasks: u64,
 }
 
 impl Part {
@@ -36,7 +37,7 @@ impl Part {
     fn trim(&mut self) {
         while let Some(last) = self.kept.last_entry() {
             let tasks = last.get().1;
-            if self.tasks - tasks < self.limit {
+            if self.tasks - tasks < self.wanted_tasks {
                 break;
             }
             last.remove();
@@ -45,10 +46,11 @@ impl Part {
     }
 
     fn offer(&mut self, key: (u64, u64), line: &[u8]) {
-        let full = self.tasks >= self.limit;
+        let full = self.tasks >= self.wanted_tasks;
         if full && self.kept.last_key_value().is_some_and(|(last, _)| key > *last) {
             return;
         }
+        // Every task has this field once.
         let tasks = count_occurrences(line, b"\"dispatched\":");
         self.kept.insert(key, (line.to_vec(), tasks));
         self.tasks += tasks;
@@ -58,15 +60,15 @@ impl Part {
 
 /// Reads a file of certificates.
 pub(crate) fn read(path: &Path, options: &Options) -> Result<Sample, HistoryError> {
-    let limit = match options.audit {
+    let wanted_tasks = match options.audit {
         AuditLimit::All => u64::MAX,
-        AuditLimit::Sample(limit) => limit.max(1),
+        AuditLimit::Sample(wanted_tasks) => wanted_tasks.max(1),
     };
     let part = || Part {
         answers: Vec::new(),
         kept: BTreeMap::new(),
         tasks: 0,
-        limit,
+        wanted_tasks,
     };
     let (parts, tail) = fold_frames(path, options.threads, part, |part, line, frame| {
         let n = request_number(line, frame, path)?;

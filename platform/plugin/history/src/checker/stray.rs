@@ -71,6 +71,7 @@ impl Strays {
                 None => report_unexpected(unexpected, id, &first.text),
             }
         }
+        // Each request of unknown outcome that is still unmatched can explain one failure of the platform.
         let remaining: u64 = self.unknown.values().sum();
         for (id, text) in platform_failures
             .into_iter()

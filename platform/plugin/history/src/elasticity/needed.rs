@@ -43,6 +43,7 @@ pub fn needed_sets(
     overhead: u64,
     max_sets: u32,
 ) -> StepCurve {
+    // The start of each window, and the fewest sets found to be enough for it.
     let mut needed: Vec<(u64, f64)> = Vec::new();
     for sets in 1..=max_sets {
         let served = serve(tasks, sets, overhead);
@@ -64,17 +65,17 @@ pub fn needed_sets(
 
 /// When each task was ready and how long it took with this many sets.
 fn serve(tasks: &[ServedTask], sets: u32, overhead: u64) -> Vec<(u64, u64)> {
-    let mut free: BinaryHeap<Reverse<u64>> = (0..sets).map(|_| Reverse(0)).collect();
+    let mut set_free_times: BinaryHeap<Reverse<u64>> = (0..sets).map(|_| Reverse(0)).collect();
     let serve_task = |task: &ServedTask| {
-        let Reverse(at) = free.pop().unwrap_or(Reverse(0));
-        let end = at.max(task.ready) + task.service_time;
-        free.push(Reverse(end));
+        let Reverse(free_at) = set_free_times.pop().unwrap_or(Reverse(0));
+        let end = free_at.max(task.ready) + task.service_time;
+        set_free_times.push(Reverse(end));
         (task.ready, end - task.ready + overhead)
     };
     tasks.iter().map(serve_task).collect()
 }
 
-/// Start of each window with tasks, and whether too many of them were late.
+/// The start of each window with tasks, and whether too many of its tasks were late. A task is (ready time, response time).
 fn late_windows(tasks: impl Iterator<Item = (u64, u64)>, window: u64, objective: u64) -> Vec<(u64, bool)> {
     let mut windows: std::collections::BTreeMap<u64, (usize, usize)> = std::collections::BTreeMap::new();
     for (ready, response) in tasks {

@@ -35,9 +35,9 @@ pub struct Criteria {
 /// A policy's scores. Across several layers, percentages are averaged and counts are summed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
 pub struct Scores {
-    /// V, in percent.
+    /// V: the percentage of windows that missed the objective.
     pub violations: f64,
-    /// K, in replica-seconds.
+    /// K: the cost, in replica-seconds.
     pub cost: f64,
     /// See [`Elasticity`].
     pub elasticity: Elasticity,

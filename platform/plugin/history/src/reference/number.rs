@@ -46,7 +46,7 @@ impl Number {
         }
     }
 
-    /// `digits / 10^places`, if `digits` (decimal, possibly none) and the power are short.
+    /// The decimal number `whole.fraction`, if it has at most 18 digits and so fits into machine words.
     pub(super) fn short(whole: &str, fraction: &str) -> Option<Self> {
         if whole.len() + fraction.len() > 18 {
             return None;

@@ -13,7 +13,7 @@ use serde::Deserialize;
 use tally_history::{Frame, Result, parse_line};
 use tally_model::Layer;
 
-/// The times of one task.
+/// The times of one task, in nanoseconds by the platform's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TaskTimes {
     pub(crate) index: u16,
@@ -56,17 +56,19 @@ pub(crate) fn read_tasks<'a>(
     if let Some(head) = skim(line, tasks) {
         return Ok(head);
     }
-    let whole: WholeLine<'_> = parse_line(line, frame, path)?;
+    let parsed: WholeLine<'_> = parse_line(line, frame, path)?;
     tasks.clear();
-    tasks.extend(whole.tasks.iter().map(WholeTask::times));
+    tasks.extend(parsed.tasks.iter().map(WholeTask::times));
     Ok(Head {
-        intended: whole.intended,
-        expression: whole.expression,
+        intended: parsed.intended,
+        expression: parsed.expression,
     })
 }
 
+/// The fast path; none if the line is not laid out as expected.
 fn skim<'a>(line: &'a [u8], tasks: &mut Vec<TaskTimes>) -> Option<Head<'a>> {
     static READY: LazyLock<memmem::Finder<'static>> = LazyLock::new(|| memmem::Finder::new(b"\"ready\":"));
+    // 11 here and 8 below are the lengths of the field names that were searched for, with quotes and colon.
     let intended = memmem::find(line, b"\"intended\":")? + 11;
     let (intended, rest) = leading_number(&line[intended..])?;
     let rest = rest.strip_prefix(b",\"expression\":\"")?;
@@ -116,6 +118,7 @@ fn text_until_quote(bytes: &[u8]) -> Option<&str> {
     (bytes[end] == b'"').then(|| std::str::from_utf8(&bytes[..end]).ok())?
 }
 
+/// A line as the JSON parser reads it, where skimming fails.
 #[derive(Deserialize)]
 struct WholeLine<'a> {
     #[serde(default)]

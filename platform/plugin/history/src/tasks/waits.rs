@@ -36,42 +36,43 @@ impl Waits {
             return None;
         }
 
-        let sorted = tasks
+        let is_sorted = tasks
             .iter()
             .enumerate()
             .all(|(position, task)| usize::from(task.index) == position);
-        let mut copy = Vec::new();
-        let tasks = if sorted {
+        let mut sorted_copy = Vec::new();
+        let tasks = if is_sorted {
             tasks
         } else {
-            copy.extend_from_slice(tasks);
-            copy.sort_unstable_by_key(|task| task.index);
-            let each_once = copy
+            sorted_copy.extend_from_slice(tasks);
+            sorted_copy.sort_unstable_by_key(|task| task.index);
+            let each_once = sorted_copy
                 .iter()
                 .enumerate()
                 .all(|(position, task)| usize::from(task.index) == position);
             if !each_once {
                 return None;
             }
-            &copy
+            &sorted_copy
         };
 
-        let mut longest: Vec<u64> = Vec::with_capacity(tasks.len());
+        // For each task, the longest sum of service times along a chain that ends with the task.
+        let mut chain_times: Vec<u64> = Vec::with_capacity(tasks.len());
         for (task, operands) in tasks.iter().zip(&dependencies) {
-            let below = operands
+            let operand_chains = operands
                 .iter()
-                .filter_map(|below| longest.get(usize::from(*below)));
-            let below = below.max().copied().unwrap_or(0);
-            longest.push(below.saturating_add(task.service()));
+                .filter_map(|operand| chain_times.get(usize::from(*operand)));
+            let longest_chain = operand_chains.max().copied().unwrap_or(0);
+            chain_times.push(longest_chain.saturating_add(task.service()));
         }
 
-        let first = tasks.iter().map(|task| task.ready).min()?;
-        let last = tasks.iter().map(|task| task.done).max()?;
+        let first_ready = tasks.iter().map(|task| task.ready).min()?;
+        let last_done = tasks.iter().map(|task| task.done).max()?;
         Some(Self {
             intended,
             queue_wait: total_queue_wait(tasks, &dependencies)?,
-            dag_wait: last.saturating_sub(first),
-            critical_path: longest.last().copied()?,
+            dag_wait: last_done.saturating_sub(first_ready),
+            critical_path: chain_times.last().copied()?,
         })
     }
 }
@@ -82,9 +83,9 @@ fn total_queue_wait(tasks: &[TaskTimes], dependencies: &[super::dependencies::Op
     let mut sum = 0_u64;
     loop {
         sum = sum.saturating_add(tasks.get(at)?.wait());
-        let below = dependencies.get(at)?.iter().map(|below| usize::from(*below));
+        let operand_indices = dependencies.get(at)?.iter().map(|operand| usize::from(*operand));
         // Operands have smaller numbers than their task, so this ends.
-        match below.max_by_key(|below| tasks.get(*below).map(|task| task.done)) {
+        match operand_indices.max_by_key(|operand| tasks.get(*operand).map(|task| task.done)) {
             Some(next) if next < at => at = next,
             _ => return Some(sum),
         }

@@ -79,6 +79,8 @@ fn requests(driver: &LoadDriver) -> Vec<(u64, u64, String)> {
     all
 }
 
+/// The report of request `n`, sent `lag` nanoseconds late. `kind` is 0 for never sent, 1 for refused, 2 for unknown, and more
+/// for accepted.
 fn sent(n: u64, kind: u8, lag: u64) -> Sent {
     let accepted = kind > 2;
     Sent {

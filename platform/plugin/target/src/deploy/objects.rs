@@ -7,7 +7,7 @@ use super::{TALLY_SELECTOR, kubectl};
 
 /// A label of the platform's namespaces. [`TALLY_SELECTOR`] alone also matches another application that is called tally.
 pub(super) const NAMESPACE_LABEL: &str = "tally.dev/namespace";
-/// A cluster has only one, which KEDA and other adapters use too.
+/// The registration of the external metrics API. A cluster has only one, which KEDA and other adapters use too.
 const METRICS_API: &str = "apiservice.apiregistration.k8s.io/v1beta1.external.metrics.k8s.io";
 /// Selects the role and the binding that let autoscalers read the platform's metrics.
 const METRICS_ROLE: &str = "--field-selector=metadata.name=tally-external-metrics";

@@ -42,6 +42,7 @@ fn program_stamp() -> Result<String, String> {
 }
 
 /// Creates the cluster, its images and objects. On kind, the images are kept unless `rebuild`, or the binary has changed.
+/// Without `build`, images are only loaded into the cluster.
 ///
 /// # Errors
 /// The first step that failed, with its last output lines; or, before any object is created, why one of `arms` cannot run.
@@ -64,17 +65,17 @@ pub fn install(
         return deploy.arm(target, Arm::Own, cx);
     };
     let (stamp, installed_by) = (program_stamp()?, annotation(target, PROGRAM_ANNOTATION)?);
-    let has_changed = target.bundle.has_roles && installed_by != stamp;
-    if rebuild || has_changed || leftovers(&target.context)?.is_empty() {
+    let has_binary_changed = target.bundle.has_roles && installed_by != stamp;
+    if rebuild || has_binary_changed || leftovers(&target.context)?.is_empty() {
         deploy.images(name, build, cx)?;
     }
 
-    if has_changed && !annotation(target, OVERLAY_ANNOTATION)?.is_empty() {
+    if has_binary_changed && !annotation(target, OVERLAY_ANNOTATION)?.is_empty() {
         // Another binary may have carried other manifests.
         annotate(target, OVERLAY_ANNOTATION, "")?;
     }
     deploy.arm(target, Arm::Own, cx)?;
-    if has_changed {
+    if has_binary_changed {
         annotate(target, PROGRAM_ANNOTATION, &stamp)?;
     }
     Ok(())
@@ -90,10 +91,10 @@ pub fn start(
     arm: Arm,
     cx: &dyn Context,
 ) -> Result<Platform, String> {
-    let (timing, changed) = timing_for_pods(platform.timing);
+    let (timing, changed_waits) = timing_for_pods(platform.timing);
     platform.timing = timing;
-    if !changed.is_empty() {
-        let waits: Vec<String> = changed
+    if !changed_waits.is_empty() {
+        let waits: Vec<String> = changed_waits
             .iter()
             .map(|(name, wait)| format!("{name} {wait:?}"))
             .collect();

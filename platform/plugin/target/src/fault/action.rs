@@ -81,10 +81,10 @@ impl Action {
                 bandwidth: _,
             } => {
                 // The delay is that of a round trip: half of it in each direction, or all of it in the only affected one.
-                let share = if fault.direction == Direction::Both { 2 } else { 1 };
+                let directions = if fault.direction == Direction::Both { 2 } else { 1 };
                 Link::Rough(LinkConditions {
-                    delay: delay.saturating_sub(jitter) / share,
-                    jitter: jitter * 2 / share,
+                    delay: delay.saturating_sub(jitter) / directions,
+                    jitter: jitter * 2 / directions,
                     drop: loss,
                     duplicate,
                     reorder,

@@ -57,6 +57,7 @@ pub(super) struct ClusterFault<'a> {
     targets: Vec<PodVictim>,
     /// Uids of the pods before the fault; none of them can be a replacement.
     existing_uids: BTreeSet<String>,
+    /// The Kubernetes node to kill; set only for `PodAction::KillNode`.
     node: Option<String>,
     outage: Option<Outage>,
     corrupted: corrupt::Workers,
@@ -135,7 +136,7 @@ impl<'a> ClusterFault<'a> {
     /// Returns when its process is stopped. A helper process resumes it even if this one ends.
     fn pause(&self, pod: &PodSummary) -> Result<(), FaultError> {
         let process = process(pod)?;
-        // By then the process id may belong to another process.
+        // After the sleep the process id may belong to another process, so the script checks its cgroup first.
         spawn_detached(&format!(
             "sleep {}; grep -qF {} /proc/{process}/cgroup && {{ {}; }}",
             self.injection.duration.as_secs_f64(),
@@ -153,11 +154,11 @@ impl<'a> ClusterFault<'a> {
         &self,
         state: impl Fn(&PodSummary) -> std::io::Result<&'static str>,
     ) -> Result<String, FaultError> {
-        let each = self
+        let evidence_by_pod = self
             .targets
             .iter()
             .map(|PodVictim { pod, .. }| Ok(format!("the process of {} {}", pod.name, state(pod)?)));
-        Ok(each
+        Ok(evidence_by_pod
             .collect::<std::io::Result<Vec<_>>>()
             .map_err(FaultError::of)?
             .join(", "))
@@ -168,8 +169,8 @@ impl<'a> ClusterFault<'a> {
             return Ok(self.corrupted.recovery());
         }
         if self.action == PodAction::Pause {
-            let state = |count| {
-                if count == 0 {
+            let state = |resumed_count| {
+                if resumed_count == 0 {
                     "was replaced meanwhile"
                 } else {
                     "runs again"
@@ -275,12 +276,12 @@ impl Fault for ClusterFault<'_> {
             self.processes(|_| Ok("is stopped"))?
         } else {
             let all_lost = |pods: &[PodSummary]| {
-                let each: Option<Vec<String>> = self
+                let evidence_by_pod: Option<Vec<String>> = self
                     .targets
                     .iter()
                     .map(|target| loss_evidence(pods, &target.pod))
                     .collect();
-                each.map(|each| each.join(", "))
+                evidence_by_pod.map(|evidence_by_pod| evidence_by_pod.join(", "))
             };
             self.operator
                 .wait(EFFECT_TIMEOUT, "the effect", all_lost)

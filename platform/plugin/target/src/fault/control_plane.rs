@@ -24,6 +24,7 @@ pub(super) struct ControlPlaneFault<'a> {
     fault: DiskOrClockFault,
     /// The control plane's state before the fault.
     before: Vitals,
+    /// The process id of the control plane when the fault was injected.
     pid: u32,
 }
 
@@ -41,7 +42,7 @@ impl<'a> ControlPlaneFault<'a> {
     fn check_effect(&mut self) -> Result<Option<String>, FaultError> {
         let vitals = self.supervisor.status()?.vitals;
         let before = &self.before;
-        let (count, description) = match self.fault {
+        let (observed_effects, description) = match self.fault {
             DiskOrClockFault::Disk(DiskFault::Full) => (
                 vitals.refused.saturating_sub(before.refused),
                 "a write was refused for lack of space".to_owned(),
@@ -63,15 +64,15 @@ impl<'a> ControlPlaneFault<'a> {
                 }
                 (lost, format!("{lost} bytes that were not synced are lost"))
             }
-            DiskOrClockFault::Clock(ahead) => {
-                let is_skewed = (vitals.clock_millis - ahead).abs() < CLOCK_TOLERANCE_MS;
+            DiskOrClockFault::Clock(ahead_millis) => {
+                let is_skewed = (vitals.clock_millis - ahead_millis).abs() < CLOCK_TOLERANCE_MS;
                 let seconds = vitals.clock_millis as f64 / 1e3;
                 let side = if seconds < 0.0 { "behind" } else { "ahead" };
                 let evidence = format!("its clock is {:.0} s {side}", seconds.abs());
                 (u64::from(is_skewed), evidence)
             }
         };
-        if count == 0 {
+        if observed_effects == 0 {
             return Err(FaultError::from("nothing was written meanwhile"));
         }
         Ok(Some(description))

@@ -74,7 +74,7 @@ fn explain(records: &mut [FaultRecord], observations: &[Observation], answered: 
         .collect();
     baseline_latencies.sort_unstable();
     let median = baseline_latencies.get(baseline_latencies.len() / 2).copied();
-    let hits: Vec<(u64, Vec<NodeId>)> = records
+    let victims_by_time: Vec<(u64, Vec<NodeId>)> = records
         .iter()
         .filter_map(|record| Some((effective_at(record)?, victim_nodes(record))))
         .collect();
@@ -87,10 +87,10 @@ fn explain(records: &mut [FaultRecord], observations: &[Observation], answered: 
             explain_control_plane(record, effective, observations, answered);
         } else {
             let nodes = victim_nodes(record);
-            let hit_again = hits
+            let later_faults = victims_by_time
                 .iter()
                 .filter(|(at, victims)| *at > effective && victims.iter().any(|node| nodes.contains(node)));
-            let until = hit_again.map(|(at, _)| *at).min().unwrap_or(u64::MAX);
+            let until = later_faults.map(|(at, _)| *at).min().unwrap_or(u64::MAX);
             explain_member(record, effective..until, observations, answered);
         }
     }
@@ -104,6 +104,8 @@ fn observed_at(observation: &Observation) -> u64 {
     observation.at.as_nanos()
 }
 
+/// The first time at which a request that overlapped the fault had waited longer than `SYMPTOM_FACTOR` times the `median`
+/// latency before the faults. All times are nanoseconds.
 fn first_symptom(
     effective: u64,
     record: &FaultRecord,
@@ -139,6 +141,8 @@ fn victim_nodes(record: &FaultRecord) -> Vec<NodeId> {
         .collect()
 }
 
+/// Fills in detection and recovery for a fault of workers or replicas.
+///
 /// `window` lasts from the fault's effect until another fault hits one of its victims; a later report is about that fault.
 fn explain_member(
     record: &mut FaultRecord,
@@ -201,12 +205,14 @@ fn explain_member(
     let is_in_layer =
         |set: &SetId| sets.iter().any(|own| own.layer == set.layer) && !drained_sets.contains(set);
     // A spare set may get no task for a long time, which says nothing about its repair.
-    let spare = caught_up_at(answered, &is_in_layer, restored_at)
+    let spare_caught_up_at = caught_up_at(answered, &is_in_layer, restored_at)
         .filter(|done| repaired_set_answer.is_some_and(|answer| *done < answer));
 
     let is_left_waiting = |request: &Answered| request.done.is_none() && request.intended >= restored_at;
     let (at, evidence) = match (repaired_set_answer, first_answer_by(&is_in_layer)) {
-        _ if let Some(done) = spare => (done, "the set is ready again, and no request waits for it"),
+        _ if let Some(done) = spare_caught_up_at => {
+            (done, "the set is ready again, and no request waits for it")
+        }
         (Some(done), _) => (done, "first answer by the repaired set"),
         (None, Some(done)) => (done, "first answer by another set in its place"),
         (None, None) if answered.iter().any(is_left_waiting) => return,
@@ -224,7 +230,8 @@ fn explain_member(
     });
 }
 
-/// Whether nothing shows that a corrupted worker lied. Unlike a replica, it confirms only that it would.
+/// Whether a corrupted worker was not detected and computed no request during the fault. A replica counts its false messages,
+/// but a worker confirms only that corruption is switched on.
 fn is_idle_liar(record: &FaultRecord, effective: u64, answered: &[Answered]) -> bool {
     let [NodeId::Worker(set)] = victim_nodes(record)[..] else {
         return false;
@@ -336,7 +343,7 @@ fn explain_control_plane(
     } else {
         restarted
     };
-    // A later fault may have ended it.
+    // If the process survives this fault, a restart after the fault has healed is due to another fault.
     let end = match restored_at {
         Some(healed_at) if process_survives => healed_at,
         _ => u64::MAX,

@@ -21,7 +21,7 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How long after a Byzantine member was replaced the accusation may take to be recorded.
 const ACCUSATION_TIMEOUT: Duration = Duration::from_secs(1);
-/// Pause between two searches for it; each reads all observations.
+/// Pause between two searches for an accusation; each reads all observations.
 const SEARCH_INTERVAL: Duration = Duration::from_millis(50);
 
 /// An environment whose members can be told to disturb their own messages.
@@ -90,7 +90,7 @@ pub(super) struct MemberFault<'a, M> {
     victims: Vec<Victim>,
     /// The proof for each victim that has one. It is kept, because a victim may be gone before another has its own.
     proofs: BTreeMap<NodeId, Proof>,
-    /// When it was requested, by the wall clock.
+    /// When the fault was requested, in nanoseconds since the Unix epoch.
     requested_at: u64,
 }
 
@@ -247,10 +247,11 @@ impl<M: Members> Fault for MemberFault<'_, M> {
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         let mut total = Count::default();
         let mut evidence = Vec::new();
-        let mut at = self.injection.cx.now();
+        let mut recovered_at = self.injection.cx.now();
         for victim in self.victims.clone() {
             // The counts at the end of the fault.
-            let mut end: Option<HarmCount> = None;
+            let mut counts_at_end: Option<HarmCount> = None;
+            // Any `Some` ends the polling. Its text is empty because the evidence is collected in `evidence` and `total`.
             let healed = self.injection.poll(RECOVERY_TIMEOUT, || {
                 if let Some(text) = replacement_evidence(&self.members.sets()?, &victim) {
                     evidence.push(text);
@@ -260,24 +261,26 @@ impl<M: Members> Fault for MemberFault<'_, M> {
                 let count = self.count(&victim)?;
                 // A Byzantine member ends the fault itself and may send no further messages, so none are awaited.
                 let is_honest = count.is_over && matches!(self.fault, MessageFault::Lie(_));
-                match &end {
+                match &counts_at_end {
                     _ if is_honest => {
                         total.seen += count.seen;
                         total.affected += count.hurt;
                         return Ok(Some(String::new()));
                     }
                     // Messages have passed since the end, and none of them was affected.
-                    Some(end) if count.seen > end.seen && count.hurt == end.hurt => {
+                    Some(counts_at_end)
+                        if count.seen > counts_at_end.seen && count.hurt == counts_at_end.hurt =>
+                    {
                         total.seen += count.seen;
                         total.affected += count.hurt;
                         return Ok(Some(String::new()));
                     }
-                    None if count.is_over => end = Some(count),
+                    None if count.is_over => counts_at_end = Some(count),
                     _ => {}
                 }
                 Ok(None)
             })?;
-            at = healed.at;
+            recovered_at = healed.at;
         }
 
         if total.seen > 0 {
@@ -288,7 +291,7 @@ impl<M: Members> Fault for MemberFault<'_, M> {
             evidence.push(format!("{recovery}; {}", self.fault.evidence(total)));
         }
         Ok(Effect {
-            at,
+            at: recovered_at,
             evidence: evidence.join(", "),
         })
     }

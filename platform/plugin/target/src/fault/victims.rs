@@ -57,7 +57,7 @@ pub(super) fn await_replacement(gateway: SocketAddr, victim: &Victim) -> Result<
 pub struct Selection {
     /// The candidates.
     pub members: MemberSelector,
-    /// The layers of which it must hit one to test anything. Empty if any will do.
+    /// The layers that get load. A fault tests nothing unless it hits one of them. Empty if any layer will do.
     loaded: BTreeSet<Layer>,
     /// The maximum number of victims.
     count: usize,
@@ -75,12 +75,12 @@ impl Selection {
         loaded: &BTreeSet<Layer>,
         injection: &Injection<'_>,
     ) -> Result<Self, FaultError> {
-        let sets = platform.bounds.max as usize * platform.layers().len();
+        let max_sets = platform.bounds.max as usize * platform.layers().len();
         let count = match injection.selector.pick {
             Pick::One => 1,
-            Pick::Minority => usize::from(platform.faulty()).max(1).min(sets),
+            Pick::Minority => usize::from(platform.faulty()).max(1).min(max_sets),
             Pick::Majority => Pick::Majority.of(platform.replicas.into()),
-            Pick::All => sets * usize::from(platform.replicas).max(1),
+            Pick::All => max_sets * usize::from(platform.replicas).max(1),
         };
         let members = MemberSelector::of(injection.selector).ok_or_else(|| injection.unsupported())?;
         let has_choice =
@@ -145,6 +145,7 @@ impl Selection {
         ready.shuffle(&mut rng);
 
         let is_idle = |set: &&SetRecord| !self.loaded.is_empty() && !self.loaded.contains(&set.id.layer);
+        // Sets with load come first. The sort is stable, so the shuffled order is otherwise kept.
         ready.sort_by_key(is_idle);
         if ready.first().is_some_and(is_idle) {
             return Err(FaultError("no set that the loads use is ready".into()));
@@ -179,8 +180,11 @@ impl Selection {
             if let Some(named) = self.members.member {
                 return Err(FaultError(format!("{named} is in no ready set")));
             }
-            let of = wanted.map_or(String::new(), |operation| format!(" of operation {operation}"));
-            return Err(FaultError(format!("no ready set{of} has a {}", role.name())));
+            let of_operation = wanted.map_or(String::new(), |operation| format!(" of operation {operation}"));
+            return Err(FaultError(format!(
+                "no ready set{of_operation} has a {}",
+                role.name()
+            )));
         }
         Ok(victims)
     }

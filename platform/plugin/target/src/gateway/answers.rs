@@ -185,29 +185,29 @@ impl Listener {
     /// Forwards events until the stream breaks; returns the time of the last read.
     fn read_to_end(&self, mut connection: Connection) -> u64 {
         let mut parser = EventStream::new(connection.framing);
-        let mut last = self.now();
+        let mut last_read_ns = self.now();
         let mut buffer = vec![0; 256 * 1024];
         let mut bytes = std::mem::take(&mut connection.rest);
         loop {
             let mut receiver_closed = false;
             let parsed = parser.feed(&bytes, &mut |data| {
-                receiver_closed |= self.events.send(parse_event(data, last)).is_err();
+                receiver_closed |= self.events.send(parse_event(data, last_read_ns)).is_err();
             });
             if receiver_closed {
                 self.shared.stop.store(true, Ordering::Release);
             }
             if parsed.is_err() || self.stopped() {
-                return last;
+                return last_read_ns;
             }
             match connection.stream.read(&mut buffer) {
-                Ok(0) => return last,
+                Ok(0) => return last_read_ns,
                 Ok(count) => {
-                    last = self.now();
+                    last_read_ns = self.now();
                     bytes.clear();
                     bytes.extend_from_slice(&buffer[..count]);
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => bytes.clear(),
-                Err(_) => return last,
+                Err(_) => return last_read_ns,
             }
         }
     }

@@ -59,31 +59,31 @@ impl EventStream {
         }
     }
 
-    /// Takes `bytes` as received and calls `event` with the data of every event they complete.
-    pub(crate) fn feed(&mut self, bytes: &[u8], event: &mut impl FnMut(&[u8])) -> Result<(), StreamError> {
+    /// Takes `bytes` as received and calls `on_event` with the data of every event they complete.
+    pub(crate) fn feed(&mut self, bytes: &[u8], on_event: &mut impl FnMut(&[u8])) -> Result<(), StreamError> {
         match self.framing {
-            Framing::UntilClose => self.text(bytes, event),
-            Framing::Chunked => self.chunks(bytes, event),
+            Framing::UntilClose => self.text(bytes, on_event),
+            Framing::Chunked => self.chunks(bytes, on_event),
         }
     }
 
-    fn chunks(&mut self, mut bytes: &[u8], event: &mut impl FnMut(&[u8])) -> Result<(), StreamError> {
+    fn chunks(&mut self, mut bytes: &[u8], on_event: &mut impl FnMut(&[u8])) -> Result<(), StreamError> {
         while let Some(byte) = bytes.first().copied() {
             match self.chunk {
-                ChunkState::Data(left) => {
-                    let now = left.min(bytes.len());
-                    self.text(&bytes[..now], event)?;
-                    bytes = &bytes[now..];
-                    self.chunk = if now == left {
+                ChunkState::Data(remaining) => {
+                    let taken = remaining.min(bytes.len());
+                    self.text(&bytes[..taken], on_event)?;
+                    bytes = &bytes[taken..];
+                    self.chunk = if taken == remaining {
                         ChunkState::End
                     } else {
-                        ChunkState::Data(left - now)
+                        ChunkState::Data(remaining - taken)
                     };
                     continue;
                 }
                 ChunkState::Size(0, _) if byte == b'\n' => self.chunk = ChunkState::Last,
                 ChunkState::Size(size, _) if byte == b'\n' => self.chunk = ChunkState::Data(size),
-                ChunkState::Size(size, skip) => self.chunk = size_digit(size, skip, byte)?,
+                ChunkState::Size(size, in_extension) => self.chunk = size_digit(size, in_extension, byte)?,
                 ChunkState::End if byte == b'\n' => self.chunk = ChunkState::Size(0, false),
                 ChunkState::End if byte == b'\r' => {}
                 ChunkState::End => return Err(StreamError::Framing),
@@ -98,11 +98,11 @@ impl EventStream {
         }
     }
 
-    fn text(&mut self, mut bytes: &[u8], event: &mut impl FnMut(&[u8])) -> Result<(), StreamError> {
+    fn text(&mut self, mut bytes: &[u8], on_event: &mut impl FnMut(&[u8])) -> Result<(), StreamError> {
         while let Some(end) = bytes.iter().position(|byte| *byte == b'\n') {
             self.line.extend_from_slice(&bytes[..end]);
             bytes = &bytes[end + 1..];
-            self.end_line(event);
+            self.end_line(on_event);
             self.line.clear();
         }
         self.line.extend_from_slice(bytes);
@@ -112,11 +112,11 @@ impl EventStream {
         Ok(())
     }
 
-    fn end_line(&mut self, event: &mut impl FnMut(&[u8])) {
+    fn end_line(&mut self, on_event: &mut impl FnMut(&[u8])) {
         let line = self.line.strip_suffix(b"\r").unwrap_or(&self.line);
         if line.is_empty() {
             if std::mem::take(&mut self.has_data) {
-                event(&self.data);
+                on_event(&self.data);
             }
             self.data.clear();
         } else if let Some(data) = line.strip_prefix(b"data:") {
@@ -130,13 +130,14 @@ impl EventStream {
     }
 }
 
-fn size_digit(size: usize, skip: bool, byte: u8) -> Result<ChunkState, StreamError> {
+/// The state after one more byte of a chunk's size line. Everything after the hexadecimal size is skipped.
+fn size_digit(size: usize, in_extension: bool, byte: u8) -> Result<ChunkState, StreamError> {
     match char::from(byte).to_digit(16) {
-        Some(digit) if !skip => match size.checked_mul(16) {
+        Some(digit) if !in_extension => match size.checked_mul(16) {
             Some(shifted) if shifted <= EVENT_LIMIT => Ok(ChunkState::Size(shifted + digit as usize, false)),
             _ => Err(StreamError::TooLong),
         },
-        _ if skip || matches!(byte, b';' | b'\r' | b' ') => Ok(ChunkState::Size(size, true)),
+        _ if in_extension || matches!(byte, b';' | b'\r' | b' ') => Ok(ChunkState::Size(size, true)),
         _ => Err(StreamError::Framing),
     }
 }

@@ -77,7 +77,7 @@ impl Fixture {
 
     fn lines(self) -> (Vec<HistoryLine>, tally_checkers::CheckReport) {
         self.recorder.finish();
-        self.recorder.with(|table| table.writer.finish()).unwrap();
+        self.recorder.with_table(|table| table.writer.finish()).unwrap();
         drop(self.run);
         let trial = RunReader::open(self.root.path(), "latest")
             .unwrap()

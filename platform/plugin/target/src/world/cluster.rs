@@ -42,7 +42,7 @@ impl World for Cluster {
     /// Without the responses of the metrics adapter, which are part of `autoscalers`.
     fn observations(&self) -> Vec<Observation> {
         let mut observations = self.0.operator().observations();
-        observations.retain(|one| one.step != Step::MetricServed);
+        observations.retain(|observation| observation.step != Step::MetricServed);
         observations
     }
 
@@ -54,7 +54,7 @@ impl World for Cluster {
         {
             return Vec::new();
         }
-        // Without it decisions cannot be recomputed, and `hpa-replay` says so; the run itself is not affected.
+        // Without the version, decisions cannot be recomputed, and `hpa-replay` says so; the run itself is not affected.
         let version = self.0.operator().version().unwrap_or_else(|error| {
             tracing::warn!(%error, "the version of the API server is not known");
             String::new()

@@ -42,12 +42,12 @@ pub(super) fn lines(
         }
     }
 
-    let settled = |one: &&Observation| (one.at + HPA_SETTLES).as_nanos() <= now;
+    let settled = |observation: &&Observation| (observation.at + HPA_SETTLES).as_nanos() <= now;
     lines.extend(
         observations
             .iter()
             .filter(settled)
-            .filter_map(|one| metric_line(one, trial_start)),
+            .filter_map(|observation| metric_line(observation, trial_start)),
     );
 
     lines.sort_by_key(|line| line.at);
@@ -68,11 +68,11 @@ fn autoscaler_facts(fact: AutoscalerSummary, specs: &mut BTreeMap<String, Value>
             spec: fact.spec,
         });
     }
-    let conditions = fact.conditions.into_iter().map(|one| HpaCondition {
-        kind: one.kind,
-        status: one.status,
-        reason: one.reason,
-        message: one.message,
+    let conditions = fact.conditions.into_iter().map(|condition| HpaCondition {
+        kind: condition.kind,
+        status: condition.status,
+        reason: condition.reason,
+        message: condition.message,
     });
     facts.push(HpaFact::Status {
         name: fact.name,

@@ -68,12 +68,12 @@ impl World for Local {
 fn memory_usage(operator: &mut Operator) -> Option<MemoryUsage> {
     let status = operator.status().ok()?;
     let mut usage = MemoryUsage::default();
-    if let Some(process) = status.control_plane.pod.process {
-        usage.control_plane = Process::read(process).map_or(0, |read| read.resident_bytes());
-        usage.control_plane_peak = Process::read(process).map_or(0, |read| read.peak_resident_bytes());
+    if let Some(pid) = status.control_plane.pod.process {
+        usage.control_plane = Process::read(pid).map_or(0, |stats| stats.resident_bytes());
+        usage.control_plane_peak = Process::read(pid).map_or(0, |stats| stats.peak_resident_bytes());
         // Its parent is the supervisor, which starts and reaps every process.
-        usage.cpu_time = Process::read(process).map(|read| {
-            Process::family(read.parent)
+        usage.cpu_time = Process::read(pid).map(|stats| {
+            Process::family(stats.parent)
                 .iter()
                 .flat_map(Process::cpu_times)
                 .sum()
@@ -83,13 +83,13 @@ fn memory_usage(operator: &mut Operator) -> Option<MemoryUsage> {
         .pods
         .iter()
         .filter(|occupant| occupant.pod.phase == PodPhase::Running);
-    for process in running.filter_map(|occupant| occupant.pod.process) {
+    for pid in running.filter_map(|occupant| occupant.pod.process) {
         usage.member = usage
             .member
-            .max(Process::read(process).map_or(0, |read| read.resident_bytes()));
+            .max(Process::read(pid).map_or(0, |stats| stats.resident_bytes()));
         usage.member_peak = usage
             .member_peak
-            .max(Process::read(process).map_or(0, |read| read.peak_resident_bytes()));
+            .max(Process::read(pid).map_or(0, |stats| stats.peak_resident_bytes()));
     }
     Some(usage)
 }

@@ -28,6 +28,7 @@ struct View {
     process: Option<u32>,
     announcement: Option<Announcement>,
     starts: u32,
+    /// How the last process ended, such as `signal 9`.
     ended: String,
 }
 
@@ -198,8 +199,8 @@ impl ControlPlane {
             } else {
                 (backoff * 2).min(BACKOFF_MAX)
             };
-            let held = lock(&self.shared.restart_not_before).take();
-            let until = held
+            let not_before = lock(&self.shared.restart_not_before).take();
+            let until = not_before
                 .unwrap_or(started)
                 .max(Instant::now() + backoff.min(BACKOFF_MAX));
             tokio::select! {
@@ -275,11 +276,11 @@ impl ControlPlane {
     async fn wait_for_exit(&self, process: &mut AsyncChild) -> String {
         let id = process.id;
         tokio::select! {
-            ended = process.exited() => return ended,
+            exit_reason = process.exited() => return exit_reason,
             () = self.shared.shutdown.cancelled() => {}
         }
-        if let Ok(ended) = tokio::time::timeout(Duration::from_secs(2), process.exited()).await {
-            return ended;
+        if let Ok(exit_reason) = tokio::time::timeout(Duration::from_secs(2), process.exited()).await {
+            return exit_reason;
         }
         signal(id, Signal::KILL);
         process.exited().await

@@ -91,14 +91,15 @@ impl Faults {
     pub(super) fn list(&self) -> Vec<ActiveFault> {
         let now = Instant::now();
         let active = self.active.lock().unwrap_or_else(PoisonError::into_inner);
-        let on = active.iter().filter(|fault| fault.until > now);
-        on.map(|fault| ActiveFault {
-            kind: fault.kind.clone(),
-            pod: fault.pod.clone(),
-            process: fault.process,
-            remaining_millis: (fault.until - now).as_millis() as u64,
-        })
-        .collect()
+        let unexpired = active.iter().filter(|fault| fault.until > now);
+        unexpired
+            .map(|fault| ActiveFault {
+                kind: fault.kind.clone(),
+                pod: fault.pod.clone(),
+                process: fault.process,
+                remaining_millis: (fault.until - now).as_millis() as u64,
+            })
+            .collect()
     }
 }
 

@@ -59,6 +59,7 @@ struct Table {
 struct Shared {
     table: Mutex<Table>,
     changes: broadcast::Sender<Pod>,
+    /// Notified whenever a pod's process has exited.
     ended: Notify,
     log: PathBuf,
 }
@@ -94,6 +95,7 @@ impl Processes {
         })
     }
 
+    /// Updates a pod and tells the watchers. A deleted pod leaves the table once its process is gone.
     fn change(&self, name: &str, act: impl FnOnce(&mut Entry)) {
         let changed = self.table(|table| {
             let entry = table.pods.get_mut(name)?;
@@ -162,6 +164,7 @@ impl Processes {
         })
     }
 
+    /// Follows a pod's process: it is running once it announces its address, and gone once it exits.
     async fn run(self, name: String, mut process: AsyncChild) {
         let line = process.line().await.unwrap_or_default();
         if let Ok(announcement) = serde_json::from_str::<Announcement>(&line) {
@@ -212,6 +215,7 @@ impl Processes {
 
         let id = process.id;
         self.change(&name, |entry| entry.pod.process = Some(id));
+        // The pod may have been deleted before its process id was known.
         if self.table(|table| table.pods.get(&name).is_some_and(|entry| entry.deleted)) {
             signal(id, Signal::KILL);
         }
@@ -282,7 +286,7 @@ impl Cluster for Processes {
                 NodeId::Worker(set) if set.layer == operation => entry.pod.address.clone(),
                 NodeId::Worker(_) | NodeId::Replica(..) | NodeId::Control => None,
             };
-            let filled = |service: &Service| Service {
+            let with_endpoints = |service: &Service| Service {
                 endpoints: table
                     .pods
                     .values()
@@ -290,7 +294,7 @@ impl Cluster for Processes {
                     .collect(),
                 ..service.clone()
             };
-            table.services.values().map(filled).collect()
+            table.services.values().map(with_endpoints).collect()
         }))
     }
 

@@ -19,7 +19,8 @@ impl Workers {
     /// Corrupts the worker in `pod`, and waits for its confirmation at once: the platform may replace it within moments.
     pub(super) fn add(&mut self, pod: &PodSummary, injection: Injection<'_>) -> Result<(), FaultError> {
         let (container, process) = (container(pod), process(pod)?);
-        // By then the process id may belong to another process, which the signal would terminate.
+        // After the sleep the process id may belong to another process, which the signal would terminate. So the script
+        // checks the process name first.
         spawn_detached(&format!(
             "sleep {}; grep -qx {} /proc/{process}/comm && {{ {}; }}",
             injection.duration.as_secs_f64(),

@@ -23,7 +23,7 @@ pub(super) fn serves(sets: &[SetRecord], pod: &PodSummary) -> bool {
 /// is not in `existing_uids`. It is removed from the list, so that it is not counted twice.
 pub(super) fn successor(
     pods: &mut Vec<PodSummary>,
-    before: &PodSummary,
+    victim: &PodSummary,
     existing_uids: &BTreeSet<String>,
 ) -> Option<PodSummary> {
     let kind = |pod: &PodSummary| {
@@ -33,14 +33,14 @@ pub(super) fn successor(
             pod.operation.clone(),
         )
     };
-    let still_exists = pods.iter().any(|pod| pod.uid == before.uid && !pod.gone);
+    let still_exists = pods.iter().any(|pod| pod.uid == victim.uid && !pod.gone);
     let next = pods.iter().position(|pod| {
         let is_replacement = if still_exists {
-            pod.uid == before.uid && pod.restarts > before.restarts
+            pod.uid == victim.uid && pod.restarts > victim.restarts
         } else {
             !existing_uids.contains(&pod.uid)
         };
-        pod.ready && is_replacement && kind(pod) == kind(before)
+        pod.ready && is_replacement && kind(pod) == kind(victim)
     })?;
     Some(pods.swap_remove(next))
 }
