@@ -34,6 +34,7 @@ pub(super) enum Stop {
 
 #[derive(Debug, Default)]
 pub(super) struct Cursor {
+    /// The index of the next instruction.
     at: usize,
     /// Selects the choices and the generated values; each pass of a loop has its own.
     pub(super) draw: u64,
@@ -41,10 +42,12 @@ pub(super) struct Cursor {
     frames: Vec<Frame>,
     /// The steps of the widest loop that began another pass on the way to its current place.
     pub(super) repeated: Range<usize>,
-    /// If it is to see every branch instead of drawing one: how often each has been taken, by its first instruction.
+    /// Set in a rehearsal, which visits every branch instead of drawing one: how often each branch has been taken, by the
+    /// index of its first instruction.
     pub(super) branches: Option<BTreeMap<usize, u32>>,
 }
 
+/// A loop in progress: its index in the program's loops, and how many passes it has begun.
 #[derive(Debug)]
 struct Frame {
     index: usize,
@@ -205,7 +208,9 @@ impl Cursor {
         let Some(each) = &spec.each else {
             return Ok(match spec.repeat {
                 None => Bound::Nothing,
-                Some(Repeat::Times(least, most)) => Bound::Passes(least + self.random().up_to(most - least)),
+                Some(Repeat::Times(min_passes, max_passes)) => {
+                    Bound::Passes(min_passes + self.random().up_to(max_passes - min_passes))
+                }
                 Some(Repeat::For(time)) => Bound::Time(now.saturating_add(nanos(time))),
             });
         };
@@ -238,8 +243,9 @@ impl Cursor {
             return Ok(false);
         };
         let spec = &steps.scenario.program.loops[*index];
-        if *passes > 0
-            && let Some(until) = spec.until.as_ref()
+        // `until` applies only after the first pass.
+        let until = if *passes > 0 { spec.until.as_ref() } else { None };
+        if let Some(until) = until
             && holds("until", until, steps, session, latest)?
         {
             return Ok(false);
@@ -252,7 +258,7 @@ impl Cursor {
                 )));
             }
             Bound::Nothing => (false, None),
-            Bound::Passes(most) => (passes == most, None),
+            Bound::Passes(max_passes) => (passes == max_passes, None),
             Bound::Time(end) => (now >= *end, None),
             Bound::Range(range) => (
                 false,
@@ -295,6 +301,7 @@ impl Cursor {
 /// Takes the branch of a choice that has been taken least, unless it has no weight.
 fn least_taken(targets: &[(u64, usize)], branches: &mut BTreeMap<usize, u32>) -> usize {
     let mut sum = 0;
+    // The lowest count so far, and the target that has it.
     let mut best = (u32::MAX, 0);
     for (weights, target) in targets {
         if *weights > std::mem::replace(&mut sum, *weights) {
