@@ -1,4 +1,6 @@
 //! A pattern and a length become due times in integer nanoseconds.
+//!
+//! The pattern is cut into *pieces*: time intervals with one arrival process each.
 
 use std::sync::Arc;
 
@@ -12,45 +14,45 @@ const SCALE: u128 = 1_000_000_000_000_000;
 #[derive(Clone, Debug)]
 pub struct Arrivals {
     pieces: Arc<[Piece]>,
-    piece: usize,
-    /// Requests made by the current piece.
-    made: u64,
+    piece_index: usize,
+    /// How many due times the current piece has produced.
+    emitted_in_piece: u64,
     /// The last due time of a random piece.
-    last: u64,
+    last_due: u64,
     /// For an interval with a fixed number of requests: the sum of the gaps so far, and of all.
     gaps: (u128, u128),
-    stream: Stream,
+    rng: Stream,
 }
 
 impl Arrivals {
-    /// The arrivals of `pattern` over `span`; only random ones read `stream`.
-    pub fn new(pattern: &Pattern, span: Span, mut stream: Stream) -> Self {
-        let pieces = rate_curve::pieces(pattern, span, &mut stream).into();
+    /// The arrivals of `pattern` over `span`; only random ones read `rng`.
+    pub fn new(pattern: &Pattern, span: Span, mut rng: Stream) -> Self {
+        let pieces = rate_curve::pieces(pattern, span, &mut rng).into();
         Self {
             pieces,
-            piece: 0,
-            made: 0,
-            last: 0,
+            piece_index: 0,
+            emitted_in_piece: 0,
+            last_due: 0,
             gaps: (0, 0),
-            stream,
+            rng,
         }
     }
 
     /// Due time of the next of `count` independent requests between `start` and `end`. Their gaps, including the one to the
-    /// end, are exponential ones scaled to fit. The stream is read ahead once to know their sum.
-    fn counted(&mut self, start: u64, end: u64, count: u32) -> Option<u64> {
+    /// end, are exponential ones scaled to fit. `rng` is read ahead once to know their sum.
+    fn next_counted_due(&mut self, start: u64, end: u64, count: u32) -> Option<u64> {
         if count == 0 {
             return None;
         }
-        if self.made == 0 {
-            let mut ahead = self.stream.clone();
+        if self.emitted_in_piece == 0 {
+            let mut ahead = self.rng.clone();
             let all = (0..=count).map(|_| u128::from(ahead.exponential())).sum::<u128>();
             // One more, so that the last is due before the end.
             self.gaps = (0, all + 1);
         }
-        self.gaps.0 += u128::from(self.stream.exponential());
+        self.gaps.0 += u128::from(self.rng.exponential());
         let offset = u128::from(end.saturating_sub(start)) * self.gaps.0 / self.gaps.1;
-        (self.made < u64::from(count)).then(|| start.saturating_add(offset as u64))
+        (self.emitted_in_piece < u64::from(count)).then(|| start.saturating_add(offset as u64))
     }
 }
 
@@ -59,17 +61,21 @@ impl Iterator for Arrivals {
 
     fn next(&mut self) -> Option<u64> {
         loop {
-            let piece = *self.pieces.get(self.piece)?;
+            let piece = *self.pieces.get(self.piece_index)?;
             let due = match piece {
                 Piece::Even { start, end, rate } => {
-                    evenly_spaced_due(start, rate, self.made).filter(|due| *due < end)
+                    evenly_spaced_due(start, rate, self.emitted_in_piece).filter(|due| *due < end)
                 }
                 Piece::Slope { start, end, from, to } => {
-                    due_on_slope(start, end, from, to, self.made).filter(|due| *due < end)
+                    due_on_slope(start, end, from, to, self.emitted_in_piece).filter(|due| *due < end)
                 }
                 Piece::Random { start, end, rate } => {
-                    let from = if self.made == 0 { start } else { self.last };
-                    gap(rate, &mut self.stream)
+                    let from = if self.emitted_in_piece == 0 {
+                        start
+                    } else {
+                        self.last_due
+                    };
+                    gap(rate, &mut self.rng)
                         .and_then(|gap| from.checked_add(gap))
                         .filter(|due| *due < end)
                 }
@@ -78,15 +84,15 @@ impl Iterator for Arrivals {
                     end,
                     stop,
                     count,
-                } => self.counted(start, end, count).filter(|due| *due < stop),
+                } => self.next_counted_due(start, end, count).filter(|due| *due < stop),
             };
             if let Some(due) = due {
-                self.made += 1;
-                self.last = due;
+                self.emitted_in_piece += 1;
+                self.last_due = due;
                 return Some(due);
             }
-            self.piece += 1;
-            self.made = 0;
+            self.piece_index += 1;
+            self.emitted_in_piece = 0;
         }
     }
 }
@@ -97,9 +103,10 @@ fn evenly_spaced_due(start: u64, rate: Rate, i: u64) -> Option<u64> {
     start.checked_add(u64::try_from(offset).ok()?)
 }
 
-fn gap(rate: Rate, stream: &mut Stream) -> Option<u64> {
+/// Draws an exponential gap in nanoseconds; none at a rate of zero. The shift drops the variate's 32 fractional bits.
+fn gap(rate: Rate, rng: &mut Stream) -> Option<u64> {
     let mean = SCALE.checked_div(u128::from(rate.micro()))?;
-    u64::try_from((mean * u128::from(stream.exponential())) >> 32).ok()
+    u64::try_from((mean * u128::from(rng.exponential())) >> 32).ok()
 }
 
 /// Request `i` is due when the area under the line reaches `i`: `from*t + (to-from)*t*t/(2*T) = i`.
@@ -114,18 +121,18 @@ fn due_on_slope(start: u64, end: u64, from: Rate, to: Rate, i: u64) -> Option<u6
     // Requests per second times 10^6 (`micro`); the square of it in units of 10^-12.
     let (from, to) = (u128::from(from.micro()), u128::from(to.micro()));
     // 2 i (to-from) / T with T in seconds, in the same units: 2 i * d * 10^6 * 10^9 / T_ns.
-    let swing = (2 * u128::from(i))
+    let slope_term = (2 * u128::from(i))
         .checked_mul(from.abs_diff(to))?
         .checked_mul(SCALE)?
         .checked_div(length)?;
     let square = from * from;
-    let under = if to >= from {
-        square.checked_add(swing)?
+    let radicand = if to >= from {
+        square.checked_add(slope_term)?
     } else {
-        square.checked_sub(swing)?
+        square.checked_sub(slope_term)?
     };
     // Twelve more bits under the root keep the due time exact to well under a microsecond at the slowest rates.
-    let root = (under << 12).isqrt();
+    let root = (radicand << 12).isqrt();
     let denominator = (from << 6) + root;
     let offset = ((2 * u128::from(i)).checked_mul(SCALE)? << 6).checked_div(denominator)?;
     start.checked_add(u64::try_from(offset).ok()?)

@@ -133,13 +133,13 @@ impl<'n> Choice<'n> {
         if by_name && !self.apps.contains(app) {
             self.apps.insert(app.to_owned());
         }
-        let both = |wanted: &str| {
+        let matches_qualified = |wanted: &str| {
             wanted
                 .strip_suffix(function)
                 .and_then(|rest| rest.strip_suffix('/'))
                 == Some(app)
         };
-        let takes = by_name || self.wanted.is_none_or(both);
+        let takes = by_name || self.wanted.is_none_or(matches_qualified);
         self.found |= takes;
         takes
     }

@@ -73,8 +73,8 @@ pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<
             ]
         }
         Pattern::Step { from, to, at } => {
-            let turn = warmup.saturating_add(nanos(at)).min(end);
-            vec![random(0, turn, from), random(turn, end, to)]
+            let step_at = warmup.saturating_add(nanos(at)).min(end);
+            vec![random(0, step_at, from), random(step_at, end, to)]
         }
         Pattern::Hill { base, peak } => hill(warmup, end, base, peak),
         Pattern::Square { base, peak, period } => square(warmup, end, [base, peak], period),
@@ -102,16 +102,16 @@ pub(crate) fn pieces(pattern: &Pattern, span: Span, stream: &mut Stream) -> Vec<
 fn hill(warmup: u64, end: u64, base: Rate, peak: Rate) -> Vec<Piece> {
     let length = u128::from(end.saturating_sub(warmup));
     let edge = |i: u64| warmup + (length * u128::from(i) / u128::from(HILL_INTERVALS)) as u64;
-    let stretch = |i: u64| {
+    let interval = |i: u64| {
         // x = (2i + 1) / 2N, so 4x(1-x) = (2i + 1)(2N - 2i - 1) / N^2.
-        let up = u128::from(2 * i + 1) * u128::from(2 * HILL_INTERVALS - 2 * i - 1);
-        let far = u128::from(base.micro().abs_diff(peak.micro())) * up
+        let height = u128::from(2 * i + 1) * u128::from(2 * HILL_INTERVALS - 2 * i - 1);
+        let rate_change = u128::from(base.micro().abs_diff(peak.micro())) * height
             / u128::from(HILL_INTERVALS * HILL_INTERVALS);
-        let far = u64::try_from(far).unwrap_or(u64::MAX);
+        let rate_change = u64::try_from(rate_change).unwrap_or(u64::MAX);
         let micro = if peak >= base {
-            base.micro().saturating_add(far)
+            base.micro().saturating_add(rate_change)
         } else {
-            base.micro().saturating_sub(far)
+            base.micro().saturating_sub(rate_change)
         };
         Piece::Random {
             start: edge(i),
@@ -125,7 +125,7 @@ fn hill(warmup: u64, end: u64, base: Rate, peak: Rate) -> Vec<Piece> {
         rate: base,
     };
     std::iter::once(start)
-        .chain((0..HILL_INTERVALS).map(stretch))
+        .chain((0..HILL_INTERVALS).map(interval))
         .collect()
 }
 
@@ -214,8 +214,8 @@ impl Pattern {
             | Self::Square { base, peak, .. }
             | Self::Mmpp { base, peak, .. } => base.max(peak),
             Self::Trace { ref counts, bucket } => {
-                let most = counts.iter().copied().max().map_or(0, u128::from);
-                let micro = most * 1_000_000_000_000_000 / bucket.as_nanos().max(1);
+                let max_count = counts.iter().copied().max().map_or(0, u128::from);
+                let micro = max_count * 1_000_000_000_000_000 / bucket.as_nanos().max(1);
                 Rate::from_micro(u64::try_from(micro).unwrap_or(u64::MAX))
             }
             Self::Stages { ref stages } => stages.iter().map(|stage| stage.target).max().unwrap_or_default(),
@@ -270,12 +270,16 @@ impl Pattern {
             Self::Trace { ref counts, bucket } => {
                 let bucket = bucket.as_nanos().max(1);
                 let within = |count: u32, time: u128| (u128::from(count) * time / bucket) as u64;
-                let result = usize::try_from(measure.as_nanos() / bucket).unwrap_or(usize::MAX);
-                let whole: u64 = counts.iter().take(result).map(|count| u64::from(*count)).sum();
-                let cut = counts.get(result).copied().unwrap_or_default();
+                let whole_buckets = usize::try_from(measure.as_nanos() / bucket).unwrap_or(usize::MAX);
+                let whole: u64 = counts
+                    .iter()
+                    .take(whole_buckets)
+                    .map(|count| u64::from(*count))
+                    .sum();
+                let partial_count = counts.get(whole_buckets).copied().unwrap_or_default();
                 let first = counts.first().copied().unwrap_or_default();
                 whole
-                    .saturating_add(within(cut, measure.as_nanos() % bucket))
+                    .saturating_add(within(partial_count, measure.as_nanos() % bucket))
                     .saturating_add(within(first, warmup.as_nanos()))
             }
             Self::Stages { ref stages } => {

@@ -14,7 +14,8 @@ pub struct Stage<T> {
     pub target: T,
 }
 
-/// The start and end of each stage, and its values there.
+/// Each stage as a straight line: its start and end in nanoseconds, then its values at those two times. A last line holds
+/// the final target for ever.
 pub(crate) fn lines<T: Copy + Default>(stages: &[Stage<T>]) -> impl Iterator<Item = (u64, u64, T, T)> {
     let hold = stages.last().map(|last| (u64::MAX, last.target));
     let all = stages

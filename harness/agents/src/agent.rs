@@ -16,7 +16,7 @@ use crate::trial_start::{TrialStart, wall};
 /// The error message for when the harness has closed the pipe.
 const DISCONNECTED: &str = "the harness is gone";
 /// Capacity of the channel for instructions; the harness sends one at a time.
-const INSTRUCTIONS: usize = 16;
+const INSTRUCTION_QUEUE_CAPACITY: usize = 16;
 
 /// Follows the instructions of the harness at the other end of the standard streams until the harness closes them. `work` sends
 /// the load.
@@ -36,7 +36,7 @@ pub fn serve(work: impl FnOnce(Assignment, &Harness) -> Result<(), String>) -> R
         on_update: OnceLock::new(),
         lease: OnceLock::new(),
     };
-    let worked = match first {
+    let result = match first {
         Instruction::Assign(assignment) => work(*assignment, &harness),
         _ => Err("the first instruction is not an assignment".into()),
     };
@@ -44,7 +44,7 @@ pub fn serve(work: impl FnOnce(Assignment, &Harness) -> Result<(), String>) -> R
         instructions, outbox, ..
     } = harness;
     let instructions = instructions.into_inner().unwrap_or_else(PoisonError::into_inner);
-    if let Err(error) = &worked {
+    if let Err(error) = &result {
         outbox.status(Status::Error(error.clone()));
     }
     outbox.close();
@@ -55,12 +55,12 @@ pub fn serve(work: impl FnOnce(Assignment, &Harness) -> Result<(), String>) -> R
             break;
         }
     }
-    worked
+    result
 }
 
 /// Reads instructions from standard input into a channel, which closes at end of input.
 fn listen() -> Receiver<Instruction> {
-    let (received, instructions) = sync_channel(INSTRUCTIONS);
+    let (sender, instructions) = sync_channel(INSTRUCTION_QUEUE_CAPACITY);
     std::thread::spawn(move || {
         for line in BufReader::new(std::io::stdin()).lines() {
             let Ok(line) = line else { return };
@@ -74,7 +74,7 @@ fn listen() -> Receiver<Instruction> {
                     );
                 }
             };
-            if received.send(instruction).is_err() {
+            if sender.send(instruction).is_err() {
                 return;
             }
         }

@@ -14,7 +14,7 @@ use crate::process::AgentProcess;
 use crate::trial_start::{TrialStart, wall};
 
 /// The time between the instruction to start and the start: it must arrive, and the agent must connect.
-const LEAD: Duration = Duration::from_secs(1);
+const START_DELAY: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How soon agents are told of a new leader. This adds to the outage that they see.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(5);
@@ -75,12 +75,12 @@ impl AgentGroup {
             let agent = AgentProcess::start(format!("agent {index} ({name})"), &mut command)?;
             assignment.index = index;
             let assign = Instruction::Assign(Box::new(assignment.clone()));
-            named(&agent, agent.send(&assign))?;
+            with_agent_name(&agent, agent.send(&assign))?;
             self.add(agent);
         }
         let hash = plan.hash();
         for agent in &self.agents {
-            match named(agent, agent.next())? {
+            match with_agent_name(agent, agent.next())? {
                 Frame::Status(Status::Ready(theirs)) if theirs == hash => {}
                 Frame::Status(Status::Ready(_)) => {
                     return Err(format!(
@@ -110,12 +110,12 @@ impl AgentGroup {
     /// # Errors
     /// If an agent cannot be reached.
     pub fn start(&self, updates: &[serde_json::Value]) -> Result<TrialStart, String> {
-        let start = TrialStart::after(LEAD);
+        let start = TrialStart::after(START_DELAY);
         for agent in &self.agents {
             for update in updates {
-                named(agent, agent.send(&Instruction::Update(update.clone())))?;
+                with_agent_name(agent, agent.send(&Instruction::Update(update.clone())))?;
             }
-            named(agent, agent.send(&Instruction::Start(start.wall)))?;
+            with_agent_name(agent, agent.send(&Instruction::Start(start.wall)))?;
         }
         Ok(start)
     }
@@ -136,7 +136,7 @@ impl AgentGroup {
     /// Waits until every agent has sent its share or is lost, and stops them if the trial is cancelled.
     /// [`AgentGroup::receive`] must run meanwhile. Agents get the value of `update` whenever it changes.
     pub fn wait(&self, cx: &dyn Context, update: &dyn Fn() -> Option<serde_json::Value>) -> Vec<LaneReport> {
-        let mut known = vec![None; self.agents.len()];
+        let mut last_sent = vec![None; self.agents.len()];
         let mut renewed = std::time::Instant::now();
         let mut is_stopped = false;
         loop {
@@ -153,14 +153,14 @@ impl AgentGroup {
 
             if renewed.elapsed() >= RENEW_INTERVAL {
                 renewed = std::time::Instant::now();
-                known.fill(None);
+                last_sent.fill(None);
             }
             if let Some(update) = update() {
-                for (agent, known) in self.agents.iter().zip(&mut known) {
-                    if known.as_ref() != Some(&update)
+                for (agent, last_sent) in self.agents.iter().zip(&mut last_sent) {
+                    if last_sent.as_ref() != Some(&update)
                         && agent.send(&Instruction::Update(update.clone())).is_ok()
                     {
-                        *known = Some(update.clone());
+                        *last_sent = Some(update.clone());
                     }
                 }
             }
@@ -207,9 +207,12 @@ impl AgentGroup {
 
     /// Handles the messages of one agent until it is finished or lost.
     fn receive_from(&self, index: usize, agent: &AgentProcess, on_data: &OnData<'_>, now: &dyn Fn() -> u64) {
-        let mut latest = 0;
-        let broke_off = |latest: u64, reason: String| {
-            let (count, seconds) = (self.agents.len(), Duration::from_nanos(latest).as_secs_f64());
+        let mut last_data_ns = 0;
+        let broke_off = |last_data_ns: u64, reason: String| {
+            let (count, seconds) = (
+                self.agents.len(),
+                Duration::from_nanos(last_data_ns).as_secs_f64(),
+            );
             let share = if count == 1 {
                 "the load".to_owned()
             } else {
@@ -223,7 +226,7 @@ impl AgentGroup {
         loop {
             match agent.next() {
                 Ok(Frame::Data(data)) => {
-                    latest = now();
+                    last_data_ns = now();
                     if !on_data(&data) {
                         self.mark_lost(index, "it sent a result that cannot be parsed".into());
                     }
@@ -234,18 +237,18 @@ impl AgentGroup {
                         state.reports.push(LaneReport { agent, open, report });
                     }),
                     Status::Sent => self.update(index, |state| state.settled = true),
-                    Status::Error(error) => broke_off(latest, error),
+                    Status::Error(error) => broke_off(last_data_ns, error),
                     Status::Done { held, .. } => return self.dismiss(index, agent, held),
                     Status::Ready(_) | Status::Clock(_) | Status::Alive => {}
                 },
-                Err(reason) => return broke_off(latest, reason),
+                Err(reason) => return broke_off(last_data_ns, reason),
             }
         }
     }
 
-    fn dismiss(&self, index: usize, agent: &AgentProcess, held: u64) {
-        if u128::from(held) > LAG_FLOOR.as_nanos() {
-            let blocked = held as f64 / 1e6;
+    fn dismiss(&self, index: usize, agent: &AgentProcess, blocked_ns: u64) {
+        if u128::from(blocked_ns) > LAG_FLOOR.as_nanos() {
+            let blocked = blocked_ns as f64 / 1e6;
             let reason = format!("its output was blocked for {blocked:.1} ms, so its timestamps may be late");
             self.mark_lost(index, reason);
         }
@@ -266,7 +269,7 @@ impl AgentGroup {
     }
 }
 
-fn named<T>(agent: &AgentProcess, result: Result<T, String>) -> Result<T, String> {
+fn with_agent_name<T>(agent: &AgentProcess, result: Result<T, String>) -> Result<T, String> {
     result.map_err(|error| format!("{}: {error}", agent.name))
 }
 
@@ -280,11 +283,12 @@ fn unexpected(agent: &AgentProcess, frame: &Frame) -> String {
 /// Agents start by their own wall clocks, so these must agree with the harness's to within the time at which a request
 /// counts as late. Returns the most that the two can differ, in nanoseconds.
 fn compare_clocks(agent: &AgentProcess) -> Result<u64, String> {
+    // The shortest round trip so far, and the clock offset that it measured.
     let mut best = (u64::MAX, 0);
     for _ in 0..CLOCK_SAMPLES {
         let sent = wall();
-        named(agent, agent.send(&Instruction::Clock))?;
-        let theirs = match named(agent, agent.next())? {
+        with_agent_name(agent, agent.send(&Instruction::Clock))?;
+        let theirs = match with_agent_name(agent, agent.next())? {
             Frame::Status(Status::Clock(theirs)) => theirs,
             other => return Err(unexpected(agent, &other)),
         };

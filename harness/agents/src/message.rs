@@ -111,7 +111,8 @@ pub(crate) enum Status {
     /// The agent cannot continue, for this reason.
     #[serde(rename = "trouble")]
     Error(String),
-    /// The last frame: the number of frames before it, and the BLAKE3 hash of all their bytes.
+    /// The last frame: the number of frames before it, and the BLAKE3 hash of all their bytes. `held` is the longest time
+    /// that the agent waited for space in its outbox, in nanoseconds.
     Done { frames: u64, hash: String, held: u64 },
 }
 

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use super::message::{Frame, Status};
 
 /// The most frames that may wait; with certificates, each has a few KiB.
-const WAITING: usize = 16_384;
+const QUEUE_CAPACITY: usize = 16_384;
 /// A heartbeat is sent after this much silence.
-const HEARTBEAT: Duration = Duration::from_secs(1);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A queue of outgoing frames, with the thread that writes them.
 #[derive(Debug)]
@@ -20,23 +20,23 @@ pub(super) struct Outbox {
     frames: SyncSender<Vec<u8>>,
     /// The longest time that a sender waited for space, in nanoseconds.
     held: Arc<AtomicU64>,
-    writing: JoinHandle<()>,
+    writer_thread: JoinHandle<()>,
 }
 
 impl Outbox {
-    /// Starts a thread that writes frames to `to`.
-    pub(super) fn new(to: impl Write + Send + 'static) -> Self {
-        let (frames, waiting) = sync_channel(WAITING);
+    /// Starts a thread that writes frames to `output`.
+    pub(super) fn new(output: impl Write + Send + 'static) -> Self {
+        let (frames, waiting) = sync_channel(QUEUE_CAPACITY);
         let held = Arc::new(AtomicU64::new(0));
-        let longest = Arc::clone(&held);
-        let writing = std::thread::spawn(move || {
+        let longest_wait = Arc::clone(&held);
+        let writer_thread = std::thread::spawn(move || {
             // If nobody reads the output, the harness is gone; its instructions end as well, and so does this process.
-            let _ = write(&waiting, BufWriter::with_capacity(1 << 18, to), &longest);
+            let _ = write(&waiting, BufWriter::with_capacity(1 << 18, output), &longest_wait);
         });
         Self {
             frames,
             held,
-            writing,
+            writer_thread,
         }
     }
 
@@ -58,7 +58,7 @@ impl Outbox {
     /// Flushes the queue and sends the final frame.
     pub(super) fn close(self) {
         drop(self.frames);
-        let _ = self.writing.join();
+        let _ = self.writer_thread.join();
     }
 }
 
@@ -80,24 +80,26 @@ impl ReceivedFrames {
     }
 }
 
-fn write(waiting: &Receiver<Vec<u8>>, mut to: impl Write, held: &AtomicU64) -> std::io::Result<()> {
+fn write(waiting: &Receiver<Vec<u8>>, mut output: impl Write, held: &AtomicU64) -> std::io::Result<()> {
     let mut seen = ReceivedFrames::default();
-    let mut put = |to: &mut dyn Write, bytes: &[u8]| {
+    let mut write_frame = |output: &mut dyn Write, bytes: &[u8]| {
         seen.add(bytes);
-        to.write_all(bytes)
+        output.write_all(bytes)
     };
     loop {
         let next = match waiting.try_recv() {
             Err(TryRecvError::Empty) => {
-                to.flush()?;
-                waiting.recv_timeout(HEARTBEAT)
+                output.flush()?;
+                waiting.recv_timeout(HEARTBEAT_INTERVAL)
             }
             Ok(bytes) => Ok(bytes),
             Err(TryRecvError::Disconnected) => Err(RecvTimeoutError::Disconnected),
         };
         match next {
-            Ok(bytes) => put(&mut to, &bytes)?,
-            Err(RecvTimeoutError::Timeout) => put(&mut to, &Frame::Status(Status::Alive).bytes())?,
+            Ok(bytes) => write_frame(&mut output, &bytes)?,
+            Err(RecvTimeoutError::Timeout) => {
+                write_frame(&mut output, &Frame::Status(Status::Alive).bytes())?
+            }
             Err(RecvTimeoutError::Disconnected) => break,
         }
     }
@@ -106,6 +108,6 @@ fn write(waiting: &Receiver<Vec<u8>>, mut to: impl Write, held: &AtomicU64) -> s
         hash: seen.hash(),
         held: held.load(Ordering::Acquire),
     };
-    to.write_all(&Frame::Status(done).bytes())?;
-    to.flush()
+    output.write_all(&Frame::Status(done).bytes())?;
+    output.flush()
 }

@@ -14,11 +14,11 @@ use super::message::{Frame, Instruction, Status};
 use super::outbox::ReceivedFrames;
 
 /// The most frames that wait to be recorded. After that the pipe fills up, and the agent keeps the rest in its outbox.
-const FRAMES: usize = 1_024;
+const FRAME_QUEUE_CAPACITY: usize = 1_024;
 /// Instructions that may wait to be written.
-const INSTRUCTIONS: usize = 16;
+const INSTRUCTION_QUEUE_CAPACITY: usize = 16;
 /// How long an agent may be silent.
-const SILENCE: Duration = Duration::from_secs(20);
+const MAX_SILENCE: Duration = Duration::from_secs(20);
 /// Lines of standard error that are shown after a failure.
 const STDERR_LINES: usize = 3;
 /// How long a dismissed agent may take to exit.
@@ -49,10 +49,10 @@ impl AgentProcess {
             .stderr(Stdio::piped())
             .spawn()
             .map_err(|error| format!("{name} cannot be started: {error}"))?;
-        let (received, frames) = sync_channel(FRAMES);
+        let (frame_sender, frames) = sync_channel(FRAME_QUEUE_CAPACITY);
         let stderr_tail = StderrTail::default();
         if let Some(pipe) = child.stdout.take() {
-            std::thread::spawn(move || read(BufReader::with_capacity(1 << 18, pipe), &received));
+            std::thread::spawn(move || read(BufReader::with_capacity(1 << 18, pipe), &frame_sender));
         }
         if let Some(pipe) = child.stderr.take() {
             let lines = Arc::clone(&stderr_tail);
@@ -68,7 +68,7 @@ impl AgentProcess {
         }
         // Instructions are written on a separate thread: an assignment with tables exceeds the pipe's buffer, and `kubectl` may stop
         // reading.
-        let (instructions, queue) = sync_channel::<Vec<u8>>(INSTRUCTIONS);
+        let (instructions, queue) = sync_channel::<Vec<u8>>(INSTRUCTION_QUEUE_CAPACITY);
         if let Some(mut pipe) = child.stdin.take() {
             std::thread::spawn(move || queue.iter().try_for_each(|line| pipe.write_all(&line)));
         }
@@ -95,12 +95,12 @@ impl AgentProcess {
     pub(super) fn next(&self) -> Result<Frame, String> {
         let frames = self.frames.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
-            match frames.recv_timeout(SILENCE) {
+            match frames.recv_timeout(MAX_SILENCE) {
                 Ok(Ok(Frame::Status(Status::Alive))) => {}
                 Ok(Ok(frame)) => return Ok(frame),
                 Ok(Err(reason)) => return Err(self.with_stderr(&reason)),
                 Err(RecvTimeoutError::Timeout) => {
-                    return Err(self.with_stderr(&format!("it was silent for {SILENCE:?}")));
+                    return Err(self.with_stderr(&format!("it was silent for {MAX_SILENCE:?}")));
                 }
                 Err(RecvTimeoutError::Disconnected) => return Err(self.with_stderr("it exited")),
             }
@@ -140,23 +140,23 @@ impl Drop for AgentProcess {
 }
 
 /// Passes on the messages of an agent, until it is finished or something is wrong.
-fn read(mut pipe: impl std::io::Read, received: &SyncSender<Received>) {
+fn read(mut pipe: impl std::io::Read, frame_sender: &SyncSender<Received>) {
     let mut seen = ReceivedFrames::default();
     loop {
         let next = match Frame::next(&mut pipe) {
-            Ok(Some((frame, bytes))) => checked(frame, &bytes, &mut seen),
+            Ok(Some((frame, bytes))) => verify_checksum(frame, &bytes, &mut seen),
             Ok(None) => Err("it exited before it was done".to_owned()),
             Err(error) => Err(format!("its output broke off: {error}")),
         };
         let last = matches!(next, Err(_) | Ok(Frame::Status(Status::Done { .. })));
-        if received.send(next).is_err() || last {
+        if frame_sender.send(next).is_err() || last {
             return;
         }
     }
 }
 
 /// Verifies the frame count and checksum in the last frame against all frames before it.
-fn checked(frame: Frame, bytes: &[u8], seen: &mut ReceivedFrames) -> Received {
+fn verify_checksum(frame: Frame, bytes: &[u8], seen: &mut ReceivedFrames) -> Received {
     if let Frame::Status(Status::Done { frames, hash, .. }) = &frame {
         if *frames != seen.frames || *hash != seen.hash() {
             return Err(format!(
@@ -201,9 +201,9 @@ mod tests {
     }
 
     fn received(bytes: Vec<u8>) -> Vec<Received> {
-        let (received, frames) = sync_channel(64);
-        read(Cursor::new(bytes), &received);
-        drop(received);
+        let (frame_sender, frames) = sync_channel(64);
+        read(Cursor::new(bytes), &frame_sender);
+        drop(frame_sender);
         frames.iter().collect()
     }
 

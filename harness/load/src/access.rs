@@ -40,14 +40,14 @@ impl Purpose {
 /// What is known of a step's access to the service. The default is that of a load without steps.
 #[derive(Debug, Default)]
 pub(crate) struct Access {
-    /// It is a part of signing in, or comes before that.
+    /// The step needs no login: it is outside the iteration, or comes before the step that signs in.
     pub(crate) is_anonymous: bool,
     /// Its users have taken a `login` before it.
     follows_login: bool,
     /// An earlier step of its iteration signs out.
     pub(crate) follows_sign_out: bool,
     pub(crate) has_captures: bool,
-    /// It has succeeded without meeting the sign-in page, so that is not where it should lead.
+    /// The step has succeeded without reaching the sign-in page, so that page is not its normal destination.
     was_served: AtomicBool,
     /// It has got a 403 right after a login.
     was_forbidden: AtomicBool,
@@ -56,7 +56,7 @@ pub(crate) struct Access {
 }
 
 impl Access {
-    /// Of the step with this `index`; `requests` are those of all steps.
+    /// The access of the step with this `index`; `requests` are those of all steps.
     pub(crate) fn of_step(spec: &Scenario, index: usize, requests: &[Request]) -> Self {
         let is_iterated = (spec.login.end..spec.teardown).contains(&index);
         let mut later = requests.iter().take(spec.teardown).skip(index + 1);
@@ -100,7 +100,8 @@ impl Access {
         self.denies_valid_logins.load(Ordering::Relaxed)
     }
 
-    /// Whether a step that ended so may have met an expired login. A 403 has not if the step has never got anything else.
+    /// Whether an expired login may explain `done`. It does not explain a 403 if the step has never been served, and was
+    /// also forbidden right after a login.
     pub(crate) fn may_have_expired(&self, done: &Completion) -> bool {
         if done.status.is_some_and(Status::is_forbidden) && done.code.as_deref() != Some(SIGN_IN) {
             let is_always_forbidden = self.was_forbidden.load(Ordering::Relaxed) && !self.was_served();

@@ -21,8 +21,8 @@ pub fn addresses(service: &Service, url: &Url) -> Result<Vec<SocketAddr>, TrialE
         // `localhost` is known without a lookup, even where no name service runs.
         Err(_) if url.host.eq_ignore_ascii_case("localhost") => own(url.port),
         Err(_) => {
-            if !is_named(service, &url.host) {
-                return Err(elsewhere(&url.host));
+            if !is_allowed_host(service, &url.host) {
+                return Err(host_not_allowed(&url.host));
             }
             let found = (url.host.as_str(), url.port).to_socket_addrs();
             found
@@ -34,7 +34,7 @@ pub fn addresses(service: &Service, url: &Url) -> Result<Vec<SocketAddr>, TrialE
         .iter()
         .find(|address| !may_load(service, &url.host, address.ip()))
     {
-        Some(_) => Err(elsewhere(&url.host)),
+        Some(_) => Err(host_not_allowed(&url.host)),
         None => Ok(found),
     }
 }
@@ -49,14 +49,14 @@ pub fn own(port: u16) -> Vec<SocketAddr> {
 
 fn may_load(service: &Service, host: &str, address: IpAddr) -> bool {
     let address = address.to_canonical();
-    address.is_loopback() || is_named(service, host)
+    address.is_loopback() || is_allowed_host(service, host)
 }
 
-fn is_named(service: &Service, host: &str) -> bool {
+fn is_allowed_host(service: &Service, host: &str) -> bool {
     service.hosts.iter().any(|named| named.eq_ignore_ascii_case(host))
 }
 
-fn elsewhere(host: &str) -> TrialError {
+fn host_not_allowed(host: &str) -> TrialError {
     TrialError::input(
         format!("`{host}` is not this machine, and load is sent elsewhere only if you say so"),
         format!(
@@ -163,7 +163,7 @@ mod tests {
         for host in ["192.0.2.1", "[2001:db8::1]", "0.0.0.0", "shop.invalid"] {
             assert!(!allowed("", host), "{host}");
         }
-        let message = elsewhere("192.0.2.1").to_string();
+        let message = host_not_allowed("192.0.2.1").to_string();
         assert!(message.contains("--allow-host 192.0.2.1"), "{message}");
         assert!(allowed("\"192.0.2.1\"", "192.0.2.1"));
         assert!(!allowed("\"192.0.2.1\"", "192.0.2.2"));

@@ -204,7 +204,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
     };
     let updates = Updates::subscribe(harness, &mut options, service.client.follow.is_some());
 
-    let Some(zero) = harness.start(&plan)? else {
+    let Some(trial_start) = harness.start(&plan)? else {
         return Ok(());
     };
     updates.prepare(&loads, &options);
@@ -218,7 +218,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         loads: &loads,
         options,
         share,
-        start: zero.start,
+        start: trial_start.start,
         // If serialising failed, the harness would notice the empty body.
         on_complete: &|done| {
             report_items();
@@ -228,7 +228,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
             });
         },
     };
-    harness.run(zero, |cx| {
+    harness.run(trial_start, |cx| {
         sender.send(cx, &AtomicU64::new(0)).inspect(|_| report_items())
     })
 }

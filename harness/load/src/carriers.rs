@@ -36,21 +36,21 @@ impl CarrierCounts {
     }
 
     pub(crate) fn add(&self, loads: &BoundLoads, completed: &Completed) {
-        let Completed { which, record, .. } = completed;
-        let counts = &self.counts[usize::from(which.load)];
+        let Completed { position, record, .. } = completed;
+        let counts = &self.counts[usize::from(position.load)];
         if completed.new_connections > 0 {
             counts
                 .connections
                 .fetch_add(completed.new_connections.into(), Ordering::Relaxed);
         }
 
-        let load = loads.load(which.load);
-        let taker = if load.has_login() {
+        let load = loads.load(position.load);
+        let row_owner = if load.has_login() {
             record.done.iteration.map(|iteration| iteration.user)
         } else {
-            record.done.timing.sent.and(Some(which.ordinal))
+            record.done.timing.sent.and(Some(position.ordinal))
         };
-        if let Some(row) = taker.and_then(|taker| load.rows.index(taker.into())) {
+        if let Some(row) = row_owner.and_then(|row_owner| load.rows.index(row_owner.into())) {
             counts.rows[row / 64].fetch_or(1 << (row % 64), Ordering::Relaxed);
         }
     }

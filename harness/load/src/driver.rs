@@ -54,13 +54,13 @@ pub fn host(program: &mut Program) -> Result<(), TrialError> {
 pub(crate) struct Client {
     host: Option<Programs>,
     pub(crate) was_stuck: bool,
-    earlier: Vec<(String, String)>,
+    past_warnings: Vec<(String, String)>,
 }
 
 impl Client {
     /// Starts it, in place of one that runs.
     pub(crate) fn start(&mut self, service: &Service, scope: &Scope, logs: &Path) -> Result<(), TrialError> {
-        self.earlier = self.warnings();
+        self.past_warnings = self.warnings();
         self.host = None;
         self.host = start_client(service, scope, logs)?;
         Ok(())
@@ -72,12 +72,12 @@ impl Client {
 
     pub(crate) fn note_stuck(&mut self, text: String, remedy: &str) {
         self.was_stuck = true;
-        self.earlier.push((text, remedy.to_owned()));
+        self.past_warnings.push((text, remedy.to_owned()));
     }
 
-    /// Each with its remedy.
+    /// The warnings about the current and earlier driver processes, each with its remedy.
     pub(crate) fn warnings(&self) -> Vec<(String, String)> {
-        self.earlier
+        self.past_warnings
             .iter()
             .cloned()
             .chain(self.host.iter().flat_map(exit_warnings))

@@ -13,7 +13,8 @@ use crate::sender::Sender;
 /// The shortest time between two looks at the outages, in nanoseconds.
 const REVIEW_INTERVAL: u64 = 100_000_000;
 
-/// Sends the `open_loads` until there are none, or until their time is up. That function gets the time since the deadline.
+/// Continues each load whose outage is still open, until none is or the time is up. `open_loads` returns the indices of
+/// those loads, given the nanoseconds since the recovery deadline.
 pub(crate) fn run(
     sender: &Sender<'_>,
     unused: &Unused,
@@ -24,22 +25,22 @@ pub(crate) fn run(
 ) -> Result<(), TrialError> {
     let plan = sender.plan;
     let began = cx.now();
-    let due = overdue_from(plan, faults, deadline, began);
-    let until = due.saturating_add(LONGEST_PROOF_TIME);
-    let open_loads = || open_loads(cx.now().saturating_sub(due));
+    let overdue_at = overdue_from(plan, faults, deadline, began);
+    let until = overdue_at.saturating_add(LONGEST_PROOF_TIME);
+    let open_loads = || open_loads(cx.now().saturating_sub(overdue_at));
 
     // A request that hangs is recorded only when it times out, and may then reopen an outage that seemed to be over.
     loop {
-        let from = cx.now();
+        let round_start = cx.now();
         let loads: Vec<_> = open_loads()
             .into_iter()
-            .map(|load| Overtime::new(plan, load, from, until, unused))
+            .map(|load| Overtime::new(plan, load, round_start, until, unused))
             .collect();
-        if loads.is_empty() || from >= until || cx.is_cancelled() {
+        if loads.is_empty() || round_start >= until || cx.is_cancelled() {
             return Ok(());
         }
 
-        let next_review = AtomicU64::new(from + REVIEW_INTERVAL);
+        let next_review = AtomicU64::new(round_start + REVIEW_INTERVAL);
         let review = || {
             if cx.now() >= next_review.load(Ordering::Relaxed) {
                 let open = open_loads();

@@ -7,7 +7,8 @@ use tally_config::{Generated, MAX_CLOSED_SERVICE, Plan, Share};
 use crate::overtime::Overtime;
 use crate::requests::{BoundLoads, RequestPosition};
 
-/// Which request has which number. Those of the schedule come first; the loads with a run of their own take turns at the rest.
+/// Maps request numbers to loads. Scheduled requests have the lowest numbers. The rest go round-robin to the loads with a
+/// run of their own: with 100 scheduled requests and two such loads, one gets 100, 102, ... and the other 101, 103, ...
 #[derive(Debug)]
 pub(crate) struct Numbers<'a> {
     pub(crate) plan: &'a Plan,
@@ -39,7 +40,7 @@ impl<'a> Numbers<'a> {
     }
 
     /// The load that request `n` belongs to, and its position in that load.
-    pub(crate) fn which(&self, n: u64) -> RequestPosition {
+    pub(crate) fn position(&self, n: u64) -> RequestPosition {
         let (load, ordinal) = match self.plan.schedule.generated().get(n) {
             Some(arrival) => (arrival.load, arrival.ordinal),
             None => {
@@ -181,8 +182,8 @@ impl Source for Requests<'_> {
     }
 
     fn write(&self, index: usize, bytes: &mut Vec<u8>) {
-        let which = self.numbers.which(self.scheduled(index).n);
-        self.loads.write(which, bytes);
+        let position = self.numbers.position(self.scheduled(index).n);
+        self.loads.write(position, bytes);
     }
 }
 
@@ -209,8 +210,8 @@ mod tests {
             let run = &runs[usize::from(load)];
             assert!(run.len() > 86_400 * 20_000);
             for index in [0, run.len() - 1] {
-                let which = numbers.which(run.scheduled(index).n);
-                assert_eq!((which.load, which.ordinal as usize), (load, index));
+                let position = numbers.position(run.scheduled(index).n);
+                assert_eq!((position.load, position.ordinal as usize), (load, index));
             }
         }
     }

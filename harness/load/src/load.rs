@@ -166,7 +166,7 @@ impl ServiceLoad<'_> {
     /// Notes what a request of the load or the overtime shows about the service.
     fn observe(&self, done: &Completed) {
         if !self.trial.plan.faults.is_empty() {
-            self.unused.note(done.which);
+            self.unused.note(done.position);
             let mut timeline = self.timeline.lock().unwrap_or_else(PoisonError::into_inner);
             timeline.add(Line::Request(&done.record));
         }
@@ -185,7 +185,7 @@ impl ServiceLoad<'_> {
     }
 
     fn record_denied_probe(&self, done: Completed) {
-        self.unused.note(done.which);
+        self.unused.note(done.position);
         self.denied_probes.fetch_add(1, Ordering::Relaxed);
         let extra = ExtraRequest {
             purpose: Purpose::Expiry,
@@ -205,7 +205,7 @@ impl ServiceLoad<'_> {
         {
             flights.add(&done.record);
         }
-        self.recorder.request(done.which, done.record, done.captured);
+        self.recorder.request(done.position, done.record, done.captured);
     }
 
     fn read_models(&self, reader: &Reader<'_>, progress: &dyn Fn(usize, usize)) -> Result<(), TrialError> {
@@ -397,7 +397,7 @@ impl Load for ServiceLoad<'_> {
             }
             self.observe(&done);
             self.recorder
-                .overtime_request(done.which, done.record, &done.captured);
+                .overtime_request(done.position, done.record, &done.captured);
         };
         let deadline = trial.experiment.promises(trial.plan).recovery;
         let cx = Silent(|| trial.now(), || self.must_stop());

@@ -39,7 +39,7 @@ pub(crate) struct ModelLoad<'a> {
     spec: &'a ModelSpec,
     /// For each operation.
     extractors: Vec<Extractors>,
-    /// What its keys begin with, and those of no other load, trial or run. So they start empty.
+    /// The prefix of this load's keys. No other load, trial or run has it, so the keys start empty.
     prefix: String,
 
     /// See [`Service::late_grace`].
@@ -203,7 +203,7 @@ impl<'a> ModelLoad<'a> {
         self.spec.position(call.function.name).unwrap_or(0)
     }
 
-    fn which(&self, call: &Call, n: u32) -> RequestPosition {
+    fn position(&self, call: &Call, n: u32) -> RequestPosition {
         RequestPosition {
             load: self.load,
             ordinal: self.index(call) as u32,
@@ -212,7 +212,7 @@ impl<'a> ModelLoad<'a> {
     }
 
     fn request(&self, call: &Call) -> &PreparedRequest {
-        self.loads.request(self.which(call, 0))
+        self.loads.request(self.position(call, 0))
     }
 
     /// The operations whose commands make up the request of `call`.
@@ -233,7 +233,7 @@ impl<'a> ModelLoad<'a> {
             .collect()
     }
 
-    fn with_values<T>(&self, call: &Call, n: u32, with: impl FnOnce(&Values<'_>) -> T) -> T {
+    fn with_values<T>(&self, call: &Call, n: u32, use_values: impl FnOnce(&Values<'_>) -> T) -> T {
         let key = |key| format!("{}-{key}", self.prefix);
         let cell = |name: &&str| {
             let json = match *name {
@@ -245,8 +245,8 @@ impl<'a> ModelLoad<'a> {
             Cell::new(json, CellType::Json)
         };
         let variables = &variables().iter().map(cell).collect::<Vec<_>>();
-        self.loads.values(self.which(call, n), |values| {
-            with(&Values {
+        self.loads.values(self.position(call, n), |values| {
+            use_values(&Values {
                 variables,
                 captured: &call.captured,
                 draw: n.into(),
@@ -309,7 +309,7 @@ impl<'a> ModelLoad<'a> {
         let op = Op::new(
             n.into(),
             self.load,
-            loads.line(self.which(call, n)),
+            loads.line(self.position(call, n)),
             sent.intended_ns,
         );
         let mut record = RequestRecord { op, done };

@@ -26,7 +26,8 @@ const MAX_CAPTURE: usize = 1_024;
 /// A completed request.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Completed {
-    pub(crate) which: RequestPosition,
+    #[serde(rename = "which")]
+    pub(crate) position: RequestPosition,
     pub(crate) record: RequestRecord,
     /// The id that was captured from the response.
     pub(crate) captured: String,
@@ -49,24 +50,30 @@ enum Objection {
 }
 
 /// Completes a request of the load. Also returns the value that was captured from its response.
-pub fn complete(loads: &BoundLoads, which: RequestPosition, exchange: &Exchange) -> (RequestRecord, String) {
+pub fn complete(
+    loads: &BoundLoads,
+    position: RequestPosition,
+    exchange: &Exchange,
+) -> (RequestRecord, String) {
     let sent = &exchange.sent;
-    let load = loads.load(which.load);
-    let request = loads.request(which);
-    let (mut done, captured) = loads.masking_row(which, || {
-        loads.values(which, |values| completion(loads, load, request, values, exchange))
+    let load = loads.load(position.load);
+    let request = loads.request(position);
+    let (mut done, captured) = loads.masking_row(position, || {
+        loads.values(position, |values| {
+            completion(loads, load, request, values, exchange)
+        })
     });
-    let register = loads.register_op(which);
+    let register = loads.register_op(position);
     if sent.sent_ns.is_some() && (register.is_some() || done.outcome != Outcome::Ok) {
         done.transcript = Some(Transcript {
-            request: loads.as_sent(which),
-            response: loads.masking_row(which, || describe(exchange, request)),
+            request: loads.as_sent(position),
+            response: loads.masking_row(position, || describe(exchange, request)),
         });
     }
     let op = Op {
         node: sent.node,
         register,
-        ..Op::new(sent.n, which.load, loads.line(which), sent.intended_ns)
+        ..Op::new(sent.n, position.load, loads.line(position), sent.intended_ns)
     };
     (RequestRecord { op, done }, captured)
 }
@@ -592,14 +599,14 @@ fn combine_with_count(verdict: CheckOutcome, count: Option<Result<Option<f64>, S
     }
 }
 
-/// Calls `with` on the response to a read-back, if there is one that can be decoded.
+/// Calls `inspect` on the response to a read-back, if there is one that can be decoded.
 pub(crate) fn decoded<T>(
     check: &ReadBackCheck,
     exchange: &Exchange,
-    with: impl Fn(&ResponseView<'_>) -> Option<T>,
+    inspect: impl Fn(&ResponseView<'_>) -> Option<T>,
 ) -> Option<T> {
     let response = exchange.response.as_ref()?;
-    check.request.decode(response, Duration::ZERO, with).ok()?
+    check.request.decode(response, Duration::ZERO, inspect).ok()?
 }
 
 /// The response of an exchange as evidence.

@@ -14,8 +14,8 @@ use crate::requests::RequestPosition;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// From when an overtime that `began` after `faults` is beyond the deadline. `deadline` is the time that the service has for a
-/// recovery, if it owes one.
+/// The time from which a recovery is overdue: `deadline` nanoseconds (or the plan's default) after the last fault ended,
+/// but not before the overtime `began`.
 pub(crate) fn overdue_from(plan: &Plan, faults: &[FaultRecord], deadline: Option<u64>, began: u64) -> u64 {
     let healed = faults.iter().filter_map(FaultRecord::end).max().unwrap_or(0);
     let deadline = healed.saturating_add(deadline.unwrap_or_else(|| nanos(plan.default_deadline())));
@@ -37,10 +37,11 @@ impl Unused {
         }
     }
 
-    pub(crate) fn note(&self, which: RequestPosition) {
+    pub(crate) fn note(&self, position: RequestPosition) {
         self.number
-            .fetch_max(which.n.saturating_add(1), Ordering::Relaxed);
-        self.ordinals[usize::from(which.load)].fetch_max(which.ordinal.saturating_add(1), Ordering::Relaxed);
+            .fetch_max(position.n.saturating_add(1), Ordering::Relaxed);
+        self.ordinals[usize::from(position.load)]
+            .fetch_max(position.ordinal.saturating_add(1), Ordering::Relaxed);
     }
 }
 
@@ -65,15 +66,15 @@ pub(crate) struct Overtime<'a> {
 impl<'a> Overtime<'a> {
     pub(crate) fn new(plan: &Plan, load: u16, from: u64, until: u64, unused: &'a Unused) -> Self {
         let planned = &plan.loads[usize::from(load)];
-        let users = planned.pattern.users().map(|most| match &planned.pattern {
+        let users = planned.pattern.users().map(|peak_users| match &planned.pattern {
             // The peak of the stages may be more than the service can take.
             Pattern::Users { stages } => {
                 let last_fault = plan.faults.iter().map(|fault| fault.start).max().unwrap_or(0);
-                let active =
-                    (0..most).take_while(|user| next_active(stages, *user, last_fault) == Some(last_fault));
+                let active = (0..peak_users)
+                    .take_while(|user| next_active(stages, *user, last_fault) == Some(last_fault));
                 active.count() as u32
             }
-            _ => most,
+            _ => peak_users,
         });
         Self {
             load,

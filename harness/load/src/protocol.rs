@@ -74,13 +74,13 @@ pub(crate) trait Protocol: Debug + Sync {
         Ok(())
     }
 
-    /// Calls `with` once, on the response as checks see it, unless it is [invalid](Self::validate).
+    /// Calls `inspect` once, on the response as checks see it, unless it is [invalid](Self::validate).
     fn decode(
         &self,
         request: &BoundRequest,
         response: &Response,
         took: Duration,
-        with: &mut dyn FnMut(&ResponseView<'_>),
+        inspect: &mut dyn FnMut(&ResponseView<'_>),
     ) -> Result<(), String> {
         let headers: &Headers<'_> = &|name| response.header(name);
         let body = response.body();
@@ -96,7 +96,7 @@ pub(crate) trait Protocol: Debug + Sync {
         view.is_stream = request.is_stream;
         view.is_json_lines = response.is_json_lines();
         view.set_source(request, response.redirect_target());
-        with(&view);
+        inspect(&view);
         Ok(())
     }
 
@@ -245,7 +245,7 @@ impl PreparedRequest {
         self.protocol.is_ready(&self.bound, response, false)
     }
 
-    /// Calls `with` on the response, as checks see it.
+    /// Calls `inspect` on the response, as checks see it.
     ///
     /// # Errors
     /// If it cannot be decoded.
@@ -253,12 +253,12 @@ impl PreparedRequest {
         &self,
         response: &Response,
         took: Duration,
-        with: impl Fn(&ResponseView<'_>) -> T,
+        inspect: impl Fn(&ResponseView<'_>) -> T,
     ) -> Result<T, String> {
         let mut result = None;
         self.protocol
             .decode(&self.bound, response, took, &mut |decoded| {
-                result = Some(with(decoded));
+                result = Some(inspect(decoded));
             })?;
         result.ok_or_else(|| "the response cannot be decoded".to_owned())
     }

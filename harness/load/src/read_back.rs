@@ -1,5 +1,9 @@
 //! Reads acknowledged writes back: the newest after each fault, and all of them after the load. A write that is missing is read
 //! again until its check's `within` has passed. All IO, and the clock, are behind [`Transport`].
+//!
+//! A *pass* runs one check on a set of writes, in *rounds* that read each open write once. A write is *settled* when it
+//! needs no further read. A *miss* is *provisional* while the write still has time to appear, or while the miss proves
+//! nothing.
 
 mod blame;
 mod control;
@@ -93,12 +97,12 @@ struct Progress {
     total: usize,
     settled: Cell<usize>,
     /// The time of the last conclusive response.
-    conclusive: Cell<u64>,
+    last_conclusive_at: Cell<u64>,
     /// The server errors since then, less the other responses.
-    malfunctions: Cell<i64>,
+    excess_server_errors: Cell<i64>,
     /// All server errors since then.
     server_errors: Cell<u32>,
-    /// Whether new logins have restarted that time. They do so once, because each pause may ask for more of them.
+    /// Whether new logins have reset `last_conclusive_at`. They do so only once, because each pause may cause more logins.
     is_extended: Cell<bool>,
     kept: RefCell<Writes>,
 }
@@ -129,22 +133,22 @@ struct Pending {
 }
 
 impl Pending {
-    /// Calls `with` on the values of its next read. If its item has had several names and lacks the latest, the others are tried,
+    /// Calls `use_values` on the values of its next read. If its item has had several names and lacks the latest, the others are tried,
     /// and then the latest again: the write may have outlived a later rename.
     fn with_values<T>(
         self,
         loads: &BoundLoads,
         recorder: &Recorder,
         check: &ReadBackCheck,
-        with: impl FnOnce(&Values<'_>) -> T,
+        use_values: impl FnOnce(&Values<'_>) -> T,
     ) -> T {
         let (write, captured) = recorder.acked(self.write);
         if let Some(index) = self.names_tried.checked_sub(1)
-            && let Some(session) = scenario::other_names(loads, write.which, check).get(usize::from(index))
+            && let Some(session) = scenario::other_names(loads, write.position, check).get(usize::from(index))
         {
-            return with(&session.values(&loads.load(write.which.load).rows));
+            return use_values(&session.values(&loads.load(write.position.load).rows));
         }
-        loads.values_after(write.which, &captured, with)
+        loads.values_after(write.position, &captured, use_values)
     }
 }
 
@@ -188,7 +192,7 @@ impl Reader<'_> {
                 continue;
             }
 
-            let is_own = |write: &AckedWrite| write.which.load == number;
+            let is_own = |write: &AckedWrite| write.position.load == number;
             let mut writes: Writes = match early {
                 Some(_) => self
                     .recorder
@@ -229,7 +233,7 @@ impl Reader<'_> {
                     self.recorder.update(write, |write| {
                         write.seen = began;
                         write.missed = None;
-                        write.lacking = None;
+                        write.lacking_node = None;
                     });
                 }
             }
@@ -305,14 +309,14 @@ impl Reader<'_> {
     fn run(&self, pass: &Pass<'_>, writes: &Writes) -> Result<Writes, TrialError> {
         let progress = Progress {
             total: writes.count(),
-            conclusive: Cell::new(self.transport.now()),
+            last_conclusive_at: Cell::new(self.transport.now()),
             ..Progress::default()
         };
         let readable = writes
             .newest_first()
             .filter(|write| self.can_be_read(pass, *write));
         let mut waiting = readable.map(|write| {
-            let lacking_node = self.recorder.acked(write).0.lacking;
+            let lacking_node = self.recorder.acked(write).0.lacking_node;
             Pending {
                 write,
                 node: if pass.pace.node.is_none() {
@@ -361,7 +365,7 @@ impl Reader<'_> {
 
                 if scenario::log_in_again(self.loads, self.transport, self.cx)? {
                     if !progress.is_extended.replace(true) {
-                        progress.conclusive.set(self.transport.now());
+                        progress.last_conclusive_at.set(self.transport.now());
                         is_silent = false;
                     }
                     if !is_silent {
@@ -414,30 +418,33 @@ impl Reader<'_> {
             };
 
             let pending = &mut group[exchange.sent.n as usize];
-            let which = recorder.acked(pending.write).0.which;
+            let position = recorder.acked(pending.write).0.position;
             let at = exchange.sent.last_byte_ns;
-            let limit = progress.conclusive.get() + pass.timeout.as_nanos() as u64;
+            let give_up_at = progress.last_conclusive_at.get() + pass.timeout.as_nanos() as u64;
             // The history has to show for how long Tally tried.
-            pending.has_unknown &= sent < limit;
+            pending.has_unknown &= sent < give_up_at;
             let is_malfunction = (exchange.response.as_ref())
                 .is_some_and(|response| request.status(response).is_malfunction())
-                && self.unseen_request(pass.check, which).is_none();
-            let malfunctions = progress.malfunctions.get() + if is_malfunction { 1 } else { -1 };
-            progress.malfunctions.set(malfunctions);
+                && self.unseen_request(pass.check, position).is_none();
+            let excess_server_errors =
+                progress.excess_server_errors.get() + if is_malfunction { 1 } else { -1 };
+            progress.excess_server_errors.set(excess_server_errors);
             // An early pass has no timeout, so it cannot show that the errors last.
-            pending.is_unreadable =
-                !pass.early && is_malfunction && malfunctions >= MIN_EXCESS_SERVER_ERRORS && sent >= limit;
+            pending.is_unreadable = !pass.early
+                && is_malfunction
+                && excess_server_errors >= MIN_EXCESS_SERVER_ERRORS
+                && sent >= give_up_at;
             pending.server_errors = progress.server_errors.get() + u32::from(is_malfunction);
             progress.server_errors.set(pending.server_errors);
 
-            let found = scenario::masked(loads, which, || self.record(pass, pending, exchange));
+            let found = scenario::masked(loads, position, || self.record(pass, pending, exchange));
             if found != Found::Unknown {
-                progress.conclusive.set(at);
-                progress.malfunctions.set(0);
+                progress.last_conclusive_at.set(at);
+                progress.excess_server_errors.set(0);
                 progress.server_errors.set(0);
                 progress.is_extended.set(false);
             }
-            is_silent.set(!pass.early && found == Found::Unknown && sent >= limit);
+            is_silent.set(!pass.early && found == Found::Unknown && sent >= give_up_at);
 
             pending.was_read = true;
             pending.is_settled = match found {
@@ -468,21 +475,21 @@ impl Reader<'_> {
     fn can_be_read(&self, pass: &Pass<'_>, index: u32) -> bool {
         let (write, captured) = self.recorder.acked(index);
         if captured.is_empty() {
-            return !scenario::is_changing(self.loads, write.which);
+            return !scenario::is_changing(self.loads, write.position);
         }
-        let checked = self.loads.values_after(write.which, &captured, |values| {
+        let checked = self.loads.values_after(write.position, &captured, |values| {
             pass.check.request.bound.check(values)
         });
         if !pass.early
             && let Err(error) = &checked
         {
             let line = ReadBack {
-                n: u64::from(write.which.n),
+                n: u64::from(write.position.n),
                 check: pass.index,
                 at: self.transport.now(),
                 found: Found::Unknown,
                 detail: format!("`{}`: {}", pass.check.name, error.message),
-                write: Some(self.loads.as_sent(write.which)),
+                write: Some(self.loads.as_sent(write.position)),
                 ..ReadBack::default()
             };
             self.recorder.writer.write(|writer| writer.read_back(line));
@@ -499,7 +506,7 @@ impl Reader<'_> {
             EmptyReply::Undecided | EmptyReply::Kept => None,
         };
         let judge_without_scenario = || {
-            self.loads.values_after(write.which, &captured, |values| {
+            self.loads.values_after(write.position, &captured, |values| {
                 found(self.loads, check, exchange, values, missing)
             })
         };
@@ -509,11 +516,11 @@ impl Reader<'_> {
             && Empty::of(&check.request, exchange).is_some()
             && judge_without_scenario().0 == Found::Kept;
         if pending.is_undecided {
-            self.note_found(check, write.which, &captured, false);
+            self.note_found(check, write.position, &captured, false);
             return (Found::Kept, String::new());
         }
 
-        let names = scenario::other_names(self.loads, write.which, check).len();
+        let names = scenario::other_names(self.loads, write.position, check).len();
         let is_searching = names > 0 && usize::from(pending.names_tried) <= names;
         let read = scenario::Read {
             exchange,
@@ -522,7 +529,7 @@ impl Reader<'_> {
             is_searching,
         };
         let (found, why) =
-            scenario::found(self.loads, write.which, check, read).unwrap_or_else(judge_without_scenario);
+            scenario::found(self.loads, write.position, check, read).unwrap_or_else(judge_without_scenario);
         if !is_searching && found != Found::Kept {
             pending.names_tried = 0;
         } else if found.is_miss() {
@@ -533,7 +540,7 @@ impl Reader<'_> {
 
         if found == Found::Kept {
             let has_content = Empty::of(&check.request, exchange).is_none();
-            self.note_found(check, write.which, &captured, has_content);
+            self.note_found(check, write.position, &captured, has_content);
         }
         if found.is_miss() {
             // With `follow`, the write has to be on whichever node holds the role.
@@ -546,7 +553,7 @@ impl Reader<'_> {
             pending.hits = 0;
             self.recorder.update(pending.write, |write| {
                 write.missed.get_or_insert(exchange.sent.last_byte_ns);
-                write.lacking = node;
+                write.lacking_node = node;
             });
         } else if found == Found::Kept && write.missed.is_some() && !pass.early && self.loads.nodes.is_empty()
         {
@@ -557,12 +564,18 @@ impl Reader<'_> {
     }
 
     /// Notes that the check has held after a request of a load without steps. An empty reply shows that only to a check for absence.
-    fn note_found(&self, check: &ReadBackCheck, which: RequestPosition, captured: &str, has_content: bool) {
-        let load = self.loads.load(which.load);
+    fn note_found(
+        &self,
+        check: &ReadBackCheck,
+        position: RequestPosition,
+        captured: &str,
+        has_content: bool,
+    ) {
+        let load = self.loads.load(position.load);
         if load.scenario.is_some() {
             return;
         }
-        let request = [load.request_index(which)];
+        let request = [load.request_index(position)];
         check.observed().has_seen_content |= has_content;
         if check.observed().state_after(&request).is_some() {
             return;
@@ -570,7 +583,7 @@ impl Reader<'_> {
 
         let is_wanted = || {
             self.loads
-                .values_after(which, captured, |values| demands_absence(load, check, values))
+                .values_after(position, captured, |values| demands_absence(load, check, values))
         };
         if has_content || is_wanted() {
             check.observed().note_state(&request, Found::Kept);
@@ -585,7 +598,7 @@ impl Reader<'_> {
             return Found::Gone;
         }
 
-        let asked = *pending;
+        let as_requested = *pending;
         let (found, why) = self.judge(pass, pending, exchange);
         let is_unproven = self.is_unproven(pass, pending.write, exchange, found);
         if pending.is_undecided || pending.needs_follow_up {
@@ -595,7 +608,7 @@ impl Reader<'_> {
         let (write, _) = self.recorder.acked(pending.write);
         let check = pass.check;
         let sent = exchange.sent.sent_ns;
-        let in_scenario = scenario::is_overwritten(self.loads, write.which, check);
+        let in_scenario = scenario::is_overwritten(self.loads, write.position, check);
         let is_shared = check.is_shared && in_scenario.is_none();
         let overwritten = in_scenario.unwrap_or_else(|| {
             is_shared
@@ -619,7 +632,7 @@ impl Reader<'_> {
         }
 
         let mut line = ReadBack {
-            n: u64::from(write.which.n),
+            n: u64::from(write.position.n),
             check: pass.index,
             node: pass.pace.node,
             at: exchange.sent.last_byte_ns,
@@ -643,7 +656,7 @@ impl Reader<'_> {
         if found != Found::Kept || write.missed.is_some() {
             line.sent = sent;
             line.transcript = Some(Transcript {
-                request: asked.with_values(self.loads, self.recorder, check, |values| {
+                request: as_requested.with_values(self.loads, self.recorder, check, |values| {
                     check.request.transcript(values)
                 }),
                 response: describe(exchange, &check.request),
@@ -665,7 +678,7 @@ impl Reader<'_> {
                 [only] => line.fault = Some(only.name.clone()),
                 all => line.suspects = all.iter().map(|fault| fault.name.clone()).collect(),
             }
-            line.write = Some(self.loads.as_sent(write.which));
+            line.write = Some(self.loads.as_sent(write.position));
         }
         self.recorder.writer.write(|writer| writer.read_back(line));
         found

@@ -13,6 +13,7 @@ pub(crate) struct Recent {
     succeeded: u64,
     failed: u64,
     latencies: Vec<u64>,
+    /// How often `latencies` has been halved. About one success in `2^halvings` is sampled.
     halvings: u32,
     shown: Option<LastSecond>,
 }

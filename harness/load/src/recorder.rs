@@ -24,7 +24,7 @@ pub(crate) struct Counts {
 /// An acknowledged write that will be read back.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AckedWrite {
-    pub(crate) which: RequestPosition,
+    pub(crate) position: RequestPosition,
     /// When it was acknowledged.
     pub(crate) at: u64,
     /// When a read-back last found it; 0 if none has.
@@ -32,16 +32,17 @@ pub(crate) struct AckedWrite {
     /// When a read-back first missed it, unless it has been found since.
     pub(crate) missed: Option<u64>,
     /// The node that lacked it.
-    pub(crate) lacking: Option<u16>,
+    pub(crate) lacking_node: Option<u16>,
 }
 
 impl AckedWrite {
-    /// With the handle of its captured value as the last word.
+    /// Packs the write into six words; the last is the handle of its captured value. An optional number is stored plus one,
+    /// so that 0 means none.
     fn encode(self, captured: u64) -> [u64; 6] {
-        let lacking = self.lacking.map_or(0, |node| u64::from(node) + 1);
+        let lacking_node = self.lacking_node.map_or(0, |node| u64::from(node) + 1);
         [
-            u64::from(self.which.n) | u64::from(self.which.ordinal) << 32,
-            u64::from(self.which.load) | lacking << 16,
+            u64::from(self.position.n) | u64::from(self.position.ordinal) << 32,
+            u64::from(self.position.load) | lacking_node << 16,
             self.at,
             self.seen,
             self.missed.map_or(0, |at| at + 1),
@@ -51,7 +52,7 @@ impl AckedWrite {
 
     fn decode([numbers, place, at, seen, missed, _]: [u64; 6]) -> Self {
         Self {
-            which: RequestPosition {
+            position: RequestPosition {
                 load: place as u16,
                 ordinal: (numbers >> 32) as u32,
                 n: numbers as u32,
@@ -59,7 +60,7 @@ impl AckedWrite {
             at,
             seen,
             missed: missed.checked_sub(1),
-            lacking: (place >> 16).checked_sub(1).map(|node| node as u16),
+            lacking_node: (place >> 16).checked_sub(1).map(|node| node as u16),
         }
     }
 }
@@ -91,28 +92,28 @@ impl Table {
     /// Keeps what the read-back needs of a request.
     fn remember(
         &mut self,
-        which: RequestPosition,
+        position: RequestPosition,
         RequestRecord { done, .. }: &RequestRecord,
         captured: &str,
     ) {
         if done.outcome == Outcome::Fail && done.status.is_some_and(Status::is_gone) {
-            self.unrouted.insert(which.load);
+            self.unrouted.insert(position.load);
         }
         if done.needs_read_back {
-            self.unrouted.remove(&which.load);
+            self.unrouted.remove(&position.load);
             let write = AckedWrite {
-                which,
+                position,
                 at: done.timing.done.unwrap_or_default(),
                 seen: 0,
                 missed: None,
-                lacking: None,
+                lacking_node: None,
             };
             let captured = self.captured.push_bytes(captured.as_bytes());
             self.writes.push(write.encode(captured));
         } else if done.outcome == Outcome::Unknown {
-            let known = self.interrupted.entry(which.load).or_default();
+            let known = self.interrupted.entry(position.load).or_default();
             if known.len() < MAX_INTERRUPTED {
-                known.push(which);
+                known.push(position);
             }
         }
     }
@@ -130,13 +131,13 @@ impl Recorder {
         Self { writer, table }
     }
 
-    fn with<T>(&self, act: impl FnOnce(&mut Table) -> T) -> T {
+    fn with_table<T>(&self, act: impl FnOnce(&mut Table) -> T) -> T {
         act(&mut self.table.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     /// Records a completed request and the value captured from its response.
-    pub fn request(&self, which: RequestPosition, record: RequestRecord, captured: String) {
-        self.with(|table| {
+    pub fn request(&self, position: RequestPosition, record: RequestRecord, captured: String) {
+        self.with_table(|table| {
             table.recent.observe(&record);
             let done = &record.done;
             let counts = &mut table.counts;
@@ -158,7 +159,7 @@ impl Recorder {
                 *series.errors.entry(cause).or_default() += 1;
             }
 
-            table.remember(which, &record, &captured);
+            table.remember(position, &record, &captured);
             self.writer.write(|writer| writer.request(record));
         });
     }
@@ -166,12 +167,12 @@ impl Recorder {
     /// Records a request of the overtime. It is read back like any other, but not counted.
     pub(crate) fn overtime_request(
         &self,
-        which: RequestPosition,
+        position: RequestPosition,
         mut request: RequestRecord,
         captured: &str,
     ) {
         request.done.iteration = None;
-        self.with(|table| table.remember(which, &request, captured));
+        self.with_table(|table| table.remember(position, &request, captured));
         let purpose = Purpose::Recovery;
         self.writer
             .write(|writer| writer.extra_request(&ExtraRequest { purpose, request }));
@@ -181,29 +182,29 @@ impl Recorder {
     pub(crate) fn newest(&self, wanted: impl Fn(&AckedWrite) -> bool) -> impl Iterator<Item = u32> {
         (0..self.acked_count()).rev().filter(move |index| {
             wanted(&AckedWrite::decode(
-                self.with(|table| table.writes.get((*index).into())),
+                self.with_table(|table| table.writes.get((*index).into())),
             ))
         })
     }
 
     /// The requests of `load` with an unknown outcome.
     pub(crate) fn interrupted(&self, load: u16) -> Vec<RequestPosition> {
-        self.with(|table| table.interrupted.get(&load).cloned().unwrap_or_default())
+        self.with_table(|table| table.interrupted.get(&load).cloned().unwrap_or_default())
     }
 
     /// Whether the requests of `load` get "not found" themselves, as from a router that has no routes yet.
     pub(crate) fn is_unrouted(&self, load: u16) -> bool {
-        self.with(|table| table.unrouted.contains(&load))
+        self.with_table(|table| table.unrouted.contains(&load))
     }
 
     /// How many writes have been acknowledged.
     pub(crate) fn acked_count(&self) -> u32 {
-        self.with(|table| table.writes.end() as u32)
+        self.with_table(|table| table.writes.end() as u32)
     }
 
     /// An acknowledged write, and the value captured from its response.
     pub(crate) fn acked(&self, index: u32) -> (AckedWrite, Box<str>) {
-        self.with(|table| {
+        self.with_table(|table| {
             let words @ [.., captured] = table.writes.get(index.into());
             let captured = table.captured.bytes(captured);
             (
@@ -214,7 +215,7 @@ impl Recorder {
     }
 
     pub(crate) fn update(&self, index: u32, change: impl FnOnce(&mut AckedWrite)) {
-        self.with(|table| {
+        self.with_table(|table| {
             let words @ [.., captured] = table.writes.get(index.into());
             let mut write = AckedWrite::decode(words);
             change(&mut write);
@@ -224,17 +225,17 @@ impl Recorder {
 
     /// Fails if a write could not be read from the temporary file.
     pub(crate) fn verify(&self) -> tally_history::Result<()> {
-        self.with(|table| table.writes.verify().and_then(|()| table.captured.verify()))
+        self.with_table(|table| table.writes.verify().and_then(|()| table.captured.verify()))
     }
 
     /// The rate, latency and errors of the last second.
     pub(crate) fn pace(&self, now: u64) -> String {
-        self.with(|table| table.recent.describe(now))
+        self.with_table(|table| table.recent.describe(now))
     }
 
     /// `started` includes the requests in flight. Steps of one name count together.
     pub(crate) fn figures(&self, now: u64, started: u64, loads: &[tally_history::LoadContract]) -> Figures {
-        self.with(|table| {
+        self.with_table(|table| {
             let mut series = BTreeMap::<_, Series>::new();
             for ((load, step), own) in &table.series {
                 let load = &loads[usize::from(*load)];
@@ -256,6 +257,6 @@ impl Recorder {
     }
 
     pub(crate) fn counts(&self) -> Counts {
-        self.with(|table| table.counts.clone())
+        self.with_table(|table| table.counts.clone())
     }
 }

@@ -75,10 +75,11 @@ pub(crate) struct BoundLoad {
     pub(crate) records_iterations: bool,
     /// How many of its users in this process are active, for the status line.
     pub(crate) active_users: AtomicU32,
-    /// Whether it may write outside the schedule, and how many iterations it has sent so.
+    /// Whether the load may send writes outside the schedule, as a rehearsal does.
     pub(crate) takes_extra_writes: bool,
+    /// How many iterations the load has sent outside the schedule.
     pub(crate) extra_iterations: AtomicU32,
-    /// Whether it may do so before its first request.
+    /// Whether the read-back checks may be rehearsed before the load's first request.
     pub(crate) is_rehearsed: bool,
 }
 
@@ -113,9 +114,9 @@ impl BoundLoad {
         self.requests.len()
     }
 
-    /// Which of those is sent at `which`.
-    pub(crate) const fn request_index(&self, which: RequestPosition) -> usize {
-        which.ordinal as usize % self.requests.len()
+    /// The index of the request template that is sent at `position`.
+    pub(crate) const fn request_index(&self, position: RequestPosition) -> usize {
+        position.ordinal as usize % self.requests.len()
     }
 
     /// The step or request with this index, as the experiment has it.
@@ -239,35 +240,39 @@ impl BoundLoads {
         &self.loads[usize::from(load)]
     }
 
-    /// Calls `with` the values of a request that has no response yet.
-    pub(crate) fn values<T>(&self, which: RequestPosition, with: impl FnOnce(&Values<'_>) -> T) -> T {
-        self.values_after(which, "", with)
+    /// Calls `use_values` with the template values of a request that has no response yet.
+    pub(crate) fn values<T>(
+        &self,
+        position: RequestPosition,
+        use_values: impl FnOnce(&Values<'_>) -> T,
+    ) -> T {
+        self.values_after(position, "", use_values)
     }
 
-    /// Calls `with` on a request's values, including the value captured from its response. The request's id is the same on every
+    /// Calls `use_values` on a request's values, including the value captured from its response. The request's id is the same on every
     /// call.
     pub(crate) fn values_after<T>(
         &self,
-        which: RequestPosition,
+        position: RequestPosition,
         captured: &str,
-        with: impl FnOnce(&Values<'_>) -> T,
+        use_values: impl FnOnce(&Values<'_>) -> T,
     ) -> T {
-        let load = self.load(which.load);
+        let load = self.load(position.load);
         if let Some(session) = load
             .scenario
             .as_ref()
-            .and_then(|scenario| scenario.reader(which.ordinal))
+            .and_then(|scenario| scenario.reader(position.ordinal))
         {
-            return with(&session.values(&load.rows));
+            return use_values(&session.values(&load.rows));
         }
         let mut id = ID.take();
         id.clear();
-        self.write_id(which.n.into(), &mut id);
-        let result = with(&Values {
+        self.write_id(position.n.into(), &mut id);
+        let result = use_values(&Values {
             id: &id,
-            n: u64::from(which.n),
-            draw: u64::from(which.ordinal),
-            row: load.rows.row(u64::from(which.ordinal)),
+            n: u64::from(position.n),
+            draw: u64::from(position.ordinal),
+            row: load.rows.row(u64::from(position.ordinal)),
             captured,
             ..Values::NONE
         });
@@ -276,21 +281,21 @@ impl BoundLoads {
     }
 
     /// Runs `describe` with the credentials in a request's row masked. A table may have millions, too many to mask everywhere.
-    pub(crate) fn masking_row<T>(&self, which: RequestPosition, describe: impl FnOnce() -> T) -> T {
-        let load = self.load(which.load);
+    pub(crate) fn masking_row<T>(&self, position: RequestPosition, describe: impl FnOnce() -> T) -> T {
+        let load = self.load(position.load);
         if load.secret_columns.is_empty() {
             return describe();
         }
         tally_secrets::with_issued(
-            load.credentials(load.rows.row(u64::from(which.ordinal))),
+            load.credentials(load.rows.row(u64::from(position.ordinal))),
             describe,
         )
     }
 
     /// What a request does to a key, if its load has `reads` or `writes`.
-    pub(crate) fn register_op(&self, which: RequestPosition) -> Option<RegisterOp> {
-        let register = self.load(which.load).register.as_ref()?;
-        self.values(which, |values| {
+    pub(crate) fn register_op(&self, position: RequestPosition) -> Option<RegisterOp> {
+        let register = self.load(position.load).register.as_ref()?;
+        self.values(position, |values| {
             let text = |template: &BoundTemplate| {
                 let mut text = String::new();
                 template.write(values, &mut text);
@@ -306,31 +311,31 @@ impl BoundLoads {
         })
     }
 
-    pub(crate) fn request(&self, which: RequestPosition) -> &PreparedRequest {
-        let requests = &self.load(which.load).requests;
-        &requests[which.ordinal as usize % requests.len()]
+    pub(crate) fn request(&self, position: RequestPosition) -> &PreparedRequest {
+        let requests = &self.load(position.load).requests;
+        &requests[position.ordinal as usize % requests.len()]
     }
 
     /// Appends the bytes of a request.
-    pub fn write(&self, which: RequestPosition, bytes: &mut Vec<u8>) {
-        self.values(which, |values| self.request(which).write(values, bytes));
+    pub fn write(&self, position: RequestPosition, bytes: &mut Vec<u8>) {
+        self.values(position, |values| self.request(position).write(values, bytes));
     }
 
     /// A request as evidence.
-    pub(crate) fn as_sent(&self, which: RequestPosition) -> String {
-        let load = self.load(which.load);
+    pub(crate) fn as_sent(&self, position: RequestPosition) -> String {
+        let load = self.load(position.load);
         match &load.scenario {
-            Some(scenario) => scenario.as_sent(which, &load.rows).unwrap_or_default(),
-            None => self.masking_row(which, || {
-                self.values(which, |values| self.request(which).transcript(values))
+            Some(scenario) => scenario.as_sent(position, &load.rows).unwrap_or_default(),
+            None => self.masking_row(position, || {
+                self.values(position, |values| self.request(position).transcript(values))
             }),
         }
     }
 
     /// `POST /orders`.
-    pub(crate) fn line(&self, which: RequestPosition) -> &str {
-        let lines = &self.load(which.load).lines;
-        &lines[which.ordinal as usize % lines.len()]
+    pub(crate) fn line(&self, position: RequestPosition) -> &str {
+        let lines = &self.load(position.load).lines;
+        &lines[position.ordinal as usize % lines.len()]
     }
 }
 

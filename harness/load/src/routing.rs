@@ -85,8 +85,8 @@ impl RoutingTable {
         (0..self.targets.len()).filter(|node| !self.membership.is_retired(*node))
     }
 
-    fn with_claimants<T>(&self, role: &str, with: impl FnOnce(&[usize]) -> Option<T>) -> Option<T> {
-        with(
+    fn with_claimants<T>(&self, role: &str, inspect: impl FnOnce(&[usize]) -> Option<T>) -> Option<T> {
+        inspect(
             self.claimants
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
@@ -109,10 +109,10 @@ impl RoutingTable {
     /// The holder of `role` to read back from. A deposed primary that is restarted has the newest claim, but not the newest writes:
     /// it counts only once it acknowledges writes again.
     pub(crate) fn writer(&self, role: &str) -> Option<usize> {
-        let last = |node: &usize| self.acknowledged[*node].load(Ordering::Relaxed);
+        let last_ack = |node: &usize| self.acknowledged[*node].load(Ordering::Relaxed);
         self.with_claimants(role, |claimants| match claimants.first()? {
-            newest if last(newest) == 0 => Some(*newest),
-            _ => claimants.iter().copied().max_by_key(last),
+            newest if last_ack(newest) == 0 => Some(*newest),
+            _ => claimants.iter().copied().max_by_key(last_ack),
         })
     }
 
@@ -125,8 +125,8 @@ impl RoutingTable {
 
     /// Notes that `node` acknowledged a write.
     pub(crate) fn acknowledge(&self, node: u16, at: u64) {
-        if let Some(last) = self.acknowledged.get(usize::from(node)) {
-            last.fetch_max(at, Ordering::Relaxed);
+        if let Some(last_ack) = self.acknowledged.get(usize::from(node)) {
+            last_ack.fetch_max(at, Ordering::Relaxed);
         }
     }
 

@@ -10,7 +10,7 @@ use tally_tables::{JsonType, Row, Table};
 use tally_trial::TrialError;
 
 /// The most rows of a table.
-const MOST: usize = 2_000_000;
+const MAX_ROWS: usize = 2_000_000;
 /// The most bytes of a table, both as a file and in memory.
 pub(crate) const MAX_TABLE_BYTES: u64 = 1 << 30;
 
@@ -21,7 +21,7 @@ pub(crate) struct Rows {
     rows: Vec<Vec<Cell>>,
     order: RowOrder,
     seed: u64,
-    /// How many requests, iterations or users take one; 0 if that is not known in advance.
+    /// How many requests, iterations or users take a row; 0 if that is not known in advance.
     needed: u64,
 }
 
@@ -79,9 +79,9 @@ impl Rows {
                 .map(|cell| cell.text().len() + size_of::<Cell>())
                 .sum::<usize>();
             rows.push(cells);
-            if rows.len() > MOST || bytes as u64 > MAX_TABLE_BYTES {
+            if rows.len() > MAX_ROWS || bytes as u64 > MAX_TABLE_BYTES {
                 let what = format!(
-                    "{} has more than {MOST} rows, or needs more than 1 GiB of memory",
+                    "{} has more than {MAX_ROWS} rows, or needs more than 1 GiB of memory",
                     data.file.display()
                 );
                 return Err(TrialError::input(what, "use a part of it: rows are reused"));
@@ -175,7 +175,7 @@ impl Rows {
         Some(place.checked_rem(self.rows.len() as u64)? as usize)
     }
 
-    /// That row.
+    /// The row of the request, iteration or user with this number; empty without a table.
     pub(crate) fn row(&self, ordinal: u64) -> &[Cell] {
         self.index(ordinal).map_or(&[], |index| &self.rows[index])
     }

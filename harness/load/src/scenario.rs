@@ -124,7 +124,7 @@ impl Behavior for ScenarioUsers<'_> {
         let user = &mut self.users[turn.user as usize];
         let step = user.iteration.step(turn.lane);
         let sent = &exchange.sent;
-        let which = turn.which;
+        let position = turn.position;
         let (mut done, is_complete) = steps.complete(step, &mut user.session, exchange);
         let next = if let Some(why) = &user.iteration.stuck {
             done.reason = Some(why.clone());
@@ -146,13 +146,13 @@ impl Behavior for ScenarioUsers<'_> {
             step: Some((step - steps.scenario.spec.login.start) as u16),
             ..Op::new(
                 sent.n,
-                which.load,
+                position.load,
                 steps.scenario.steps[step].line(),
                 sent.intended_ns,
             )
         };
         let completed = Completed {
-            which,
+            position,
             record: RequestRecord { op, done },
             captured: String::new(),
             new_connections: sent.new_connections,
@@ -188,6 +188,6 @@ impl Behavior for ScenarioUsers<'_> {
         let versions = std::mem::take(&mut iteration.versions);
         scenario
             .items
-            .insert(first.which.ordinal, first.global_user, versions, &scenario.key);
+            .insert(first.position.ordinal, first.global_user, versions, &scenario.key);
     }
 }

@@ -14,12 +14,12 @@ use tally_trial::TrialError;
 pub(crate) use reflect::ask;
 
 /// A set of descriptors is read into memory as a whole.
-const LONGEST: u64 = 256 << 20;
+const MAX_FILE_BYTES: u64 = 256 << 20;
 const HEALTH: &str = "grpc/health/v1/health.proto";
 const REFLECTION: &str = "grpc/reflection/VERSION/reflection.proto";
-const EDITION: &str =
+const EDITION_HELP: &str =
     "only `proto2` and `proto3` are read as source: make a set of descriptors, `buf build -o orders.binpb`";
-const IMPORTS: &str = "name the folder that it begins in with `import_paths` (--import-path), or make a set of descriptors: \
+const IMPORTS_HELP: &str = "name the folder that it begins in with `import_paths` (--import-path), or make a set of descriptors: \
                        `buf build -o orders.binpb`";
 
 fn is_source(file: &Path) -> bool {
@@ -27,17 +27,17 @@ fn is_source(file: &Path) -> bool {
         .is_some_and(|ending| ending.eq_ignore_ascii_case("proto"))
 }
 
-/// The path of the compiled descriptors, imports included, beside a source file's copy in a stored run.
 /// Refuses a file that would take too long to read, or never end.
 fn check_file(file: &Path) -> std::io::Result<()> {
     match std::fs::metadata(file)? {
         found if !found.is_file() => Err(std::io::Error::other("it is not a regular file")),
-        found if found.len() > LONGEST => Err(std::io::Error::other("it is longer than 256 MiB")),
+        found if found.len() > MAX_FILE_BYTES => Err(std::io::Error::other("it is longer than 256 MiB")),
         _ => Ok(()),
     }
 }
 
-fn beside(copy: &Path) -> PathBuf {
+/// The path of the compiled descriptors, imports included, beside a source file's copy in a stored run.
+fn descriptors_path(copy: &Path) -> PathBuf {
     copy.with_added_extension("binpb")
 }
 
@@ -50,9 +50,10 @@ pub fn keep_imports(service: &Service, copies: &Path) -> std::io::Result<()> {
         return Ok(());
     };
     match (compiler(service, proto), proto.file.file_name()) {
-        (Ok(compiler), Some(name)) => {
-            std::fs::write(beside(&copies.join(name)), compiler.encode_file_descriptor_set())
-        }
+        (Ok(compiler), Some(name)) => std::fs::write(
+            descriptors_path(&copies.join(name)),
+            compiler.encode_file_descriptor_set(),
+        ),
         _ => Ok(()),
     }
 }
@@ -61,7 +62,7 @@ pub fn keep_imports(service: &Service, copies: &Path) -> std::io::Result<()> {
 pub(crate) fn read(service: &Service, proto: &Proto) -> Result<Schema, TrialError> {
     let mut file = service.file(&proto.file);
     if is_source(&file) {
-        let compiled = beside(&file);
+        let compiled = descriptors_path(&file);
         let is_copy = file.parent() == Some(&*service.folder.join(COPIES));
         if !is_copy || !compiled.exists() {
             return compile(service, proto);
@@ -69,14 +70,14 @@ pub(crate) fn read(service: &Service, proto: &Proto) -> Result<Schema, TrialErro
         file = compiled;
     }
     let shown = proto.file.display();
-    let unread = |why: String| {
+    let read_error = |why: String| {
         TrialError::input(
             format!("{shown} cannot be read: {why}"),
             "name a `.proto` file, or a set of descriptors",
         )
     };
-    check_file(&file).map_err(|error| unread(error.to_string()))?;
-    let set = std::fs::read(&file).map_err(|error| unread(error.to_string()))?;
+    check_file(&file).map_err(|error| read_error(error.to_string()))?;
+    let set = std::fs::read(&file).map_err(|error| read_error(error.to_string()))?;
     Schema::decode(&set).map_err(|why| {
         let help = if matches!(why, tally_request::SchemaError::MissingImport(_)) {
             "write it with `protoc --include_imports --descriptor_set_out`, or with `buf build -o`"
@@ -98,9 +99,9 @@ fn compile(service: &Service, proto: &Proto) -> Result<Schema, TrialError> {
         |compiler: Compiler| Schema::decode(&compiler.encode_file_descriptor_set()).map_err(Error::new);
     compiler(service, proto).and_then(read).map_err(|error| {
         let help = if error.is_file_not_found() {
-            IMPORTS
+            IMPORTS_HELP
         } else if error.to_string().contains("found 'edition'") {
-            EDITION
+            EDITION_HELP
         } else {
             "fix it in that file"
         };
@@ -114,39 +115,39 @@ fn compile(service: &Service, proto: &Proto) -> Result<Schema, TrialError> {
 fn compiler(service: &Service, proto: &Proto) -> Result<Compiler, Error> {
     let file = std::path::absolute(service.file(&proto.file))?;
     check_file(&file)?;
-    let mut known = ChainFileResolver::new();
+    let mut resolver = ChainFileResolver::new();
     let above = file.ancestors().skip(1).map(Path::to_path_buf);
     for folder in above.chain(proto.folders.iter().map(|folder| service.folder.join(folder))) {
-        known.add(IncludeFileResolver::new(folder));
+        resolver.add(IncludeFileResolver::new(folder));
     }
-    known.add(GoogleFileResolver::new());
-    built(known, &file)
+    resolver.add(GoogleFileResolver::new());
+    built(resolver, &file)
 }
 
-fn built(known: impl FileResolver + 'static, file: &Path) -> Result<Compiler, Error> {
-    let mut compiler = Compiler::with_file_resolver(known);
+fn built(resolver: impl FileResolver + 'static, file: &Path) -> Result<Compiler, Error> {
+    let mut compiler = Compiler::with_file_resolver(resolver);
     compiler.include_imports(true).open_file(file)?;
     Ok(compiler)
 }
 
 /// The schema of the gRPC health service.
 pub(crate) fn health() -> Result<Schema, TrialError> {
-    own(HEALTH, include_str!("schema/health.proto").to_owned())
+    embedded_schema(HEALTH, include_str!("schema/health.proto").to_owned())
 }
 
 /// The schema of the gRPC reflection service in a version such as `v1`.
 fn reflection(version: &str) -> Result<Schema, TrialError> {
     let text =
         include_str!("schema/reflection.proto").replace("reflection.v1;", &format!("reflection.{version};"));
-    own(&REFLECTION.replace("VERSION", version), text)
+    embedded_schema(&REFLECTION.replace("VERSION", version), text)
 }
 
-fn own(name: &str, text: String) -> Result<Schema, TrialError> {
-    let known = EmbeddedProto {
+fn embedded_schema(name: &str, text: String) -> Result<Schema, TrialError> {
+    let resolver = EmbeddedProto {
         name: name.to_owned(),
         text,
     };
-    let built = built(known, Path::new(name)).map_err(|error| TrialError::Setup(format!("{error:?}")))?;
+    let built = built(resolver, Path::new(name)).map_err(|error| TrialError::Setup(format!("{error:?}")))?;
     Schema::decode(&built.encode_file_descriptor_set()).map_err(|error| TrialError::Setup(error.to_string()))
 }
 

@@ -181,10 +181,10 @@ impl Sender<'_> {
             // A closed load has more requests than its time allows; what it did not send was not due.
             return;
         }
-        let which = requests.numbers.which(exchange.sent.n);
-        let (record, captured) = complete(requests.loads, which, exchange);
+        let position = requests.numbers.position(exchange.sent.n);
+        let (record, captured) = complete(requests.loads, position, exchange);
         (self.on_complete)(Completed {
-            which,
+            position,
             record,
             captured,
             new_connections: exchange.sent.new_connections,

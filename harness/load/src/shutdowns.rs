@@ -11,6 +11,7 @@ use tally_history::{Cause, FaultRecord, Meaning, Outcome, RequestRecord, Shutdow
 /// A node that exits within this many nanoseconds of the last response may only have been waiting for it.
 const EXIT_MARGIN: u64 = 1_000_000_000;
 
+/// One request, with its times in nanoseconds since the start of the trial.
 #[derive(Debug)]
 struct Flight {
     sent: u64,
@@ -24,18 +25,18 @@ struct Flight {
 impl Flight {
     fn encode(&self) -> [[u8; 8]; 3] {
         let node = self.node.map_or(0, |node| u64::from(node) + 1);
-        let rest = node << 2 | u64::from(self.is_refused) << 1 | u64::from(self.is_dropped);
-        [self.sent, self.end, rest].map(u64::to_le_bytes)
+        let node_and_flags = node << 2 | u64::from(self.is_refused) << 1 | u64::from(self.is_dropped);
+        [self.sent, self.end, node_and_flags].map(u64::to_le_bytes)
     }
 
     fn decode(words: [[u8; 8]; 3]) -> Self {
-        let [sent, end, rest] = words.map(u64::from_le_bytes);
+        let [sent, end, node_and_flags] = words.map(u64::from_le_bytes);
         Self {
             sent,
             end,
-            node: (rest >> 2).checked_sub(1).map(|node| node as u16),
-            is_refused: rest & 2 != 0,
-            is_dropped: rest & 1 != 0,
+            node: (node_and_flags >> 2).checked_sub(1).map(|node| node as u16),
+            is_refused: node_and_flags & 2 != 0,
+            is_dropped: node_and_flags & 1 != 0,
         }
     }
 
@@ -131,7 +132,7 @@ impl Flights {
             .iter_mut()
             .flat_map(|fault| &mut fault.aftermath.shutdowns)
             .collect();
-        let mut last = 0;
+        let mut last_request_end = 0;
         let mut still_served = false;
         let read = self.for_each(|flight| {
             if let Some(shutdown) = shutdowns
@@ -141,8 +142,8 @@ impl Flights {
                 shutdown.in_flight += 1;
                 shutdown.dropped += u64::from(flight.is_dropped);
             }
-            if flight.end >= last {
-                last = flight.end;
+            if flight.end >= last_request_end {
+                last_request_end = flight.end;
                 still_served = !flight.is_dropped;
             }
         });
@@ -157,7 +158,8 @@ impl Flights {
                     .get_or_insert(format!("the requests in flight could not be counted: {error}"));
             }
             if let Some(late) = fault.aftermath.shutdowns.iter().find(|shutdown| {
-                shutdown.signalled > last || (still_served && shutdown.exited > last + EXIT_MARGIN)
+                shutdown.signalled > last_request_end
+                    || (still_served && shutdown.exited > last_request_end + EXIT_MARGIN)
             }) {
                 fault.problem.get_or_insert(format!(
                     "the load had ended before `{}` was stopped; lengthen `measure`",

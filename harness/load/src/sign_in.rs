@@ -21,9 +21,11 @@ pub(crate) struct SignIn {
 /// Whether a request should have ended at the sign-in page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Intent {
+    /// The experiment expects the sign-in page.
     Meant,
     /// It passes its checks, which may as well have been written for another page.
     Unclear,
+    /// The service denied the request.
     TurnedAway,
 }
 

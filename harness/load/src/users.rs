@@ -34,9 +34,10 @@ pub(crate) use single::Single;
 pub(crate) use status::{active, status};
 
 /// The nanoseconds that an iteration without a request takes at least, so that such iterations cannot occupy the sending thread.
-const MIN_IDLE: u64 = 1_000_000;
+const MIN_IDLE_NS: u64 = 1_000_000;
 
-/// Runs the users of `load`, whose run `requests` is. `on_complete` is called on another thread than the sending one.
+/// Runs the users of `load`; `requests` is that load's run of the generator. `on_complete` is not called on the sending
+/// thread.
 pub(crate) fn run(
     requests: &Requests<'_>,
     load: u16,
@@ -82,7 +83,7 @@ struct User {
     /// Whether that request is the first of its iteration, and is yet to be sent.
     is_prepared: bool,
     is_active: bool,
-    /// How long after the others it starts.
+    /// The nanoseconds by which the user's start is delayed, so that users do not send in waves.
     offset: u64,
     /// When its latest iteration began.
     began: u64,
@@ -118,9 +119,11 @@ struct Users<'a> {
     /// No request is due from then on.
     end: u64,
     iterations: u64,
-    /// How many iterations this process may begin, whether its rows are that limit, and whether a user would have needed another row.
+    /// How many iterations this process may begin.
     max_iterations: u64,
+    /// Whether the number of rows is what limits `max_iterations`.
     is_short_of_rows: bool,
+    /// Whether a user would have begun another iteration, but had no row.
     lacked_rows: bool,
     /// How many request numbers beyond the schedule are used, and how many there are.
     numbers_used: usize,
@@ -339,7 +342,7 @@ impl<'a> Users<'a> {
         state.iterations += 1;
         state.random = Random::new(self.seed, index);
         let turn = Turn {
-            which: RequestPosition {
+            position: RequestPosition {
                 load: self.load,
                 ordinal: ordinal as u32,
                 n: n as u32,
@@ -370,19 +373,19 @@ impl<'a> Users<'a> {
                 .up_to(nanos(max.saturating_sub(min)))
     }
 
-    /// Ends an iteration whose last pause is over at `rested`. Returns when the user of a closed loop is free for the next.
-    fn end(&mut self, user: u32, rested: u64) -> u64 {
+    /// Ends an iteration whose last pause is over at `pause_end`. Returns when the user of a closed loop is free for the next.
+    fn end(&mut self, user: u32, pause_end: u64) -> u64 {
         let state = &mut self.users[user as usize];
-        let free = rested.max(state.began + self.bound.iterations.pace.map_or(0, nanos));
+        let free_at = pause_end.max(state.began + self.bound.iterations.pace.map_or(0, nanos));
         state.turn = None;
         self.behavior.end(user);
         if self.is_open {
             self.set_active(user, false);
             self.idle.push_back(user);
         } else {
-            self.begin_from(user, free);
+            self.begin_from(user, free_at);
         }
-        free
+        free_at
     }
 
     /// The next arrival with its user, if it comes before every other request. It waits while [`MAX_USERS`] users are busy.
@@ -442,7 +445,7 @@ impl Script for Users<'_> {
             }
             Start::Never(think) => {
                 self.due.pop();
-                let pause = self.pause(user, think).max(MIN_IDLE);
+                let pause = self.pause(user, think).max(MIN_IDLE_NS);
                 self.end(user, due.saturating_add(pause));
             }
         }
@@ -480,7 +483,7 @@ impl Script for Users<'_> {
         }
         // Which user gets an iteration depends on timing, and at a low rate it is always the same.
         let turn = self.users.get(user as usize).and_then(|user| user.turn);
-        let iteration = turn.map_or(share.nth(self.iterations), |turn| turn.which.ordinal.into());
+        let iteration = turn.map_or(share.nth(self.iterations), |turn| turn.position.ordinal.into());
         Random::new(self.seed.rotate_left(32), iteration).word()
     }
 
@@ -499,7 +502,7 @@ impl Script for Users<'_> {
         turn.lane = lane;
         turn.is_first = std::mem::take(&mut state.is_prepared);
         if !turn.is_first {
-            turn.which.n = self.next_number() as u32;
+            turn.position.n = self.next_number() as u32;
         }
         self.users[user as usize].turn = Some(turn);
         self.behavior.write(turn, bytes);
@@ -508,7 +511,7 @@ impl Script for Users<'_> {
                 .extend((1..=self.behavior.fork(user)).map(|lane| Reverse((due, id + lane))));
         }
         self.reschedule();
-        turn.which.n.into()
+        turn.position.n.into()
     }
 
     fn stream_end(&self, id: u32) -> Option<tally_clients::StreamEnd> {
@@ -539,7 +542,7 @@ impl Script for Users<'_> {
         };
         if self.lane_bits > 0 {
             turn.lane = lane;
-            turn.which.n = exchange.sent.n as u32;
+            turn.position.n = exchange.sent.n as u32;
         }
 
         if self.requests.overtime.is_some_and(Overtime::is_decided) {
@@ -565,11 +568,11 @@ impl Script for Users<'_> {
                 } else {
                     let done = &mut completed.record.done;
                     let ending = self.behavior.ending(user, goes_on, done);
-                    let free = self.end(user, due);
+                    let free_at = self.end(user, due);
                     if self.bound.connect == Connect::PerIteration || !self.users[user as usize].is_active {
                         self.departed = Some(user);
                     }
-                    let took = if self.is_open { now } else { free }.saturating_sub(began);
+                    let took = if self.is_open { now } else { free_at }.saturating_sub(began);
                     done.iteration = self.bound.records_iterations.then_some(Iteration {
                         user: turn.global_user,
                         began,

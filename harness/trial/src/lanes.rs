@@ -44,11 +44,11 @@ pub fn run_lanes<S: Sync>(
         let threads: Vec<_> = lanes.iter().map(|lane| scope.spawn(move || run(lane))).collect();
         while threads.iter().any(|thread| !thread.is_finished()) {
             let is_cancelled = cx.is_cancelled();
-            let is_measured = cx.now() >= measure_end;
+            let is_measure_over = cx.now() >= measure_end;
             for lane in lanes {
                 if is_cancelled {
                     lane.control.stop();
-                } else if is_measured && !lane.is_open() {
+                } else if is_measure_over && !lane.is_open() {
                     end_closed(&lane.control);
                 }
             }

@@ -29,7 +29,7 @@ pub(super) fn read(
     let mut recorded = Recorded::default();
     let mut all = Invocations::default();
     let mut by_function = BTreeMap::<String, Invocations>::new();
-    let mut last = 0;
+    let mut last_minute = 0;
     while let Some(record) = table.advance()? {
         if problems.len() >= MAX_DIAGNOSTICS {
             break;
@@ -44,7 +44,7 @@ pub(super) fn read(
 
         // What began before the trace did is counted in its first minute.
         let minute = ((end - duration.max(0.0)).max(0.0) / 60.0) as usize;
-        last = last.max(minute);
+        last_minute = last_minute.max(minute);
         let (app, function) = (record.text(app)?, record.text(function)?);
         if !choice.takes(&app, &function) {
             continue;
@@ -88,7 +88,7 @@ pub(super) fn read(
         .of(table.file()));
     }
 
-    let length = (last + 1).saturating_sub(part.from).min(part.minutes);
+    let length = (last_minute + 1).saturating_sub(part.from).min(part.minutes);
     if !all.counts.is_empty() {
         all.counts.resize(length, 0);
     }
@@ -140,9 +140,9 @@ struct Times {
 impl Times {
     fn add(&mut self, value: f64) {
         self.count += 1.0;
-        let off = value - self.mean;
-        self.mean += off / self.count;
-        self.squares += off * (value - self.mean);
+        let deviation = value - self.mean;
+        self.mean += deviation / self.count;
+        self.squares += deviation * (value - self.mean);
     }
 
     fn mean(&self) -> Option<f64> {

@@ -20,11 +20,11 @@ pub(super) fn read(
     let minutes = minute_columns(table)?;
     let function = table.column("HashFunction")?;
     let app = table.optional("HashApp")?;
-    let mut names = Vec::new();
+    let mut labels = Vec::new();
     for name in LABEL_COLUMNS {
-        names.extend(table.optional(name)?);
+        labels.extend(table.optional(name)?);
     }
-    let strays = stray_columns(&minutes, &names, table.headers().len());
+    let strays = stray_columns(&minutes, &labels, table.headers().len());
     let known = Known::read(durations, app.is_some(), problems)?;
 
     let mut choice = Choice::new(part.function);
@@ -33,9 +33,9 @@ pub(super) fn read(
         counts: vec![0; end.saturating_sub(part.from)],
         ..Recorded::default()
     };
-    let (mut time, mut timed) = (0.0, 0.0);
+    let (mut total_ms, mut timed_invocations) = (0.0, 0.0);
     let mut variations = Vec::new();
-    let mut all = vec![0_u64; minutes.len()];
+    let mut column_sums = vec![0_u64; minutes.len()];
     let mut counts = Vec::with_capacity(minutes.len());
 
     // A totals row lacks names that all functions have, and either equals their sum or is labelled as a total.
@@ -59,9 +59,9 @@ pub(super) fn read(
             }
         }
 
-        let has = |column: &usize| !record.text(*column).is_ok_and(|text| text.is_empty());
-        let is_named = names.iter().all(has);
-        if !is_named && (counts == all || says_total(record, &names)) {
+        let is_filled = |column: &usize| !record.text(*column).is_ok_and(|text| text.is_empty());
+        let is_named = labels.iter().all(is_filled);
+        if !is_named && (counts == column_sums || says_total(record, &labels)) {
             continue;
         }
         if name.is_empty() {
@@ -81,8 +81,8 @@ pub(super) fn read(
             ));
         }
 
-        names.retain(has);
-        for (sum, count) in all.iter_mut().zip(&counts) {
+        labels.retain(is_filled);
+        for (sum, count) in column_sums.iter_mut().zip(&counts) {
             *sum = sum.saturating_add(*count);
         }
 
@@ -95,8 +95,8 @@ pub(super) fn read(
         let durations = known.of(&app, &name);
         if let Some(durations) = durations {
             let invocations: f64 = counts.iter().map(|count| *count as f64).sum();
-            time += durations.average * invocations;
-            timed += invocations;
+            total_ms += durations.average * invocations;
+            timed_invocations += invocations;
         }
         let wanted = counts.get(part.from..end).unwrap_or_default();
         if wanted.iter().any(|count| *count > 0) && recorded.functions.len() <= MAX_SEPARATE_FUNCTIONS {
@@ -115,7 +115,7 @@ pub(super) fn read(
     if problems.is_empty() {
         choice.check().map_err(|problem| problem.of(table.file()))?;
     }
-    recorded.mean = (timed > 0.0).then(|| time / timed);
+    recorded.mean = (timed_invocations > 0.0).then(|| total_ms / timed_invocations);
     recorded.variation = if let [only] = variations.as_slice() {
         *only
     } else {
@@ -138,16 +138,16 @@ fn add_counts(recorded: &mut Recorded, counts: &[u64], first_wanted: usize) {
 }
 
 /// Columns among the minutes and beside them that have other names: totals, or minutes whose names were lost.
-fn stray_columns(minutes: &[usize], names: &[usize], columns: usize) -> Vec<usize> {
+fn stray_columns(minutes: &[usize], labels: &[usize], columns: usize) -> Vec<usize> {
     let first = minutes.iter().min().map_or(0, |first| first.saturating_sub(1));
     let end = minutes.iter().max().map_or(0, |last| (last + 2).min(columns));
-    let is_stray = |column: &usize| !minutes.contains(column) && !names.contains(column);
+    let is_stray = |column: &usize| !minutes.contains(column) && !labels.contains(column);
     (first..end).filter(is_stray).collect()
 }
 
 /// Whether a row is named by nothing but a word for totals.
-fn says_total(record: Record<'_>, names: &[usize]) -> bool {
-    let cells = names.iter().filter_map(|column| record.text(*column).ok());
+fn says_total(record: Record<'_>, labels: &[usize]) -> bool {
+    let cells = labels.iter().filter_map(|column| record.text(*column).ok());
     let named: Vec<String> = cells
         .filter(|text| !text.is_empty())
         .map(|text| text.to_lowercase())

@@ -24,26 +24,26 @@ struct LoadProfile {
     /// Invocations of a minute of a burst.
     burst: u64,
     /// Minutes between the starts of bursts, on average; 0 for none.
-    every: u64,
+    burst_interval: u64,
     /// Median execution time in microseconds.
     median: u64,
 }
 
 /// Steady by day and night, diurnal, a timer, bursts of minutes, rare, and a queue with a long tail.
 const LOAD_PROFILES: [LoadProfile; 6] = [
-    habit("steady", "http", [900, 1_100], [0, 0], 12_000),
-    habit("diurnal", "http", [200, 2_400], [0, 0], 18_000),
-    habit("timer", "timer", [0, 0], [600, 15], 9_000),
-    habit("bursty", "event", [150, 300], [3_000, 90], 20_000),
-    habit("rare", "http", [1, 4], [0, 0], 45_000),
-    habit("queue", "queue", [400, 700], [1_800, 200], 15_000),
+    profile("steady", "http", [900, 1_100], [0, 0], 12_000),
+    profile("diurnal", "http", [200, 2_400], [0, 0], 18_000),
+    profile("timer", "timer", [0, 0], [600, 15], 9_000),
+    profile("bursty", "event", [150, 300], [3_000, 90], 20_000),
+    profile("rare", "http", [1, 4], [0, 0], 45_000),
+    profile("queue", "queue", [400, 700], [1_800, 200], 15_000),
 ];
 
-const fn habit(
+const fn profile(
     name: &'static str,
     trigger: &'static str,
     [night, noon]: [u64; 2],
-    [burst, every]: [u64; 2],
+    [burst, burst_interval]: [u64; 2],
     median: u64,
 ) -> LoadProfile {
     LoadProfile {
@@ -52,7 +52,7 @@ const fn habit(
         night,
         noon,
         burst,
-        every,
+        burst_interval,
         median,
     }
 }
@@ -66,20 +66,21 @@ pub fn synthetic(seed: u64) -> (String, String) {
         "HashOwner,HashApp,HashFunction,Average,Count,Minimum,Maximum,{}\n",
         columns.join(",")
     );
-    for habit in &LOAD_PROFILES {
-        let counts = counts(habit, &mut Stream::new(seed, habit.name, "invocations"));
+    for profile in &LOAD_PROFILES {
+        let counts = counts(profile, &mut Stream::new(seed, profile.name, "invocations"));
         let total: u64 = counts.iter().sum();
         let texts: Vec<String> = counts.iter().map(u64::to_string).collect();
-        let who = format!("owner,app,{}", habit.name);
+        let labels = format!("owner,app,{}", profile.name);
         // Writing to a String cannot fail.
-        let _ = writeln!(invocations, "{who},{},{}", habit.trigger, texts.join(","));
+        let _ = writeln!(invocations, "{labels},{},{}", profile.trigger, texts.join(","));
         // Multiples of the median, in thousandths: a log-normal law with sigma 0.8 has about these.
-        let values = [80_u64, 156, 583, 1_000, 1_715, 6_430, 12_500].map(|part| habit.median * part / 1_000);
+        let values =
+            [80_u64, 156, 583, 1_000, 1_715, 6_430, 12_500].map(|part| profile.median * part / 1_000);
         let values = values.map(|micros| format!("{}.{:03}", micros / 1_000, micros % 1_000));
-        let average = habit.median * 1_377 / 1_000;
+        let average = profile.median * 1_377 / 1_000;
         let _ = writeln!(
             durations,
-            "{who},{}.{:03},{total},{},{},{}",
+            "{labels},{}.{:03},{total},{},{},{}",
             average / 1_000,
             average % 1_000,
             values[0],
@@ -91,20 +92,20 @@ pub fn synthetic(seed: u64) -> (String, String) {
 }
 
 /// A parabola over the day, with noise, and bursts of five to twenty minutes.
-fn counts(habit: &LoadProfile, stream: &mut Stream) -> Vec<u64> {
+fn counts(profile: &LoadProfile, stream: &mut Stream) -> Vec<u64> {
     let day = MINUTES_PER_DAY;
     let mut burst_left = 0;
     let minute = |minute: u64| {
-        let up = 4 * minute * (day - minute);
-        let mean = habit.night + (habit.noon - habit.night) * up / (day * day);
+        let height = 4 * minute * (day - minute);
+        let mean = profile.night + (profile.noon - profile.night) * height / (day * day);
         // A tenth up or down.
         let noisy = mean * 9 / 10 + stream.below(mean / 5 + 1);
-        if burst_left == 0 && habit.every > 0 && stream.below(habit.every) == 0 {
+        if burst_left == 0 && profile.burst_interval > 0 && stream.below(profile.burst_interval) == 0 {
             burst_left = 5 + stream.below(16);
         }
         let bursts = burst_left > 0;
         burst_left -= u64::from(bursts);
-        noisy + u64::from(bursts) * habit.burst
+        noisy + u64::from(bursts) * profile.burst
     };
     (0..day).map(minute).collect()
 }

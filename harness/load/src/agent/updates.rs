@@ -72,36 +72,36 @@ impl Updates {
     pub(super) fn subscribe(harness: &Harness, options: &mut Options, follows_role: bool) -> Arc<Self> {
         let updates = Arc::<Self>::default();
         if follows_role {
-            let known = Arc::clone(&updates);
+            let shared = Arc::clone(&updates);
             options.routing = Some(Routing::To(Arc::new(move |client| {
-                let followed = known.followed.lock().unwrap_or_else(PoisonError::into_inner);
+                let followed = shared.followed.lock().unwrap_or_else(PoisonError::into_inner);
                 crate::routing::spread(&followed, client).unwrap_or(0)
             })));
         }
 
-        let known = Arc::clone(&updates);
+        let shared = Arc::clone(&updates);
         let endpoint = options.endpoint.clone();
         let membership = Arc::clone(options.membership.get_or_insert_default());
         harness.on_update(move |update| {
             let mut lease = None;
             match serde_json::from_value(update).map_err(|_| "it is another version of Tally")? {
-                Update::Setup(sessions) => drop(known.sessions.set(sessions)),
+                Update::Setup(sessions) => drop(shared.sessions.set(sessions)),
                 Update::Routes {
                     followed,
                     retired,
                     addresses,
                 } => {
-                    for (first, now) in std::iter::once(&endpoint.address)
+                    for (original, current) in std::iter::once(&endpoint.address)
                         .chain(&endpoint.others)
                         .zip(addresses)
                     {
-                        endpoint.codec.moves.set(*first, now);
+                        endpoint.codec.moves.set(*original, current);
                         lease = Some(ADDRESS_LEASE);
                     }
                     for node in retired {
                         membership.retire(node);
                     }
-                    *known.followed.lock().unwrap_or_else(PoisonError::into_inner) = followed;
+                    *shared.followed.lock().unwrap_or_else(PoisonError::into_inner) = followed;
                 }
             }
             Ok(lease)

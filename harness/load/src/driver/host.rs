@@ -72,6 +72,7 @@ fn error(outcome: &str, code: &str, message: &str) -> String {
 struct Caller {
     /// None once the engine has closed it.
     connection: Arc<Mutex<Option<TcpStream>>>,
+    /// The engine's number for the operation, which the response repeats.
     serial: String,
 }
 
@@ -168,10 +169,10 @@ impl Host {
     }
 
     fn submit(self: &Arc<Self>, process: &mut Option<Process>, caller: Caller, members: &str) {
-        let is_due = |process: &Process| {
+        let is_restart_due = |process: &Process| {
             lock(&process.open).is_none() && process.started.elapsed() >= RESTART_INTERVAL
         };
-        if process.as_ref().is_none_or(is_due) && self.broken.get().is_none() {
+        if process.as_ref().is_none_or(is_restart_due) && self.broken.get().is_none() {
             *process = self
                 .start()
                 .map_err(|error| self.give_up(&format!("`{}` cannot be started: {error}", self.command[0])))

@@ -1,4 +1,7 @@
 //! Lets virtual users send what the generator of a model chooses.
+//!
+//! A *race* is two operations that are due at the same moment: a user waits for the next arrival, which sends the
+//! *rival*.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +16,7 @@ use crate::outcome::Completed;
 use crate::users::{Behavior, Next, Turn};
 
 /// How many operations of an open loop are joined by one that is sent at the same moment.
-const RACES: u32 = 8;
+const MAX_RACES: u32 = 8;
 
 pub(crate) struct ModelUsers<'a> {
     model: &'a ModelLoad<'a>,
@@ -36,16 +39,16 @@ impl<'a> ModelUsers<'a> {
 
     /// Prepares a race between the next arrival and the user of `turn`; returns that user's operation and the pause before it.
     fn race(&mut self, turn: Turn, now: u64) -> Option<(Call, u64)> {
-        if self.races == RACES || self.rival.is_some() {
+        if self.races == MAX_RACES || self.rival.is_some() {
             return None;
         }
         // Only the first request of an iteration of an open loop is in the schedule.
         let model = self.model;
         let mut random = Random::new(turn.draw, 1);
-        let mut later = (u64::from(turn.which.n) + 1..).map_while(|n| model.plan.schedule.get(n));
+        let mut later = (u64::from(turn.position.n) + 1..).map_while(|n| model.plan.schedule.get(n));
         let arrival = later.find(|arrival| arrival.load == u32::from(model.load))?;
         let [own, rival] = model.ask(None, now, |generator, at| {
-            (at.now < arrival.due).then(|| generator.race(self.races + 1, &mut |most| random.up_to(most)))?
+            (at.now < arrival.due).then(|| generator.race(self.races + 1, &mut |max| random.up_to(max)))?
         })?;
         self.races += 1;
         self.rival = Some(rival);
@@ -59,20 +62,20 @@ impl Behavior for ModelUsers<'_> {
             if turn.is_first {
                 let mut random = Random::new(turn.draw, 0);
                 let rival = self.rival.take().map(|call| (call, true));
-                let call =
-                    rival.unwrap_or_else(|| (generator.next(at, &mut |most| random.up_to(most)), false));
+                let call = rival.unwrap_or_else(|| (generator.next(at, &mut |max| random.up_to(max)), false));
                 self.calls.insert(turn.user, call);
             } else {
                 generator.resume(at, Some(&self.calls[&turn.user].0));
             }
         });
-        self.model.write(&self.calls[&turn.user].0, turn.which.n, out);
+        self.model.write(&self.calls[&turn.user].0, turn.position.n, out);
     }
 
     fn complete(&mut self, turn: Turn, exchange: &Exchange) -> (Completed, Next) {
         let (call, was_racing) = &self.calls[&turn.user];
         let Attempt { record, reply, next } =
-            self.model.complete(call, turn.which.n, Some(turn.user), exchange);
+            self.model
+                .complete(call, turn.position.n, Some(turn.user), exchange);
         // One race does not lead to the next, so that they are spread out.
         let races = reply.is_some() && next.is_none() && !was_racing;
         let next = if races {
@@ -86,7 +89,7 @@ impl Behavior for ModelUsers<'_> {
         });
         (
             Completed {
-                which: turn.which,
+                position: turn.position,
                 record,
                 captured: String::new(),
                 new_connections: exchange.sent.new_connections,

@@ -42,7 +42,7 @@ pub(crate) fn read_final_state(
         let node_records;
         (node_records, is_complete) = read_keys(model, reader, Some(node), progress)?;
         // A dequeue counts whatever became of it.
-        let counts = |record: &RequestRecord| {
+        let belongs_in_history = |record: &RequestRecord| {
             model.spec.consumes()
                 || record
                     .op
@@ -50,7 +50,7 @@ pub(crate) fn read_final_state(
                     .as_ref()
                     .is_some_and(|input| input["final"] == true)
         };
-        records.extend(node_records.into_iter().filter(counts));
+        records.extend(node_records.into_iter().filter(belongs_in_history));
     }
     Ok(records)
 }
@@ -86,7 +86,8 @@ fn await_service(model: &ModelLoad<'_>, reader: &Reader<'_>) -> Result<Vec<Reque
     Ok(records)
 }
 
-/// Also returns whether it ended before its deadline. A single `node` is not asked again for what it has not served.
+/// Reads the keys in rounds. Returns the records, and whether reading ended before the deadline. If a single `node` is
+/// read, it is not asked again for a key that it has never served.
 fn read_keys(
     model: &ModelLoad<'_>,
     reader: &Reader<'_>,
@@ -104,7 +105,7 @@ fn read_keys(
     let may_lose = model.state().generator.may_lose();
     // For each key: its latest attempt, and the fewest elements that have been missing.
     let mut latest = BTreeMap::<u32, Attempt>::new();
-    let mut fewest = BTreeMap::new();
+    let mut fewest_missing = BTreeMap::new();
     let mut records = Vec::new();
     let mut deadline = transport.now() + nanos(drain);
     if pending.is_empty() {
@@ -113,7 +114,12 @@ fn read_keys(
 
     reader.in_rounds(&|| {}, || {
         progress(total - pending.len(), total);
-        let is_last = transport.now() >= if fewest.is_empty() { outage_end } else { deadline };
+        let is_last = transport.now()
+            >= if fewest_missing.is_empty() {
+                outage_end
+            } else {
+                deadline
+            };
         let calls = pending.iter().flat_map(|call| {
             let reply = latest.get(&call.key).and_then(|attempt| attempt.reply.as_ref());
             let has_more = is_queue && reply.is_some_and(|reply| !reply.elements().is_empty());
@@ -148,12 +154,12 @@ fn read_keys(
                 ..
             }) = latest.get_mut(&call.key)
             else {
-                return node.is_none() || fewest.contains_key(&call.key);
+                return node.is_none() || fewest_missing.contains_key(&call.key);
             };
             let missing = model.state().generator.missing(call.key, reply);
-            let fewest = fewest.entry(call.key).or_insert(usize::MAX);
-            has_progress |= missing < *fewest;
-            *fewest = missing.min(*fewest);
+            let fewest_missing = fewest_missing.entry(call.key).or_insert(usize::MAX);
+            has_progress |= missing < *fewest_missing;
+            *fewest_missing = missing.min(*fewest_missing);
             !((missing == 0 || may_lose) && mark_final(record, reply, is_queue))
         });
 
@@ -207,7 +213,7 @@ fn send<'a>(
     const READERS: u32 = 4;
     let first = model.state().next_number;
     let mut attempts = Vec::new();
-    let silent = std::cell::Cell::new(0);
+    let unanswered_in_a_row = std::cell::Cell::new(0);
     if !calls.is_empty() {
         transport.send(
             calls.len(),
@@ -221,14 +227,14 @@ fn send<'a>(
             &mut |exchange| {
                 let call = &calls[exchange.sent.n as usize];
                 let attempt = model.complete(call, first + exchange.sent.n as u32, None, exchange);
-                silent.set(if exchange.response.is_some() {
+                unanswered_in_a_row.set(if exchange.response.is_some() {
                     0
                 } else {
-                    silent.get() + 1
+                    unanswered_in_a_row.get() + 1
                 });
                 attempts.push((call, attempt));
             },
-            &|| cx.is_cancelled() || silent.get() >= READERS,
+            &|| cx.is_cancelled() || unanswered_in_a_row.get() >= READERS,
         )?;
     }
     Ok(attempts)

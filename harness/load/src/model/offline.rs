@@ -59,12 +59,12 @@ pub fn run_models(
         let send = |requests: &Requests<'_>| {
             let is_overtime = requests.overtime.is_some();
             let record = |done: Completed| {
-                unused.note(done.which);
+                unused.note(done.position);
                 timeline().add(Line::Request(&done.record));
                 if is_overtime {
-                    recorder.overtime_request(done.which, done.record, &done.captured);
+                    recorder.overtime_request(done.position, done.record, &done.captured);
                 } else {
-                    recorder.request(done.which, done.record, done.captured);
+                    recorder.request(done.position, done.record, done.captured);
                 }
             };
             users::run_with(

@@ -73,7 +73,7 @@ pub(super) fn reply(
     let parts = model.parts(call);
     let request = model.request(call);
     let status = request.try_status(response)?;
-    let is_named = || {
+    let applied_excludes_status = || {
         let applied = &model.spec.operations[model.index(call)].applied;
         let (Some(applied), Status::Http(code @ 400..500)) = (applied, status) else {
             return false;
@@ -94,7 +94,9 @@ pub(super) fn reply(
             Ok(Some(Reply::default()))
         }
         // A 400 or 409 is a failed comparison in some services, and an unrelated error in others.
-        function if !function.declined_by.is_empty() && is_named() => Ok(Some(Reply::default())),
+        function if !function.declined_by.is_empty() && applied_excludes_status() => {
+            Ok(Some(Reply::default()))
+        }
         _ if !done.is_acknowledged() => Ok(None),
         _ if model.extractors[model.index(&parts[0])].applied.is_none()
             && let Err(why) = request.require_data(response) =>

@@ -12,19 +12,19 @@ pub(super) fn of(plan: &Plan, load: u16, think: Option<Think>, pause: u64) -> Ti
     let is_closed = plan.loads[usize::from(load)].pattern.users().is_some();
     let pause = pause + think.map_or(0, |think| nanos(think.max));
     let mut arrivals = plan.schedule.iter().peekable();
-    let mut latest = 0;
+    let mut last_arrival = 0;
     let faults = plan.faults.iter().map(|fault| {
         let deadline = fault.start.saturating_sub(ACK_MARGIN);
         while let Some(arrival) = arrivals.next_if(|arrival| arrival.due <= deadline) {
             if arrival.load == u32::from(load) {
-                latest = arrival.due;
+                last_arrival = arrival.due;
             }
         }
         Window {
             announced: if is_closed {
                 deadline.saturating_sub(pause)
             } else {
-                latest
+                last_arrival
             },
             start: fault.start,
             end: fault.end,

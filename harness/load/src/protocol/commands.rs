@@ -92,11 +92,11 @@ impl Protocol for Commands {
         _: &BoundRequest,
         response: &Response,
         took: Duration,
-        with: &mut dyn FnMut(&ResponseView<'_>),
+        inspect: &mut dyn FnMut(&ResponseView<'_>),
     ) -> Result<(), String> {
         let body = response.body().map_err(|error| error.to_string())?;
         let headers: &Headers<'_> = &|_| None;
-        with(&ResponseView::of_commands(
+        inspect(&ResponseView::of_commands(
             self.status(response),
             headers,
             &body,

@@ -61,7 +61,7 @@ impl Protocol for Grpc {
         request: &BoundRequest,
         response: &Response,
         took: Duration,
-        with: &mut dyn FnMut(&ResponseView<'_>),
+        inspect: &mut dyn FnMut(&ResponseView<'_>),
     ) -> Result<(), String> {
         let code = code(response);
         let text = text(response);
@@ -78,7 +78,7 @@ impl Protocol for Grpc {
                 field(response, name)
             }
         };
-        with(&match &message {
+        inspect(&match &message {
             Ok(message) => ResponseView::of_call(code, headers, request.call().zip(message.as_deref()), took),
             Err(why) => ResponseView::undecodable(code, headers, why.clone(), took),
         });
@@ -150,9 +150,9 @@ fn message(body: &[u8]) -> Result<(bool, &[u8]), String> {
     let Some((prefix, rest)) = body.split_first_chunk::<MESSAGE_PREFIX_BYTES>() else {
         return Err("the response has the status OK, but no message".to_owned());
     };
-    let [packed, length @ ..] = *prefix;
+    let [compressed_flag, length @ ..] = *prefix;
     match rest.split_at_checked(u32::from_be_bytes(length) as usize) {
-        Some((message, [])) => Ok((packed != 0, message)),
+        Some((message, [])) => Ok((compressed_flag != 0, message)),
         Some(_) => Err("the response has more than one message".to_owned()),
         None => Err("the message of the response is truncated".to_owned()),
     }

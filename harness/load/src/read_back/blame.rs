@@ -89,7 +89,7 @@ mod tests {
         ];
         let text = |at, seen, missed| {
             let write = AckedWrite {
-                which: RequestPosition {
+                position: RequestPosition {
                     load: 0,
                     ordinal: 0,
                     n: 0,
@@ -97,7 +97,7 @@ mod tests {
                 at,
                 seen,
                 missed: Some(missed),
-                lacking: None,
+                lacking_node: None,
             };
             moment(write, &suspects(&faults, write))
         };

@@ -37,45 +37,51 @@ impl Reader<'_> {
         let (write, captured) = self.recorder.acked(write);
         let check = pass.check;
         let line = ReadBack {
-            n: u64::from(write.which.n),
+            n: u64::from(write.position.n),
             check: pass.index,
             control: true,
             found: Found::Gone,
             ..ReadBack::default()
         };
 
-        let (line, meaning) = scenario::masked(self.loads, write.which, || {
-            self.with_unwritten(check, write.which, &captured, UNWRITTEN, |values, is_formed| {
-                if check.is_constant {
-                    let detail = format!(
-                        "the check `{}` cannot see a loss: it is the same for every write",
-                        check.name
-                    );
-                    return Ok((
-                        ReadBack {
-                            detail,
-                            found: Found::Kept,
-                            ..line
-                        },
-                        EmptyReply::Missing(Empty::Nothing),
-                    ));
-                }
-                if demands_absence(self.loads.load(write.which.load), check, values) {
-                    let detail = format!("`{}` demands that the item is absent", check.name);
-                    return Ok((ReadBack { detail, ..line }, EmptyReply::Kept));
-                }
-                if !is_formed {
-                    return Ok(judge_empty_reply(check, values, line));
-                }
+        let (line, meaning) = scenario::masked(self.loads, write.position, || {
+            self.with_unwritten(
+                check,
+                write.position,
+                &captured,
+                UNWRITTEN,
+                |values, names_other_item| {
+                    if check.is_constant {
+                        let detail = format!(
+                            "the check `{}` cannot see a loss: it is the same for every write",
+                            check.name
+                        );
+                        return Ok((
+                            ReadBack {
+                                detail,
+                                found: Found::Kept,
+                                ..line
+                            },
+                            EmptyReply::Missing(Empty::Nothing),
+                        ));
+                    }
+                    if demands_absence(self.loads.load(write.position.load), check, values) {
+                        let detail = format!("`{}` demands that the item is absent", check.name);
+                        return Ok((ReadBack { detail, ..line }, EmptyReply::Kept));
+                    }
+                    if !names_other_item {
+                        return Ok(judge_empty_reply(check, values, line));
+                    }
 
-                let exchange = self.ask(check, values)?;
-                let judged =
-                    exchange.map(|exchange| self.judge_control(check, values, &exchange, line.clone()));
-                Ok::<_, TrialError>(match judged {
-                    Some(judged) if judged.0.found != Found::Unknown => judged,
-                    _ => judge_unanswered(check, values, line),
-                })
-            })
+                    let exchange = self.ask(check, values)?;
+                    let judged =
+                        exchange.map(|exchange| self.judge_control(check, values, &exchange, line.clone()));
+                    Ok::<_, TrialError>(match judged {
+                        Some(judged) if judged.0.found != Found::Unknown => judged,
+                        _ => judge_unanswered(check, values, line),
+                    })
+                },
+            )
         })?;
 
         let line = ReadBack {
@@ -108,8 +114,8 @@ impl Reader<'_> {
         n: u64,
     ) -> Result<Option<Exchange>, TrialError> {
         let (write, captured) = self.recorder.acked(write);
-        self.with_unwritten(check, write.which, &captured, n, |values, is_formed| {
-            if is_formed {
+        self.with_unwritten(check, write.position, &captured, n, |values, names_other_item| {
+            if names_other_item {
                 return self.ask(check, values);
             }
             let other = |cell: &Cell| {
@@ -131,29 +137,30 @@ impl Reader<'_> {
     fn with_unwritten<T>(
         &self,
         check: &ReadBackCheck,
-        which: RequestPosition,
+        position: RequestPosition,
         captured: &str,
         n: u64,
-        with: impl FnOnce(&Values<'_>, bool) -> T,
+        use_values: impl FnOnce(&Values<'_>, bool) -> T,
     ) -> T {
-        self.loads.values_after(which, captured, |values| {
-            self.vary_name(check, which.load, values, n, with)
+        self.loads.values_after(position, captured, |values| {
+            self.vary_name(check, position.load, values, n, use_values)
         })
     }
 
-    /// Calls `with` on values like `values` that no write had, and on whether they make the request name another item.
+    /// Makes up the values of an item that was never written: a copy of `values` with the number `n` and with unused ids.
+    /// `use_values` gets that copy, and whether the check's request is then valid and names another item.
     pub(super) fn vary_name<T>(
         &self,
         check: &ReadBackCheck,
         load: u16,
         values: &Values<'_>,
         n: u64,
-        with: impl FnOnce(&Values<'_>, bool) -> T,
+        use_values: impl FnOnce(&Values<'_>, bool) -> T,
     ) -> T {
         let mut id = String::new();
         let other = unwritten_id(values.captured);
         self.loads.write_id(n, &mut id);
-        let mut is_formed = check.item.iter().any(|name| {
+        let mut names_other_item = check.item.iter().any(|name| {
             matches!(name, Name::Id | Name::Number) || (*name == Name::Captured && other.is_some())
         });
         let mut variables = values.variables.to_vec();
@@ -163,7 +170,7 @@ impl Reader<'_> {
             };
             if let Some(text) = unwritten_id(cell.text()) {
                 variables[index] = Cell::new(text, cell.kind());
-                is_formed = true;
+                names_other_item = true;
             }
         }
         let values = Values {
@@ -173,10 +180,13 @@ impl Reader<'_> {
             variables: &variables,
             ..*values
         };
-        with(&values, is_formed && check.request.bound.check(&values).is_ok())
+        use_values(
+            &values,
+            names_other_item && check.request.bound.check(&values).is_ok(),
+        )
     }
 
-    /// Sends the control; none if no response says anything about the item.
+    /// Sends the control request, with retries; none if no response says anything about the item.
     fn ask(&self, check: &ReadBackCheck, values: &Values<'_>) -> Result<Option<Exchange>, TrialError> {
         let mut request = Vec::new();
         check.request.write(values, &mut request);

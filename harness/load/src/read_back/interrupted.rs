@@ -20,11 +20,12 @@ use crate::scenario::read_back as scenario;
 type Absent = [Option<Exchange>; 2];
 
 impl Reader<'_> {
-    /// Reads those of the load that has the write `acknowledged`.
+    /// Reads back the interrupted writes of one load. `acknowledged` is the index of any acknowledged write of that load,
+    /// and serves as the pattern for the items that were never written.
     pub(super) fn read_interrupted(&self, pass: &Pass<'_>, acknowledged: u32) -> Result<(), TrialError> {
         let writes = self
             .recorder
-            .interrupted(self.recorder.acked(acknowledged).0.which.load);
+            .interrupted(self.recorder.acked(acknowledged).0.position.load);
         if writes.is_empty() {
             return Ok(());
         }
@@ -48,33 +49,36 @@ impl Reader<'_> {
         let loads = self.loads;
         let request = &pass.check.request;
         let total = open.len();
-        let mut conclusive = self.transport.now();
+        let mut last_conclusive_at = self.transport.now();
         let is_silent = Cell::new(false);
         let settled = Cell::new(0);
-        let deadline = conclusive + pass.check.within.as_nanos() as u64;
+        let deadline = last_conclusive_at + pass.check.within.as_nanos() as u64;
         let tick = || (pass.progress)(settled.get(), total);
-        let mut earlier = BTreeMap::new();
+        let mut inconclusive_reads = BTreeMap::new();
 
         self.in_rounds(&tick, || {
-            let mut again = Vec::new();
+            let mut still_open = Vec::new();
             self.transport.send(
                 open.len(),
                 &|index, bytes| loads.values(open[index], |values| request.write(values, bytes)),
                 Pace { node, ..Pace::ALONE },
                 &mut |exchange| {
-                    let which = open[exchange.sent.n as usize];
+                    let position = open[exchange.sent.n as usize];
                     // A read that was cut off says less than the one before it.
                     let is_cut_off = exchange.sent.failure == Some(Failure::Stopped);
-                    let line = match earlier.remove(&which.n) {
+                    let line = match inconclusive_reads.remove(&position.n) {
                         Some(previous) if is_cut_off => previous,
-                        _ => scenario::masked(loads, which, || self.line_of(pass, which, exchange, absent)),
+                        _ => scenario::masked(loads, position, || {
+                            self.line_of(pass, position, exchange, absent)
+                        }),
                     };
 
                     let is_settled = if line.found == Found::Unknown {
-                        is_silent.set(self.transport.now() >= conclusive + pass.timeout.as_nanos() as u64);
+                        is_silent
+                            .set(self.transport.now() >= last_conclusive_at + pass.timeout.as_nanos() as u64);
                         is_silent.get()
                     } else {
-                        conclusive = line.at;
+                        last_conclusive_at = line.at;
                         matches!(line.found, Found::Kept | Found::Gone) || line.sent >= Some(deadline)
                     };
                     if is_settled {
@@ -84,9 +88,9 @@ impl Reader<'_> {
                             .write(|writer| writer.read_back(ReadBack { node, ..line }));
                     } else {
                         if line.found == Found::Unknown {
-                            earlier.insert(which.n, line);
+                            inconclusive_reads.insert(position.n, line);
                         }
-                        again.push(which);
+                        still_open.push(position);
                     }
                 },
                 &|| {
@@ -95,7 +99,7 @@ impl Reader<'_> {
                 },
             )?;
 
-            open = again;
+            open = still_open;
             Ok(if open.is_empty() || is_silent.get() {
                 Round::Done
             } else {
@@ -107,14 +111,14 @@ impl Reader<'_> {
     fn line_of(
         &self,
         pass: &Pass<'_>,
-        which: RequestPosition,
+        position: RequestPosition,
         exchange: &Exchange,
         absent: &Absent,
     ) -> ReadBack {
-        self.loads.values(which, |values| {
+        self.loads.values(position, |values| {
             let (found, why) = self.judge_interrupted(pass, exchange, values, absent);
             let mut line = ReadBack {
-                n: which.n.into(),
+                n: position.n.into(),
                 check: pass.index,
                 sent: exchange.sent.sent_ns,
                 at: exchange.sent.last_byte_ns,
@@ -124,7 +128,7 @@ impl Reader<'_> {
             };
             if !matches!(found, Found::Kept | Found::Gone) {
                 line.detail = format!("`{}`: {why}", pass.check.name);
-                line.write = Some(self.loads.as_sent(which));
+                line.write = Some(self.loads.as_sent(position));
                 line.transcript = Some(Transcript {
                     request: pass.check.request.transcript(values),
                     response: describe(exchange, &pass.check.request),

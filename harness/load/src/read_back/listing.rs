@@ -23,14 +23,14 @@ impl Reader<'_> {
 
         let mut items = BTreeMap::new();
         for write in writes.newest_first().take(SAMPLED_WRITES) {
-            let which = self.recorder.acked(write).0.which;
-            if scenario::is_changing(self.loads, which) {
+            let position = self.recorder.acked(write).0.position;
+            if scenario::is_changing(self.loads, position) {
                 continue;
             }
             let mut request = Vec::new();
             self.loads
-                .values(which, |values| check.request.write(values, &mut request));
-            if *items.entry(request).or_insert(which.ordinal) != which.ordinal {
+                .values(position, |values| check.request.write(values, &mut request));
+            if *items.entry(request).or_insert(position.ordinal) != position.ordinal {
                 check.observed().shares_requests = true;
                 return;
             }

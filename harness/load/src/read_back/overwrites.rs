@@ -17,22 +17,22 @@ pub(super) struct Overwrites {
 impl Overwrites {
     /// Whether a write that was acknowledged after `write` has the same item.
     pub(super) fn is_overwritten(&mut self, reader: &Reader<'_>, check: &ReadBackCheck, write: u32) -> bool {
-        let which = |index| reader.recorder.acked(index).0.which;
-        let item = |index| {
+        let position = |index| reader.recorder.acked(index).0.position;
+        let item_hash = |index| {
             let mut bytes = Vec::new();
             let mut hasher = DefaultHasher::new();
             reader
                 .loads
-                .values(which(index), |values| check.request.write(values, &mut bytes));
+                .values(position(index), |values| check.request.write(values, &mut bytes));
             bytes.hash(&mut hasher);
             hasher.finish()
         };
-        let load = which(write).load;
+        let load = position(write).load;
         let count = reader.recorder.acked_count();
-        for index in (self.scanned..count).filter(|index| which(*index).load == load) {
-            self.newest.insert(item(index), index);
+        for index in (self.scanned..count).filter(|index| position(*index).load == load) {
+            self.newest.insert(item_hash(index), index);
         }
         self.scanned = count;
-        self.newest.get(&item(write)) != Some(&write)
+        self.newest.get(&item_hash(write)) != Some(&write)
     }
 }

@@ -124,11 +124,11 @@ impl Reader<'_> {
         Ok(answered)
     }
 
-    /// Sends and records the read of `check` for the item with these `values`, which request `which` has written.
+    /// Sends and records the read of `check` for the item with these `values`, which request `position` has written.
     fn read_extra(
         &self,
         check: &ReadBackCheck,
-        which: RequestPosition,
+        position: RequestPosition,
         values: &Values<'_>,
     ) -> Result<Option<Exchange>, TrialError> {
         let mut request = Vec::new();
@@ -140,16 +140,16 @@ impl Reader<'_> {
                 Some(status) if !status.leaves_open() => Outcome::Ok,
                 _ => Outcome::Unknown,
             };
-            let op = Op::new(which.n.into(), which.load, &check.line, 0);
+            let op = Op::new(position.n.into(), position.load, &check.line, 0);
             let done = Completion::new(outcome, status, Timing::default());
-            self.record_extra(which, RequestRecord { op, done });
+            self.record_extra(position, RequestRecord { op, done });
         }
         Ok(exchange)
     }
 
-    fn record_extra(&self, which: RequestPosition, mut request: RequestRecord) {
+    fn record_extra(&self, position: RequestPosition, mut request: RequestRecord) {
         // Before the load, the trial's clock stands at zero.
-        request.op.id = which.n.into();
+        request.op.id = position.n.into();
         request.op.intended = self.cx.now();
         request.done.timing = Timing::default();
         request.done.needs_read_back = false;
@@ -181,7 +181,7 @@ impl<'a> Rehearsal<'a> {
     /// Reads the item that the load's first request will change. Returns whether it exists.
     fn read_old_item(&mut self) -> Result<bool, TrialError> {
         let (reader, loads) = (self.reader, self.reader.loads);
-        let which = RequestPosition {
+        let position = RequestPosition {
             load: self.index,
             ordinal: 0,
             n: 0,
@@ -192,8 +192,8 @@ impl<'a> Rehearsal<'a> {
             if self.load.scenario.is_some() || !check.may_name_old_item() {
                 continue;
             }
-            let found = loads.values(which, |values| {
-                let reply = reader.read_extra(check, which, values)?;
+            let found = loads.values(position, |values| {
+                let reply = reader.read_extra(check, position, values)?;
                 let reply = reply.filter(|reply| Empty::of(&check.request, reply).is_none());
                 Ok::<_, TrialError>(reply.map(|reply| outcome::found(loads, check, &reply, values, None).0))
             })?;
@@ -209,11 +209,13 @@ impl<'a> Rehearsal<'a> {
         let mut has_completed = false;
         let mut retries = 0;
         for iteration in 0..REHEARSED_ITERATIONS {
-            let Some(which) = self.next_position() else { break };
+            let Some(position) = self.next_position() else {
+                break;
+            };
             let branches = self.branches.clone();
             let ending = match Steps::of(self.reader.loads, self.index) {
-                Some(steps) => self.send_steps(steps, which)?,
-                None => self.send_request(which)?,
+                Some(steps) => self.send_steps(steps, position)?,
+                None => self.send_request(position)?,
             };
             has_completed |= ending == Ending::Completed;
             if ending == Ending::Final || self.reader.cx.is_cancelled() {
@@ -279,40 +281,40 @@ impl<'a> Rehearsal<'a> {
             load.rows.spare(earlier)?
         };
         // The controls use the two largest numbers.
-        let below = 2 + self.reader.loads.extra_numbers.fetch_add(1, Ordering::Relaxed);
+        let offset = 2 + self.reader.loads.extra_numbers.fetch_add(1, Ordering::Relaxed);
         Some(RequestPosition {
             load: self.index,
             ordinal,
-            n: UNWRITTEN as u32 - below,
+            n: UNWRITTEN as u32 - offset,
         })
     }
 
     /// An iteration of a load without steps.
-    fn send_request(&mut self, which: RequestPosition) -> Result<Ending, TrialError> {
+    fn send_request(&mut self, position: RequestPosition) -> Result<Ending, TrialError> {
         let loads = self.reader.loads;
-        let step = self.load.request_index(which);
-        let mut item = Item::new(self.reader, which, None, self.timeout);
-        let mut values = Snapshot::of_request(loads, which);
+        let step = self.load.request_index(position);
+        let mut item = Item::new(self.reader, position, None, self.timeout);
+        let mut values = Snapshot::of_request(loads, position);
         for witness in &mut self.witnesses {
             witness.begin();
             witness.read_before(&item, &values)?;
         }
 
         let mut request = Vec::new();
-        loads.write(which, &mut request);
+        loads.write(position, &mut request);
         let Some(exchange) = self.reader.exchange(&request)? else {
             return Ok(Ending::Final);
         };
-        let (record, captured) = outcome::complete(loads, which, &exchange);
+        let (record, captured) = outcome::complete(loads, position, &exchange);
         let failure = (!record.done.is_acknowledged()).then(|| ending_of(&record.done));
         let done = record.done.clone();
-        self.reader.record_extra(which, record);
+        self.reader.record_extra(position, record);
         if let Some(ending) = failure {
             return Ok(ending);
         }
 
         values.captured = captured;
-        item.add(step, Some(Effect::Write), values, &done, loads.as_sent(which));
+        item.add(step, Some(Effect::Write), values, &done, loads.as_sent(position));
         self.reached.insert(step);
         for witness in &mut self.witnesses {
             witness.read_after(&mut item)?;
@@ -321,13 +323,18 @@ impl<'a> Rehearsal<'a> {
     }
 
     /// An iteration of a scenario.
-    fn send_steps(&mut self, steps: Steps<'a>, which: RequestPosition) -> Result<Ending, TrialError> {
+    fn send_steps(&mut self, steps: Steps<'a>, position: RequestPosition) -> Result<Ending, TrialError> {
         let reader = self.reader;
-        let Some((user, login)) = self.log_in(steps, which)? else {
+        let Some((user, login)) = self.log_in(steps, position)? else {
             return Ok(Ending::Final);
         };
-        let mut walk = Walk::of_iteration(steps, login, which, std::mem::take(&mut self.branches));
-        let mut item = Item::new(reader, which, self.load.has_login().then_some(user), self.timeout);
+        let mut walk = Walk::of_iteration(steps, login, position, std::mem::take(&mut self.branches));
+        let mut item = Item::new(
+            reader,
+            position,
+            self.load.has_login().then_some(user),
+            self.timeout,
+        );
         self.witnesses.iter_mut().for_each(Witness::begin);
 
         let ending = loop {
@@ -346,11 +353,11 @@ impl<'a> Rehearsal<'a> {
             }
 
             self.sent += 1;
-            let Some((record, goes_on)) = walk.send(step, which.load, reader.transport)? else {
+            let Some((record, goes_on)) = walk.send(step, position.load, reader.transport)? else {
                 break Ending::Final;
             };
             let done = record.done.clone();
-            reader.record_extra(which, record);
+            reader.record_extra(position, record);
             if !goes_on || (effect.is_some() && !done.is_acknowledged()) {
                 break ending_of(&done);
             }
@@ -383,21 +390,21 @@ impl<'a> Rehearsal<'a> {
     fn log_in(
         &mut self,
         steps: Steps<'a>,
-        which: RequestPosition,
+        position: RequestPosition,
     ) -> Result<Option<(u32, Session)>, TrialError> {
         let load = self.load;
         let candidates = match self.user {
             Some(user) => vec![user],
-            None if !load.has_login() => vec![which.ordinal],
+            None if !load.has_login() => vec![position.ordinal],
             None if load.rows.supply().is_some() => Vec::from_iter(load.rows.spare(0)),
-            None => vec![which.ordinal, 0],
+            None => vec![position.ordinal, 0],
         };
         for user in candidates {
             if self.login.is_none() {
-                let record = &mut |request| self.reader.record_extra(which, request);
+                let record = &mut |request| self.reader.record_extra(position, request);
                 self.login = Walk::log_in(
                     steps,
-                    (which.load, user),
+                    (position.load, user),
                     self.reader.transport,
                     self.reader.cx,
                     record,

@@ -27,11 +27,11 @@ impl Reader<'_> {
             let id = if item.contains(&Name::Captured) {
                 Some(captured.into())
             } else {
-                scenario::assigned_key(self.loads, write.which, pass.check)
+                scenario::assigned_key(self.loads, write.position, pass.check)
             };
             if let Some(id) = id {
                 let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(id);
-                assigned.push([hash, write.at, write.which.n.into()]);
+                assigned.push([hash, write.at, write.position.n.into()]);
             }
         }
         let reuse = self.first_reuse(&mut assigned);

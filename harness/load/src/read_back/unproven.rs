@@ -25,11 +25,11 @@ pub(super) struct Unproven {
     /// The reason for the first of them.
     doubt: Option<Doubt>,
     /// One of them was in a listing that may be full.
-    needs_room: bool,
+    listing_may_be_full: bool,
     /// A write passed by its absence from such a listing.
-    has_absence: bool,
+    passed_by_absence: bool,
     /// The listing has grown since, so it was not full.
-    had_room: bool,
+    listing_has_grown: bool,
     blanket: Blanket,
 }
 
@@ -119,7 +119,7 @@ impl Reader<'_> {
             return false;
         }
 
-        let (AckedWrite { which, .. }, captured) = self.recorder.acked(write);
+        let (AckedWrite { position, .. }, captured) = self.recorder.acked(write);
         let unproven = &mut *pass.unproven.borrow_mut();
         if !found.is_miss() {
             // An item that is rightly absent from this page may be on the next.
@@ -128,21 +128,21 @@ impl Reader<'_> {
                     .0
                     .is_miss()
             };
-            if found == Found::Kept && check.is_listing && !unproven.has_absence {
-                unproven.has_absence = self.loads.values_after(which, &captured, is_absent);
+            if found == Found::Kept && check.is_listing && !unproven.passed_by_absence {
+                unproven.passed_by_absence = self.loads.values_after(position, &captured, is_absent);
             }
             return false;
         }
 
-        let unseen = self.unseen_request(check, which);
-        let may_be_full = is_longest && found != Found::Doubled && !unproven.had_room;
+        let unseen = self.unseen_request(check, position);
+        let may_be_full = is_longest && found != Found::Doubled && !unproven.listing_has_grown;
         let may_be_blanket = unproven.blanket.may_explain(check, exchange);
         if unseen.is_none() && !may_be_full && !may_be_blanket {
             return false;
         }
 
         unproven.writes.insert(write);
-        unproven.needs_room |= unseen.is_none() && may_be_full;
+        unproven.listing_may_be_full |= unseen.is_none() && may_be_full;
         unproven.doubt.get_or_insert_with(|| match unseen {
             Some(request) => self.never_held(check, write, &request, exchange),
             None if may_be_full => full_page(check),
@@ -152,24 +152,24 @@ impl Reader<'_> {
     }
 
     /// The request of this write or of its iteration after which the check's result has never been seen.
-    pub(super) fn unseen_request(&self, check: &ReadBackCheck, which: RequestPosition) -> Option<String> {
-        let load = self.loads.load(which.load);
+    pub(super) fn unseen_request(&self, check: &ReadBackCheck, position: RequestPosition) -> Option<String> {
+        let load = self.loads.load(position.load);
         if load.scenario.is_some() {
-            return scenario::unseen_request(self.loads, which, check);
+            return scenario::unseen_request(self.loads, position, check);
         }
-        let state = check.observed().state_after(&[load.request_index(which)]);
-        state.is_none().then(|| self.loads.line(which).to_owned())
+        let state = check.observed().state_after(&[load.request_index(position)]);
+        state.is_none().then(|| self.loads.line(position).to_owned())
     }
 
     fn never_held(&self, check: &ReadBackCheck, write: u32, request: &str, exchange: &Exchange) -> Doubt {
         let (write, captured) = self.recorder.acked(write);
-        let read = self
-            .loads
-            .values_after(write.which, &captured, |values| check.request.transcript(values));
+        let read = self.loads.values_after(write.position, &captured, |values| {
+            check.request.transcript(values)
+        });
         let cause = format!(
             "the check `{}` never held after `{request}` of the load `{}` ({read} -> {}){}",
             check.name,
-            self.loads.load(write.which.load).name,
+            self.loads.load(write.position.load).name,
             describe(exchange, &check.request),
             missing_field(check, exchange)
         );
@@ -180,21 +180,21 @@ impl Reader<'_> {
     pub(super) fn settle_unproven(&self, pass: &mut Pass<'_>, found: &Writes) -> Result<Writes, TrialError> {
         let Unproven {
             mut writes,
-            needs_room,
-            has_absence,
+            listing_may_be_full,
+            passed_by_absence,
             blanket,
             ..
         } = pass.unproven.take();
         writes.remove_all(found);
         writes.remove_all(&pass.undecided.borrow());
 
-        let needs_room = has_absence || (needs_room && writes.count() > 0);
+        let listing_may_be_full = passed_by_absence || (listing_may_be_full && writes.count() > 0);
         let mut doubt = None;
-        if needs_room && let Some(write) = writes.newest_first().chain(found.newest_first()).next() {
-            let user = scenario::user_of(self.loads, self.recorder.acked(write).0.which);
-            let had_room = self.listing_grows(pass.load, pass.index, user, pass.timeout)?;
-            pass.unproven.get_mut().had_room = had_room;
-            doubt = (has_absence && !had_room).then(|| full_page(pass.check));
+        if listing_may_be_full && let Some(write) = writes.newest_first().chain(found.newest_first()).next() {
+            let user = scenario::user_of(self.loads, self.recorder.acked(write).0.position);
+            let listing_has_grown = self.listing_grows(pass.load, pass.index, user, pass.timeout)?;
+            pass.unproven.get_mut().listing_has_grown = listing_has_grown;
+            doubt = (passed_by_absence && !listing_has_grown).then(|| full_page(pass.check));
         }
 
         let mut control = None;
@@ -207,7 +207,7 @@ impl Reader<'_> {
         let content = content.and_then(|reply| body(pass.check, &reply));
         pass.unproven.get_mut().blanket = content.map_or(Blanket::Refuted, Blanket::Body);
 
-        if needs_room || writes.count() > 0 {
+        if listing_may_be_full || writes.count() > 0 {
             scenario::age_sessions(self.loads);
         }
         let found = self.run_on_nodes(pass, &writes)?;

@@ -57,6 +57,8 @@ impl BoundLoads {
                 scenario.timed_groups = experiment.timed_groups(&load.name);
             }
 
+            // Iterations are recorded for a scenario, for a load with iteration settings, for a closed loop of virtual
+            // users, and if an expectation counts them; never for a model.
             let records_iterations = spec.model.is_none()
                 && (spec.scenario.is_some()
                     || !spec.iterations.is_default()
@@ -150,7 +152,7 @@ impl BoundLoad {
             .transpose();
         let capture = capture.map_err(|error| flawed(&place("`capture`"), error))?;
 
-        let later = Scope {
+        let read_back_scope = Scope {
             captures: capture.is_some(),
             ..scope.clone()
         };
@@ -161,7 +163,8 @@ impl BoundLoad {
                     Name::Id | Name::Number | Name::Captured | Name::Row(_) | Name::Variable(_)
                 )
             };
-            let bound = ReadBackCheck::bind(check, service, plan, &later, authority, &is_own).transpose()?;
+            let bound = ReadBackCheck::bind(check, service, plan, &read_back_scope, authority, &is_own)
+                .transpose()?;
             Some(bound.map_err(|error| flawed(&place(&format!("the check `{}`", check.name)), error)))
         });
 
@@ -234,8 +237,8 @@ fn bind_register(register: &Register, scope: &Scope) -> Result<Bound, ParseError
 
 /// Whether a fault waits for a call to the disk from the start of the load on. The call may be one that only the first write makes.
 fn awaits_first_write(plan: &Plan) -> bool {
-    const START: u64 = 100_000_000;
-    let mut early = plan.faults.iter().filter(|fault| fault.start < START);
+    const START_WINDOW_NS: u64 = 100_000_000;
+    let mut early = plan.faults.iter().filter(|fault| fault.start < START_WINDOW_NS);
     early.any(|fault| match fault.kind.primitive() {
         Some(Primitive::Disk(DiskFault::Crash(power))) => power.strikes_during(Moment::Load),
         Some(Primitive::Disk(DiskFault::Calls(_))) => true,

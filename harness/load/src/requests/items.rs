@@ -1,4 +1,7 @@
 //! What the iterations of a scenario wrote, and with which credentials, for the read-back.
+//!
+//! An *item* is what one iteration creates in the service, such as an order. Each request that may change it adds a
+//! *version*.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -15,7 +18,7 @@ use crate::jars::Jars;
 use crate::rows::Rows;
 
 /// How many items stay in memory once there is an [`Archive`].
-const IN_MEMORY: usize = 4_096;
+const MAX_ITEMS_IN_MEMORY: usize = 4_096;
 
 /// What a user knows. A clone is a snapshot.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -180,7 +183,7 @@ impl Items {
         };
         table.by_iteration.insert(iteration, Arc::new(item));
 
-        if table.by_iteration.len() > IN_MEMORY
+        if table.by_iteration.len() > MAX_ITEMS_IN_MEMORY
             && let (Some(archive), Some(oldest)) = (&mut table.archive, table.by_iteration.first_entry())
             && archive.add(*oldest.key(), oldest.get()).is_some()
         {

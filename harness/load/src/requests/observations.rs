@@ -19,7 +19,7 @@ pub(crate) struct Mismatch {
 }
 
 impl Mismatch {
-    /// Whether it shows the item, and fails no clause that `other` passes.
+    /// Whether both replies show the item, and this one fails no clause that `other` passes.
     fn resembles(&self, other: &Self) -> bool {
         let mut pairs = self.clauses.iter().zip(&other.clauses);
         [self.state, other.state] == [Found::Changed; 2]
@@ -122,6 +122,7 @@ impl Observations {
                     .filter(flips_check)
                     .all(|step| steps.contains(step))
         });
+        // True if there is at least one such deletion, and the reply undoes all of them.
         alike.map(|deletion| deletion.is_undone_in(reply)).min() == Some(true)
     }
 

@@ -34,7 +34,7 @@ pub(super) fn check(
             && let Some(Register::Writes { key, value }) = &spec.register
             && !is_unique([key, value])
         {
-            let mut writes = requests().filter_map(|which| match loads.register_op(which)? {
+            let mut writes = requests().filter_map(|position| match loads.register_op(position)? {
                 RegisterOp::Write { key, value } => Some((key, value)),
                 RegisterOp::Read { .. } => None,
             });
@@ -59,14 +59,14 @@ pub(super) fn check(
             }
 
             let mut read = HashSet::new();
-            let is_repeated = |which: &RequestPosition| {
+            let is_repeated = |position: &RequestPosition| {
                 let mut bytes = Vec::new();
-                loads.values(*which, |values| bound.request.write(values, &mut bytes));
+                loads.values(*position, |values| bound.request.write(values, &mut bytes));
                 !read.insert(bytes)
             };
-            if let Some(which) = requests().find(is_repeated) {
-                let request = loads.masking_row(which, || {
-                    loads.values(which, |values| bound.request.transcript(values))
+            if let Some(position) = requests().find(is_repeated) {
+                let request = loads.masking_row(position, || {
+                    loads.values(position, |values| bound.request.transcript(values))
                 });
                 return Err(TrialError::input(
                     format!(

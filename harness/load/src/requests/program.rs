@@ -88,27 +88,27 @@ struct Compiler<'a> {
 }
 
 impl Compiler<'_> {
-    const fn here(&self) -> usize {
+    const fn next_index(&self) -> usize {
         self.program.instructions.len()
     }
 
     fn push(&mut self, instruction: Instruction) -> usize {
         self.program.instructions.push(instruction);
-        self.here() - 1
+        self.next_index() - 1
     }
 
     /// Makes the next instruction the target of the one `at`.
-    fn land(&mut self, at: usize) {
-        let here = self.here();
+    fn patch_jump(&mut self, at: usize) {
+        let next_index = self.next_index();
         if let Instruction::Jump(target) | Instruction::JumpUnless(_, target) | Instruction::Pass(target) =
             &mut self.program.instructions[at]
         {
-            *target = here;
+            *target = next_index;
         }
     }
 
     fn part(&mut self, flow: &[Vec<Branch>]) -> Result<usize, ParseError> {
-        let start = self.here();
+        let start = self.next_index();
         for (salt, choice) in (0..).zip(flow) {
             self.choice(choice, salt)?;
         }
@@ -118,25 +118,26 @@ impl Compiler<'_> {
 
     fn flow(&mut self, flow: &[Vec<Branch>]) -> Result<(), ParseError> {
         flow.iter()
-            .try_for_each(|choice| self.choice(choice, 1 << 32 | self.here() as u64))
+            .try_for_each(|choice| self.choice(choice, 1 << 32 | self.next_index() as u64))
     }
 
     fn choice(&mut self, choice: &[Branch], salt: u64) -> Result<(), ParseError> {
         if let [only] = choice {
             return self.branch(only);
         }
+        // A placeholder, which becomes `Choose` once the targets are known.
         let at = self.push(Instruction::End);
         let mut sum = 0;
         let mut targets = Vec::new();
         let mut exits = Vec::new();
         for branch in choice {
             sum += u64::from(branch.weight);
-            targets.push((sum, self.here()));
+            targets.push((sum, self.next_index()));
             self.branch(branch)?;
             exits.push(self.push(Instruction::Jump(0)));
         }
         for exit in exits {
-            self.land(exit);
+            self.patch_jump(exit);
         }
         self.program.instructions[at] = Instruction::Choose { salt, targets };
         Ok(())
@@ -158,9 +159,9 @@ impl Compiler<'_> {
         let test = self.push(Instruction::JumpUnless(condition, 0));
         self.passes(block, branch)?;
         let exit = self.push(Instruction::Jump(0));
-        self.land(test);
+        self.patch_jump(test);
         self.flow(&block.otherwise)?;
-        self.land(exit);
+        self.patch_jump(exit);
         Ok(())
     }
 
@@ -173,7 +174,7 @@ impl Compiler<'_> {
     }
 
     fn passes(&mut self, block: &Block, branch: &Branch) -> Result<(), ParseError> {
-        let mut top = None;
+        let mut loop_start = None;
         if block.is_loop() {
             self.require(block.each.as_slice(), Vec::new());
             let bound = Loop {
@@ -185,7 +186,7 @@ impl Compiler<'_> {
             };
             self.push(Instruction::Enter(self.program.loops.len()));
             self.program.loops.push(bound);
-            top = Some(self.push(Instruction::Pass(0)));
+            loop_start = Some(self.push(Instruction::Pass(0)));
         }
 
         if !block.set.is_empty() {
@@ -207,9 +208,9 @@ impl Compiler<'_> {
             self.program.instructions.push(Instruction::Pause(think));
         }
 
-        if let Some(top) = top {
-            self.push(Instruction::Jump(top));
-            self.land(top);
+        if let Some(loop_start) = loop_start {
+            self.push(Instruction::Jump(loop_start));
+            self.patch_jump(loop_start);
         }
         Ok(())
     }

@@ -26,13 +26,15 @@ pub(crate) struct ReadBackCheck {
     pub(crate) is_atomic: bool,
     /// The names by which its path or body selects the item.
     pub(crate) item: Vec<Name>,
-    /// Whether nothing in it is particular to one write of a plain load, so that a later write can stand in for a lost one.
+    /// Whether the check uses none of `id`, `n` and `captured`. In a load without steps, a later write can then hide a lost
+    /// one.
     pub(crate) is_shared: bool,
     /// Whether it is the same for all writes, and so says nothing about any of them.
     pub(crate) is_constant: bool,
     /// Whether its request does not name the item, so that it searches the same response for many writes.
     pub(crate) is_listing: bool,
-    /// Whether it looks for a value of the item that its request does not send, and the request has no id of Tally's.
+    /// Whether the check compares a value of the item that its request does not send, and the request has none of `id`, `n`
+    /// and `captured`. The request may then return several items.
     pub(crate) may_be_search: bool,
     /// Whether its request needs a value from the response to the write.
     pub(crate) names_captured: bool,
@@ -40,7 +42,8 @@ pub(crate) struct ReadBackCheck {
     pub(crate) reads_content: bool,
     /// The headers that it reads, and that no response has had so far.
     pub(crate) unseen_headers: Mutex<Vec<String>>,
-    /// What it reads of an item that is not written, if the service answers that with content, such as a total of 0.
+    /// The values that the check reads for an unwritten item, if the service answers that with content, such as a total of
+    /// 0.
     pub(crate) absent_operands: OnceLock<Vec<String>>,
     observed: Mutex<Observations>,
 }
@@ -60,14 +63,14 @@ impl ReadBackCheck {
         is_named && !self.names_captured && !self.item.contains(&Name::Id)
     }
 
-    /// None if the check is on the response itself. `is_own` says whether a name has its own value in each iteration.
+    /// None if the check is on the response itself. `is_per_iteration` says whether a name has its own value in each iteration.
     pub(super) fn bind(
         check: &tally_config::ServiceCheck,
         service: &Service,
         plan: &Plan,
         scope: &Scope,
         authority: &str,
-        is_own: &dyn Fn(&Name) -> bool,
+        is_per_iteration: &dyn Fn(&Name) -> bool,
     ) -> Result<Option<Self>, ParseError> {
         let Some(after) = &check.after else {
             return Ok(None);
@@ -98,16 +101,16 @@ impl ReadBackCheck {
 
         let that = check.that.bind(scope)?;
         let count = after.count.as_ref().map(|count| count.bind(scope)).transpose()?;
-        let sent: Vec<Name> = (after.request.templates().flat_map(Template::names))
+        let request_names: Vec<Name> = (after.request.templates().flat_map(Template::names))
             .map(|name| name.among(&scope.variables))
             .collect();
         let is_constant = names.iter().all(is_fixed);
-        let is_sought = |name: Name| is_own(&name) && !sent.contains(&name);
+        let is_sought = |name: Name| is_per_iteration(&name) && !request_names.contains(&name);
         let may_be_search = names
             .iter()
             .map(|name| name.among(&scope.variables))
             .any(is_sought)
-            && !sent
+            && !request_names
                 .iter()
                 .any(|name| matches!(name, Name::Id | Name::Number | Name::Captured));
 
@@ -121,8 +124,8 @@ impl ReadBackCheck {
                 .map(|name| name.among(&scope.variables))
                 .collect(),
             is_constant,
-            is_listing: !is_constant && !sent.iter().any(is_own),
-            names_captured: sent.contains(&Name::Captured),
+            is_listing: !is_constant && !request_names.iter().any(is_per_iteration),
+            names_captured: request_names.contains(&Name::Captured),
             reads_content: count.is_some() || check.that.asks_beyond_status(),
             line: after.request.line(),
             is_eventual: after.within.is_some_and(|within| !within.is_zero()),

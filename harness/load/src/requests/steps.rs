@@ -138,13 +138,13 @@ fn bind_foreign(
     scope: &Scope,
     authority: &str,
 ) -> Result<PreparedRequest, ParseError> {
-    let is_named_so = |name: &str| is_credential_name(name) || is_credential_variable(name);
+    let suggests_credential = |name: &str| is_credential_name(name) || is_credential_variable(name);
     let is_credential = |name: &Name| match name {
         Name::Cookie(_) => true,
-        Name::Environment(name) | Name::Row(name) => is_named_so(name),
+        Name::Environment(name) | Name::Row(name) => suggests_credential(name),
         Name::Variable(name) => {
             let mut of_login = spec.steps[spec.login.clone()].iter().flat_map(Step::variables);
-            is_named_so(name) || of_login.any(|own| own == name)
+            suggests_credential(name) || of_login.any(|own| own == name)
         }
         _ => false,
     };
@@ -247,7 +247,7 @@ pub(super) fn bind(
             .iter()
             .position(|known| name.as_variable() == Some(known.as_str()))
     };
-    let is_own = |name: &Name| match name {
+    let is_per_iteration = |name: &Name| match name {
         Name::Id | Name::Number => true,
         // With a login, rows belong to users.
         Name::Row(_) => spec.login.is_empty(),
@@ -262,7 +262,7 @@ pub(super) fn bind(
         if let Some(after) = &mut check.after {
             after.request = spec.read_back(&after.request);
         }
-        let bound = ReadBackCheck::bind(&check, service, plan, &scope, authority, &is_own);
+        let bound = ReadBackCheck::bind(&check, service, plan, &scope, authority, &is_per_iteration);
         let place = format!("the check `{}` of the load `{name}`", check.name);
         read_backs.extend(bound.map_err(|error| flawed(&place, error))?);
     }
@@ -432,9 +432,9 @@ impl BoundScenario {
     }
 
     /// A write as evidence.
-    pub(super) fn as_sent(&self, which: RequestPosition, rows: &Rows) -> Option<String> {
-        let item = self.items.get(which.ordinal)?;
-        let version = item.versions.iter().find(|version| version.n == which.n)?;
+    pub(super) fn as_sent(&self, position: RequestPosition, rows: &Rows) -> Option<String> {
+        let item = self.items.get(position.ordinal)?;
+        let version = item.versions.iter().find(|version| version.n == position.n)?;
         let values = version.session.values(rows);
         Some(with_issued(self.secrets(&values), || {
             self.steps[version.step].request().transcript(&values)

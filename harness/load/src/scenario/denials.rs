@@ -1,4 +1,7 @@
 //! Holds the record of a denial back until its probe shows whether the login had expired.
+//!
+//! A *denial* is a response that may mean an expired login, such as a 401. Its *probe* is the same request, sent again
+//! with the same login.
 
 use std::collections::BTreeMap;
 

@@ -37,13 +37,13 @@ impl Passes {
             if !group.steps.contains(&step) {
                 continue;
             }
-            let (began, was_spoilt) = pass.unwrap_or((sent.intended_ns, false));
-            let (began, is_spoilt) = (began.min(sent.intended_ns), was_spoilt || has_failed);
-            *pass = Some((began, is_spoilt));
+            let (began, failed_before) = pass.unwrap_or((sent.intended_ns, false));
+            let (began, failed) = (began.min(sent.intended_ns), failed_before || has_failed);
+            *pass = Some((began, failed));
 
             if ends_pass(group, sequel) {
                 *pass = None;
-                if !is_spoilt {
+                if !failed {
                     let took = sent.last_byte_ns.saturating_sub(began);
                     samples.push((group_sample(&group.name), took.into()));
                 }

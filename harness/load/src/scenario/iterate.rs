@@ -21,33 +21,33 @@ pub fn iterate(
         return first.n;
     };
 
-    let mut which = first;
+    let mut position = first;
     loop {
         let turn = Turn {
-            which,
+            position,
             user: 0,
             lane: 0,
             global_user: 0,
             due: 0,
-            is_first: which == first,
+            is_first: position == first,
             draw: first.ordinal.into(),
         };
         if turn.is_first && matches!(users.begin(turn), Start::Never(_)) {
-            return which.n;
+            return position.n;
         }
 
         let mut bytes = Vec::new();
         users.write(turn, &mut bytes);
-        let (done, next) = users.complete(turn, &send(which.n, &bytes));
+        let (done, next) = users.complete(turn, &send(position.n, &bytes));
         users.record(turn, done, &|done| {
             if !done.is_denied_probe {
-                recorder.request(done.which, done.record, done.captured);
+                recorder.request(done.position, done.record, done.captured);
             }
         });
-        which.n += 1;
+        position.n += 1;
         if matches!(next, Next::End(_)) {
             users.end(0);
-            return which.n;
+            return position.n;
         }
     }
 }

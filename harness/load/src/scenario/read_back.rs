@@ -19,9 +19,9 @@ use crate::requests::{BoundLoads, BoundScenario, Item, ReadBackCheck, RequestPos
 use crate::transport::Transport;
 
 /// How many users log in at once.
-const LOGINS: usize = 8;
+const CONCURRENT_LOGINS: usize = 8;
 /// The most names besides the latest under which an item is sought.
-const OTHER_NAMES: usize = 8;
+const MAX_OTHER_NAMES: usize = 8;
 
 /// The reply to a read-back, and its circumstances.
 #[derive(Clone, Copy)]
@@ -36,8 +36,8 @@ pub(crate) struct Read<'a> {
 }
 
 /// Whether a write's iteration is still running, so that its item may yet change.
-pub(crate) fn is_changing(loads: &BoundLoads, which: RequestPosition) -> bool {
-    Steps::of(loads, which.load).is_some_and(|steps| steps.scenario.items.get(which.ordinal).is_none())
+pub(crate) fn is_changing(loads: &BoundLoads, position: RequestPosition) -> bool {
+    Steps::of(loads, position.load).is_some_and(|steps| steps.scenario.items.get(position.ordinal).is_none())
 }
 
 /// A version that makes a difference to one check.
@@ -76,11 +76,11 @@ fn steps_of(item: &Item) -> Vec<usize> {
 /// Whether the item of a scenario's write would look the same if that write had been lost; none for the write of a plain load.
 pub(crate) fn is_overwritten(
     loads: &BoundLoads,
-    which: RequestPosition,
+    position: RequestPosition,
     check: &ReadBackCheck,
 ) -> Option<bool> {
-    let scenario = Steps::of(loads, which.load)?.scenario;
-    let item = scenario.items.get(which.ordinal)?;
+    let scenario = Steps::of(loads, position.load)?.scenario;
+    let item = scenario.items.get(position.ordinal)?;
     let observed = check.observed();
     let changes = changes(scenario, &item, &observed);
     let was_written = changes.iter().any(|change| change.effect == Effect::Write);
@@ -89,20 +89,20 @@ pub(crate) fn is_overwritten(
         || observed
             .state_after(&steps_of(&item)[..=last.index])
             .is_some_and(Found::is_miss);
-    Some(item.versions[item.latest].n != which.n || (is_false && was_written))
+    Some(item.versions[item.latest].n != position.n || (is_false && was_written))
 }
 
 /// The key that the service gave to the item which this write created; none if a step may have deleted it since.
 pub(crate) fn assigned_key(
     loads: &BoundLoads,
-    which: RequestPosition,
+    position: RequestPosition,
     check: &ReadBackCheck,
 ) -> Option<String> {
-    let scenario = Steps::of(loads, which.load)?.scenario;
-    let item = scenario.items.get(which.ordinal)?;
+    let scenario = Steps::of(loads, position.load)?.scenario;
+    let item = scenario.items.get(position.ordinal)?;
     let changes = changes(scenario, &item, &check.observed());
     let is_kept = changes.iter().all(|change| change.effect == Effect::Write);
-    if is_kept && item.versions[0].n == which.n {
+    if is_kept && item.versions[0].n == position.n {
         item.key.clone()
     } else {
         None
@@ -110,19 +110,19 @@ pub(crate) fn assigned_key(
 }
 
 /// The user whose iteration sent this write; none for the write of a plain load, and without a login.
-pub(crate) fn user_of(loads: &BoundLoads, which: RequestPosition) -> Option<u32> {
-    let steps = Steps::of(loads, which.load).filter(|steps| steps.load.has_login())?;
-    Some(steps.scenario.items.get(which.ordinal)?.user)
+pub(crate) fn user_of(loads: &BoundLoads, position: RequestPosition) -> Option<u32> {
+    let steps = Steps::of(loads, position.load).filter(|steps| steps.load.has_login())?;
+    Some(steps.scenario.items.get(position.ordinal)?.user)
 }
 
 /// A step at which the iteration of this write may have ended, and after which the result of `check` has never been seen.
 pub(crate) fn unseen_request(
     loads: &BoundLoads,
-    which: RequestPosition,
+    position: RequestPosition,
     check: &ReadBackCheck,
 ) -> Option<String> {
-    let scenario = Steps::of(loads, which.load)?.scenario;
-    let item = scenario.items.get(which.ordinal)?;
+    let scenario = Steps::of(loads, position.load)?.scenario;
+    let item = scenario.items.get(position.ordinal)?;
     let steps = steps_of(&item);
     let acknowledged = item
         .versions
@@ -144,23 +144,28 @@ pub(crate) fn item_variables(loads: &BoundLoads, load: u16, check: &ReadBackChec
         .iter()
         .chain(iterated.iter().flat_map(|step| &step.set));
     let names = scenario.spec.variables();
-    let own = set.map(|set| set.variable).chain(scenario.key.iter().copied());
-    own.filter(|index| check.item.contains(&Name::Variable(names[*index].clone())))
+    let candidates = set.map(|set| set.variable).chain(scenario.key.iter().copied());
+    candidates
+        .filter(|index| check.item.contains(&Name::Variable(names[*index].clone())))
         .collect()
 }
 
 /// A session for each name besides the latest that the item has had, or may have got, since this write.
-pub(crate) fn other_names(loads: &BoundLoads, which: RequestPosition, check: &ReadBackCheck) -> Vec<Session> {
-    let Some(Steps { scenario, .. }) = Steps::of(loads, which.load) else {
+pub(crate) fn other_names(
+    loads: &BoundLoads,
+    position: RequestPosition,
+    check: &ReadBackCheck,
+) -> Vec<Session> {
+    let Some(Steps { scenario, .. }) = Steps::of(loads, position.load) else {
         return Vec::new();
     };
-    let Some(item) = scenario.items.get(which.ordinal) else {
+    let Some(item) = scenario.items.get(position.ordinal) else {
         return Vec::new();
     };
-    let since = item.versions.iter().skip_while(|version| version.n != which.n);
+    let since = item.versions.iter().skip_while(|version| version.n != position.n);
     let writes = since.filter(|version| version.effect == Some(Effect::Write));
 
-    let keys = item_variables(loads, which.load, check);
+    let keys = item_variables(loads, position.load, check);
     let name = |version: &Version| {
         let cells = keys.iter().map(|key| &version.session.variables[*key]);
         let texts = cells.map(|cell| (cell.kind() != CellType::Unset).then(|| cell.text().to_owned()));
@@ -169,7 +174,7 @@ pub(crate) fn other_names(loads: &BoundLoads, which: RequestPosition, check: &Re
     let mut known = BTreeSet::from([None, name(&item.versions[item.latest])]);
     let renamed = writes.filter(|version| known.insert(name(version)));
     let sessions = renamed.map(|version| scenario.reader_of(&item, version));
-    sessions.take(OTHER_NAMES).collect()
+    sessions.take(MAX_OTHER_NAMES).collect()
 }
 
 /// Whether `check` selects an item by a key that the service gave to it.
@@ -181,13 +186,13 @@ pub(crate) fn reads_assigned_key(loads: &BoundLoads, load: u16, check: &ReadBack
 /// Whether a new login has changed what `check` asks for, as one does that registers an account and captures its id.
 fn reads_elsewhere(
     loads: &BoundLoads,
-    which: RequestPosition,
+    position: RequestPosition,
     check: &ReadBackCheck,
     scenario: &BoundScenario,
     item: &Item,
 ) -> bool {
     let names = scenario.spec.variables();
-    loads.values(which, |values| {
+    loads.values(position, |values| {
         names
             .iter()
             .zip(values.variables)
@@ -204,29 +209,29 @@ fn reads_elsewhere(
 }
 
 /// Runs `describe` with the credentials of a write's reader masked.
-pub(crate) fn masked<T>(loads: &BoundLoads, which: RequestPosition, describe: impl FnOnce() -> T) -> T {
-    match Steps::of(loads, which.load) {
+pub(crate) fn masked<T>(loads: &BoundLoads, position: RequestPosition, describe: impl FnOnce() -> T) -> T {
+    match Steps::of(loads, position.load) {
         Some(steps) => tally_secrets::with_issued(
-            loads.values(which, |values| steps.scenario.secrets(values)),
+            loads.values(position, |values| steps.scenario.secrets(values)),
             describe,
         ),
-        None => loads.masking_row(which, describe),
+        None => loads.masking_row(position, describe),
     }
 }
 
 /// What `read` shows of a write, and why; none unless it is a scenario's.
 pub(crate) fn found(
     loads: &BoundLoads,
-    which: RequestPosition,
+    position: RequestPosition,
     check: &ReadBackCheck,
     read: Read<'_>,
 ) -> Option<(Found, String)> {
     let Read {
         exchange, missing, ..
     } = read;
-    let steps = Steps::of(loads, which.load)?;
+    let steps = Steps::of(loads, position.load)?;
     let scenario = steps.scenario;
-    let item = steps.scenario.items.get(which.ordinal)?;
+    let item = steps.scenario.items.get(position.ordinal)?;
     let changes = changes(scenario, &item, &check.observed());
     let seen: Vec<_> = changes
         .iter()
@@ -240,14 +245,22 @@ pub(crate) fn found(
             )
         })
         .collect();
-    let own = changes.iter().position(|change| change.version.n == which.n)?;
+    let own_index = changes.iter().position(|change| change.version.n == position.n)?;
     let mut mismatches = Vec::new();
     if is_absent(&seen) {
         mismatches.extend(changes.iter().zip(&seen).map(|(change, (found, _))| {
             outcome::mismatch(check, exchange, &steps.values(&change.version.session), *found)
         }));
     }
-    let (mut found, mut why) = judge(steps, &item, &changes, own, &seen, &mismatches, &check.observed());
+    let (mut found, mut why) = judge(
+        steps,
+        &item,
+        &changes,
+        own_index,
+        &seen,
+        &mismatches,
+        &check.observed(),
+    );
     if !read.is_searching {
         learn(&item, &changes, &seen, &mut check.observed());
         if matches!(found, Found::Gone | Found::Changed)
@@ -270,7 +283,7 @@ pub(crate) fn found(
         return Some((found, why));
     }
 
-    if found.is_miss() && reads_elsewhere(loads, which, check, scenario, &item) {
+    if found.is_miss() && reads_elsewhere(loads, position, check, scenario, &item) {
         let why = "it was missing, and a new login changed the read: log in to the same account each time";
         return Some((Found::Unknown, why.to_owned()));
     }
@@ -352,12 +365,12 @@ fn learn(item: &Item, changes: &[Changed<'_>], seen: &[(Found, String)], observe
 }
 
 /// `seen` is the result of the check with the values of each of `changes`, and if it fails with all, `mismatches` has how.
-/// `own` is the index of the write in question.
+/// `own_index` is the index of the write in question.
 fn judge(
     steps: Steps<'_>,
     item: &Item,
     changes: &[Changed<'_>],
-    own: usize,
+    own_index: usize,
     seen: &[(Found, String)],
     mismatches: &[Mismatch],
     observed: &Observations,
@@ -367,11 +380,12 @@ fn judge(
     let first = |wanted: Found| seen.iter().position(|(found, _)| *found == wanted);
 
     // A step without an `effect` is not read back itself, so the write before it answers for it.
-    let undeclared = changes[own + 1..]
+    let undeclared = changes[own_index + 1..]
         .iter()
         .take_while(|change| change.version.effect.is_none());
-    let answered = &changes[..=own + undeclared.count()];
-    let due = answered.iter().rposition(|change| change.is_certain).unwrap_or(0);
+    let answered = &changes[..=own_index + undeclared.count()];
+    // The change that the reply must show, unless it shows a later or a delayed one.
+    let required = answered.iter().rposition(|change| change.is_certain).unwrap_or(0);
 
     // A write that timed out may have been applied after the delete.
     let has_late_write = changes
@@ -385,8 +399,8 @@ fn judge(
                 .any(|reply| observed.has_returned(&taken[..=last], reply))
     };
 
-    let mut allowed =
-        (changes.iter().enumerate()).filter(|(index, change)| *index >= due || change.version.may_be_late);
+    let mut allowed = (changes.iter().enumerate())
+        .filter(|(index, change)| *index >= required || change.version.may_be_late);
     let is_shown = allowed.any(|(index, change)| match change.effect {
         Effect::Write => seen[index].0 == Found::Kept,
         Effect::Delete => {
@@ -396,9 +410,9 @@ fn judge(
     });
     // An iteration may have ended on its way to the state that the check wants.
     let is_on_its_way = || {
-        let ends = (changes[due].index..taken.len()).filter(|last| !is_alive_after(*last));
+        let ends = (changes[required].index..taken.len()).filter(|last| !is_alive_after(*last));
         let mut states = ends.filter_map(|last| observed.state_after(&taken[..=last]));
-        is_absent(seen) && states.any(|state| state == Found::Gone || state == mismatches[due].state)
+        is_absent(seen) && states.any(|state| state == Found::Gone || state == mismatches[required].state)
     };
     if is_shown || is_on_its_way() {
         return (Found::Kept, String::new());
@@ -415,19 +429,19 @@ fn judge(
             && observed.changes.get(&step) == Some(&Change::Unchanged)
             && observed.sees(step) != Some(true)
     };
-    match (first(Found::Kept), changes[due].effect) {
-        (Some(older), Effect::Write) if let Some(index) = (older..due).find(is_ignored) => (
+    match (first(Found::Kept), changes[required].effect) {
+        (Some(older), Effect::Write) if let Some(index) = (older..required).find(is_ignored) => (
             Found::Unknown,
             format!(
                 "the check wants the values of the step `{}`, which was never seen to change an item",
                 name(index)
             ),
         ),
-        (kept, Effect::Delete) if kept.is_some() || is_alive_after(changes[due].index) => (
+        (kept, Effect::Delete) if kept.is_some() || is_alive_after(changes[required].index) => (
             Found::Gone,
             format!(
                 "the item is still there, although the step `{}` deleted it",
-                name(due)
+                name(required)
             ),
         ),
         (Some(older), Effect::Write) => (
@@ -435,19 +449,19 @@ fn judge(
             format!(
                 "the item is as the step `{}` left it, without the later `{}`: {}",
                 name(older),
-                name(due),
-                seen[due].1
+                name(required),
+                seen[required].1
             ),
         ),
         (None, Effect::Write) if mismatches.iter().any(|reply| observed.is_unfinished(reply)) => (
             Found::Gone,
             format!(
                 "the item is as it was before the step `{}`: {}",
-                name(due),
-                seen[due].1
+                name(required),
+                seen[required].1
             ),
         ),
-        _ => seen[due].clone(),
+        _ => seen[required].clone(),
     }
 }
 
@@ -481,7 +495,7 @@ pub(crate) fn log_in_again(
             was_waiting |= needs_review;
         }
 
-        for users in users.chunks(LOGINS).take_while(|_| !cx.is_cancelled()) {
+        for users in users.chunks(CONCURRENT_LOGINS).take_while(|_| !cx.is_cancelled()) {
             let sessions = users.iter().map(|user| {
                 let mut session = steps.new_session();
                 steps.act_as_user(&mut session, *user);

@@ -18,7 +18,7 @@ use crate::sign_in::{Intent, SignIn};
 use crate::trace::Entry;
 
 /// The most bytes of a captured value.
-const MAX_CAPTURE: usize = 1 << 20;
+const MAX_CAPTURE_BYTES: usize = 1 << 20;
 
 /// A captured value, none if the response does not have it, or why Tally cannot tell.
 type Captured = Result<Option<Cell>, String>;
@@ -246,12 +246,12 @@ impl<'a> Steps<'a> {
         session.cookies.store(is_secure_at, request, exchange, partial);
     }
 
-    /// Calls `with` on the response to the `latest` step. Without one, it sees the status 0 and an empty body.
+    /// Calls `inspect` on the response to the `latest` step. Without one, it sees the status 0 and an empty body.
     pub(super) fn with_response<T>(
         self,
         session: &Session,
         latest: Option<(usize, &Exchange)>,
-        with: impl Fn(&ResponseView<'_>, &Values<'_>) -> T,
+        inspect: impl Fn(&ResponseView<'_>, &Values<'_>) -> T,
     ) -> Result<T, String> {
         let took = Duration::from_nanos(latest.map_or(0, |(_, Exchange { sent, .. })| {
             sent.last_byte_ns.saturating_sub(sent.intended_ns)
@@ -260,10 +260,10 @@ impl<'a> Steps<'a> {
             && let Some(response) = &exchange.response
         {
             let (request, values) = self.as_answered(index, session, exchange);
-            return request.decode(response, took, |view| with(view, &values));
+            return request.decode(response, took, |view| inspect(view, &values));
         }
         let headers: &Headers<'_> = &|_| None;
-        Ok(with(
+        Ok(inspect(
             &ResponseView::new(0, headers, &[], took),
             &self.values(session),
         ))
@@ -561,7 +561,7 @@ impl<'a> Steps<'a> {
             Duration::from_nanos(exchange.sent.response_ns()),
             |view| {
                 let capture = |(_, from): &(usize, BoundCheck)| match from.capture(view, values)? {
-                    Some(value) if value.text().len() > MAX_CAPTURE => {
+                    Some(value) if value.text().len() > MAX_CAPTURE_BYTES => {
                         Err("the value is larger than 1 MiB".to_owned())
                     }
                     value => Ok(value),

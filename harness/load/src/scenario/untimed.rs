@@ -15,7 +15,7 @@ use crate::transport::Transport;
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// For how many nanoseconds these steps may wait in a loop without a bound. No phase ends it.
-const MAX_WAIT: u64 = 60_000_000_000;
+const MAX_WAIT_NS: u64 = 60_000_000_000;
 
 /// The options for steps outside the load, whose requests have this `timeout`.
 pub(crate) fn patient(options: &Options, timeout: Duration) -> Options {
@@ -125,6 +125,7 @@ pub(super) fn log_in(
         .collect())
 }
 
+/// One user on its way through the setup, the login or the teardown.
 struct Walker {
     session: Session,
     cursor: Cursor,
@@ -141,6 +142,7 @@ impl Walker {
     }
 }
 
+/// The script that sends those steps, one at a time for each user.
 struct Sequence<'a> {
     steps: Steps<'a>,
     is_cancelled: &'a (dyn Fn() -> bool + Sync),
@@ -184,7 +186,7 @@ impl<'a> Sequence<'a> {
         let walker = &mut self.users[user as usize];
         let mut pauses = Pauses::at(now);
         let stop = match walker.cursor.open_loop(steps) {
-            Some(condition) if now > MAX_WAIT => Stop::Stuck(format!(
+            Some(condition) if now > MAX_WAIT_NS => Stop::Stuck(format!(
                 "the loop on `{condition}` had not ended after a minute; `repeat` sets another limit"
             )),
             _ if walker.steps.is_empty() => {

@@ -1,4 +1,6 @@
 //! One user of a scenario: its login, its iteration, and what it does after each response.
+//!
+//! A *lane* carries one of the requests that a user has in flight at once.
 
 mod renewal;
 
@@ -41,9 +43,11 @@ pub(super) struct Iteration {
     lanes: [u16; LANES],
     /// The other origin that each lane's request was written for.
     pub(super) origins: [Option<usize>; LANES],
-    /// How many lanes are busy, how many of those the scheduler has yet to learn of, and the steps that wait for one.
+    /// How many lanes are busy.
     busy: u32,
+    /// How many of the busy lanes the scheduler has yet to start.
     pub(super) forks: u32,
+    /// The parallel steps that wait for a free lane.
     waiting: Range<usize>,
     pub(super) renewal: Renewal,
     passes: Passes,
@@ -95,7 +99,7 @@ impl User {
 
         steps.set_counters(
             session,
-            [turn.global_user + 1, turn.which.ordinal, self.iterations],
+            [turn.global_user + 1, turn.position.ordinal, self.iterations],
         );
         self.first = turn;
         self.iteration = Iteration::default();
@@ -141,14 +145,14 @@ impl User {
         if let Some(cursor) = &iteration.cursor
             && let Some(start) = iteration.renewal.next_repetition()
         {
-            steps.act_in_iteration(session, self.first.which, cursor.draw);
+            steps.act_in_iteration(session, self.first.position, cursor.draw);
             return Stop::Send(Range {
                 start,
                 end: start + 1,
             });
         }
         let cursor = iteration.cursor.get_or_insert_with(|| {
-            steps.act_in_iteration(session, self.first.which, self.first.draw);
+            steps.act_in_iteration(session, self.first.position, self.first.draw);
             steps.set(&steps.scenario.set, session);
             Cursor::new(steps.scenario.program.iteration, self.first.draw)
         });
@@ -175,7 +179,7 @@ impl User {
         false
     }
 
-    /// Decides what follows the request of `lane`. It `is_complete` if it succeeded with all its captures. `usual` is the load's pause.
+    /// Decides what follows the request of `lane`. It `is_complete` if it succeeded with all its captures. `load_think` is the load's pause.
     pub(super) fn next(
         &mut self,
         steps: Steps<'_>,
@@ -183,7 +187,7 @@ impl User {
         exchange: &Exchange,
         done: &mut Completion,
         is_complete: bool,
-        usual: Think,
+        load_think: Think,
     ) -> Next {
         let step = self.iteration.step(lane);
         let spec = &steps.scenario.spec.steps[step];
@@ -212,9 +216,9 @@ impl User {
         let iteration = &self.iteration;
         let is_login = iteration.login.is_some();
         let after_failure = if is_login {
-            usual
+            load_think
         } else {
-            spec.think.unwrap_or(usual)
+            spec.think.unwrap_or(load_think)
         };
         if iteration.busy > 0 {
             return Next::Wait;
@@ -229,7 +233,7 @@ impl User {
         };
         let mean = |think: Think| nanos(think.min).midpoint(nanos(think.max));
         let mut pauses = Pauses {
-            default: step_think.map_or_else(|| mean(usual), |_| 0),
+            default: step_think.map_or_else(|| mean(load_think), |_| 0),
             ..Pauses::at(exchange.sent.last_byte_ns + step_think.map_or(0, mean))
         };
 
@@ -262,7 +266,7 @@ impl User {
         } else if is_at_end {
             Next::End(think)
         } else {
-            self.end_early(steps, exchange, think.unwrap_or(usual))
+            self.end_early(steps, exchange, think.unwrap_or(load_think))
         }
     }
 
@@ -297,17 +301,17 @@ impl User {
         );
     }
 
-    /// Ends an iteration before its last entry, with a pause of at least `own`.
+    /// Ends an iteration before its last entry, with a pause of at least `min_pause`.
     ///
     /// Skipping the remaining pauses would flood a failing service, and taking them all would leave it without load when it recovers.
     /// So the user pauses for as long as keeps its usual request rate.
-    fn end_early(&self, steps: Steps<'_>, last: &Exchange, own: Think) -> Next {
+    fn end_early(&self, steps: Steps<'_>, last: &Exchange, min_pause: Think) -> Next {
         let due = steps.scenario.spec.pauses_for(self.iteration.sent);
         let spent = Duration::from_nanos(last.sent.last_byte_ns.saturating_sub(self.first.due));
 
         Next::End(Some(Think {
-            min: own.min.max(due.min.saturating_sub(spent)),
-            max: own.max.max(due.max.saturating_sub(spent)),
+            min: min_pause.min.max(due.min.saturating_sub(spent)),
+            max: min_pause.max.max(due.max.saturating_sub(spent)),
         }))
     }
 
@@ -371,7 +375,7 @@ impl User {
             versions.retain(|version| (version.step, version.is_acknowledged) != (step, is_acknowledged));
         }
         versions.push(Version {
-            n: turn.which.n,
+            n: turn.position.n,
             step,
             effect,
             is_acknowledged,

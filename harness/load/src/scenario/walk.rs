@@ -33,7 +33,7 @@ pub(crate) struct Walk<'a> {
     pub(crate) session: Session,
     cursor: Cursor,
     /// The steps that a timed user would send beside the current one.
-    beside: Range<usize>,
+    parallel_steps: Range<usize>,
     latest: Option<(usize, Exchange)>,
     /// The nanoseconds that a timed user would have spent, which end a loop that repeats for a time.
     clock: u64,
@@ -45,7 +45,7 @@ impl<'a> Walk<'a> {
             steps,
             session,
             cursor,
-            beside: 0..0,
+            parallel_steps: 0..0,
             latest: None,
             clock: 0,
         }
@@ -80,16 +80,16 @@ impl<'a> Walk<'a> {
         Ok(None)
     }
 
-    /// The iteration at `which`. At each choice it takes the branch with the lowest count in `branches`.
+    /// The iteration at `position`. At each choice it takes the branch with the lowest count in `branches`.
     pub(crate) fn of_iteration(
         steps: Steps<'a>,
         mut session: Session,
-        which: RequestPosition,
+        position: RequestPosition,
         branches: BTreeMap<usize, u32>,
     ) -> Self {
-        let draw = Random::new(steps.scenario.blank.draw, which.n.into()).word();
-        steps.set_iteration(&mut session, which.ordinal);
-        steps.act_in_iteration(&mut session, which, draw);
+        let draw = Random::new(steps.scenario.blank.draw, position.n.into()).word();
+        steps.set_iteration(&mut session, position.ordinal);
+        steps.act_in_iteration(&mut session, position, draw);
         steps.set(&steps.scenario.set, &mut session);
         let mut cursor = Cursor::new(steps.scenario.program.iteration, draw);
         cursor.branches = Some(branches);
@@ -111,11 +111,11 @@ impl<'a> Walk<'a> {
     /// Runs up to the next request. It simulates no user, so it pauses only to wait for something.
     pub(crate) fn next(&mut self, transport: &dyn Transport, cx: &dyn Context) -> Place {
         let steps = self.steps;
-        if self.beside.is_empty() {
+        if self.parallel_steps.is_empty() {
             let latest = self.latest.as_ref().map(|(step, exchange)| (*step, exchange));
             let think = latest.and_then(|(step, _)| steps.scenario.spec.steps[step].think);
             let mut pauses = Pauses::at(self.clock + think.map_or(0, |think| nanos(think.max)));
-            self.beside = match self.cursor.advance(steps, &mut self.session, latest, &mut pauses) {
+            self.parallel_steps = match self.cursor.advance(steps, &mut self.session, latest, &mut pauses) {
                 Stop::Send(next) => next,
                 Stop::End => return Place::End,
                 Stop::Exhausted(_) | Stop::Unset(_) | Stop::Stuck(_) => return Place::Stuck,
@@ -128,7 +128,7 @@ impl<'a> Walk<'a> {
             self.clock = pauses.end();
         }
 
-        match self.beside.next() {
+        match self.parallel_steps.next() {
             Some(step) if !cx.is_cancelled() => {
                 steps.set(&steps.scenario.steps[step].set, &mut self.session);
                 Place::Step(step)

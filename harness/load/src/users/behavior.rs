@@ -1,4 +1,7 @@
 //! What virtual users send, as their scheduler sees it.
+//!
+//! An *iteration* is one pass of a user through the load's requests. A *turn* is one of those requests. A *lane*
+//! carries one of the requests that a user has in flight at once; without parallel steps there is only lane 0.
 
 use tally_clients::{Exchange, Hop, Response};
 use tally_config::Think;
@@ -13,15 +16,15 @@ pub(crate) const LANES: usize = 6;
 /// One request of a user.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Turn {
-    /// Its `ordinal` is the number of the iteration within the load.
-    pub(crate) which: RequestPosition,
+    /// The request's place in the trial. Its `ordinal` is the number of the iteration within the load.
+    pub(crate) position: RequestPosition,
     /// The index of the user in this process, dense from 0.
     pub(crate) user: u32,
     /// Which of the user's parallel requests it is; otherwise 0.
     pub(crate) lane: usize,
     /// The number of the user among those of all agents.
     pub(crate) global_user: u32,
-    /// When it is due.
+    /// When the request is due, in nanoseconds since the start of the trial.
     pub(crate) due: u64,
     /// Whether it begins an iteration.
     pub(crate) is_first: bool,
@@ -34,7 +37,7 @@ pub(crate) struct Turn {
 pub(crate) enum Start {
     /// After this many nanoseconds.
     After(u64),
-    /// It has none, only a pause.
+    /// The iteration sends no request. The user only pauses: for this time, or else for the load's `think`.
     Never(Option<Think>),
 }
 
@@ -58,7 +61,7 @@ pub(crate) trait Behavior: Send {
         false
     }
 
-    /// The load has had `count` iterations before these users, whose own numbers must not repeat any of them.
+    /// Starts the users' iteration numbers at `count`, because the load has already used the lower ones.
     fn skip_iterations(&mut self, _count: u32) {}
 
     /// An iteration is due.
@@ -66,7 +69,7 @@ pub(crate) trait Behavior: Send {
         Start::After(0)
     }
 
-    /// The other origin that gets the current or next request of a lane.
+    /// The index of the server that gets the current or next request of a lane; none for the target.
     fn origin(&self, _user: u32, _lane: usize) -> Option<usize> {
         None
     }
@@ -95,12 +98,12 @@ pub(crate) trait Behavior: Send {
     }
 
     /// Sees a redirect that the request of a user and lane follows.
-    fn on_redirect(&mut self, _from: (u32, usize), _hop: Hop<'_>) {}
+    fn on_redirect(&mut self, _user_and_lane: (u32, usize), _hop: Hop<'_>) {}
 
     /// Sees the last `request` that was sent for a user and lane. Without a response, `partial` is what had arrived of one.
     fn observe(
         &mut self,
-        _from: (u32, usize),
+        _user_and_lane: (u32, usize),
         _request: &[u8],
         _exchange: &Exchange,
         _partial: Option<&Response>,
@@ -115,7 +118,7 @@ pub(crate) trait Behavior: Send {
         record(completed);
     }
 
-    /// Passes on those that are still held back when the load ends.
+    /// Passes on the completed requests that are still held back when the load ends.
     fn flush(&mut self, _record: &dyn Fn(Completed)) {}
 
     /// A user that is pausing within an iteration, and a new due time for its next request. Called until it returns none, after
@@ -124,8 +127,9 @@ pub(crate) trait Behavior: Send {
         None
     }
 
-    /// How the user's iteration ended, with the request `last`. `is_cut` says that the trial leaves no time for its next one.
-    fn ending(&mut self, _user: u32, _is_cut: bool, last: &mut Completion) -> Ending {
+    /// Classifies the user's iteration for the history, given its `last` request. `is_cut_off` says that the trial leaves
+    /// no time for the next request.
+    fn ending(&mut self, _user: u32, _is_cut_off: bool, last: &mut Completion) -> Ending {
         if last.outcome == Outcome::Ok {
             Ending::Completed
         } else {
@@ -133,6 +137,6 @@ pub(crate) trait Behavior: Send {
         }
     }
 
-    /// The user's iteration is over, or was cut off.
+    /// Releases what the user kept for its iteration, which is over or was cut off.
     fn end(&mut self, _user: u32) {}
 }

@@ -8,7 +8,7 @@ use crate::outcome::Completed;
 
 /// How often the records are collected. Waking the recording thread for each would cost more than the request.
 const COLLECT_INTERVAL: Duration = Duration::from_millis(10);
-/// The most records that wait. Beyond that the sending thread does, which shows as lag.
+/// The most records in the queue. When it is full, the sending thread blocks, which shows as lag.
 const CAPACITY: usize = 1 << 16;
 
 #[derive(Debug, Default)]
@@ -22,6 +22,7 @@ impl Outbox {
     pub(super) fn with<T>(record: &(dyn Fn(Completed) + Sync), send: impl FnOnce(&Self) -> T) -> T {
         let outbox = &Self::default();
         std::thread::scope(|scope| {
+            // Nothing is sent on this channel: dropping the sender ends the recording thread.
             let (_sending, ended) = sync_channel::<()>(0);
             scope.spawn(move || {
                 let mut batch = Vec::new();

@@ -37,12 +37,12 @@ impl<'a> Single<'a> {
 
     fn trace(&self, completed: &Completed, exchange: &Exchange) {
         let Some(trace) = &self.loads.trace else { return };
-        let which = completed.which;
-        let load = self.loads.load(which.load);
+        let position = completed.position;
+        let load = self.loads.load(position.load);
 
-        self.loads.values(which, |values| {
-            let mut entry = self.loads.masking_row(which, || {
-                Entry::of(self.loads.request(which), &load.checks, values, exchange)
+        self.loads.values(position, |values| {
+            let mut entry = self.loads.masking_row(position, || {
+                Entry::of(self.loads.request(position), &load.checks, values, exchange)
             });
             if !completed.captured.is_empty() {
                 entry
@@ -71,9 +71,9 @@ impl Behavior for Single<'_> {
 
     fn write(&mut self, turn: Turn, out: &mut Vec<u8>) {
         let cookies = Some(self.cookies[turn.user as usize].of(None));
-        self.loads.values(turn.which, |values| {
+        self.loads.values(turn.position, |values| {
             self.loads
-                .request(turn.which)
+                .request(turn.position)
                 .write(&Values { cookies, ..*values }, out);
         });
     }
@@ -95,14 +95,14 @@ impl Behavior for Single<'_> {
         self.cookies[user as usize].store(is_secure_at, request, exchange, partial);
     }
 
-    fn complete(&mut self, Turn { which, user, .. }: Turn, exchange: &Exchange) -> (Completed, Next) {
-        let (mut record, captured) = complete(self.loads, which, exchange);
+    fn complete(&mut self, Turn { position, user, .. }: Turn, exchange: &Exchange) -> (Completed, Next) {
+        let (mut record, captured) = complete(self.loads, position, exchange);
         let jars = &self.cookies[user as usize];
         if record.done.transcript.is_some() && jars.values().next().is_some() {
             // The evidence may quote a session.
             let secrets = jars.values().map(str::to_owned).collect();
             record = with_issued(secrets, || {
-                let (mut record, _) = complete(self.loads, which, exchange);
+                let (mut record, _) = complete(self.loads, position, exchange);
                 record.done.reason = record
                     .done
                     .reason
@@ -112,7 +112,7 @@ impl Behavior for Single<'_> {
         }
 
         let completed = Completed {
-            which,
+            position,
             record,
             captured,
             new_connections: exchange.sent.new_connections,

@@ -11,9 +11,15 @@ fn period(think: Think) -> u64 {
     nanos(think.min.max(think.max / 2))
 }
 
-/// Over how many nanoseconds the `users` of `load` start, as if the trial began in their longest pause. `think` is the load's,
-/// `iterations` the number of all their iterations if that is fixed, and `end` that of the measure phase.
-pub(super) fn spread(load: &BoundLoad, think: Think, users: u32, iterations: Option<u64>, end: u64) -> u64 {
+/// The nanoseconds over which the starts of the `users` are spread, as if the trial began during their longest pause.
+/// `think` is the load's think time, and `iterations` the total for all users, if that is fixed.
+pub(super) fn spread(
+    load: &BoundLoad,
+    think: Think,
+    users: u32,
+    iterations: Option<u64>,
+    measure_end: u64,
+) -> u64 {
     let pace = load.iterations.pace.map_or(0, nanos);
     let scenario = load.scenario.as_ref().map(|scenario| &scenario.spec);
     let pauses = nanos(scenario.map_or(think.max, |spec| spec.pauses(think.max)));
@@ -22,12 +28,14 @@ pub(super) fn spread(load: &BoundLoad, think: Think, users: u32, iterations: Opt
     let spread = period(think).max(pace).max(longest.unwrap_or(0).min(pauses));
 
     match iterations.map(|count| count.div_ceil(users.max(1).into())) {
-        None if users == 1 => period(think).min(end / 2),
-        None => spread.min(end / 2),
+        None if users == 1 => period(think).min(measure_end / 2),
+        None => spread.min(measure_end / 2),
         // One iteration for each user is a burst on purpose.
-        Some(each) if each == 1 || users == 1 => 0,
+        Some(per_user) if per_user == 1 || users == 1 => 0,
         // The last user must still have the time for all of its iterations.
-        Some(each) => spread.min(end.saturating_sub(each.saturating_mul(pace.max(pauses))) / 2),
+        Some(per_user) => {
+            spread.min(measure_end.saturating_sub(per_user.saturating_mul(pace.max(pauses))) / 2)
+        }
     }
 }
 

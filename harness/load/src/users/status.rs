@@ -18,6 +18,7 @@ pub(crate) fn active(trial: &Trial<'_>, loads: &BoundLoads) -> Option<u32> {
             Some(load.active_users.load(Ordering::Relaxed))
         }
         Pattern::Users { stages } => {
+            // A binary search for the first inactive user, whose number is the count of the active ones.
             let (mut low, mut high) = (0, planned.pattern.users()?);
             while low < high {
                 let user = u32::midpoint(low, high);

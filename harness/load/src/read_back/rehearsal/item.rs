@@ -29,12 +29,12 @@ impl Snapshot {
     }
 
     /// For a request of a load without steps.
-    pub(super) fn of_request(loads: &BoundLoads, which: RequestPosition) -> Self {
-        loads.values(which, |values| {
+    pub(super) fn of_request(loads: &BoundLoads, position: RequestPosition) -> Self {
+        loads.values(position, |values| {
             Self::of_session(&Session {
                 id: values.id.to_owned(),
                 n: values.n,
-                row: which.ordinal.into(),
+                row: position.ordinal.into(),
                 draw: values.draw,
                 ..Session::default()
             })
@@ -56,7 +56,7 @@ impl Snapshot {
 pub(super) struct Action {
     pub(super) step: usize,
     pub(super) declares: Option<Effect>,
-    /// As they were after it.
+    /// The values of the iteration after this request.
     pub(super) values: Snapshot,
     /// Its status says that the work is still to be done.
     pub(super) is_pending: bool,
@@ -66,8 +66,8 @@ pub(super) struct Action {
 
 pub(super) struct Item<'a> {
     pub(super) reader: &'a Reader<'a>,
-    pub(super) which: RequestPosition,
-    /// From the first request that declares an effect on.
+    pub(super) position: RequestPosition,
+    /// The requests of the iteration, starting with the first that declares an effect.
     pub(super) actions: Vec<Action>,
     /// The user, if it can log in again, and its session once it has done so.
     user: Option<u32>,
@@ -80,13 +80,13 @@ pub(super) struct Item<'a> {
 impl<'a> Item<'a> {
     pub(super) const fn new(
         reader: &'a Reader<'a>,
-        which: RequestPosition,
+        position: RequestPosition,
         user: Option<u32>,
         timeout: Duration,
     ) -> Self {
         Self {
             reader,
-            which,
+            position,
             actions: Vec::new(),
             user,
             login: None,
@@ -96,7 +96,7 @@ impl<'a> Item<'a> {
     }
 
     pub(super) fn load(&self) -> &'a BoundLoad {
-        self.reader.loads.load(self.which.load)
+        self.reader.loads.load(self.position.load)
     }
 
     pub(super) const fn is_new(&self) -> bool {
@@ -154,7 +154,7 @@ impl<'a> Item<'a> {
     ) -> Result<Option<Exchange>, TrialError> {
         let reader = self.reader;
         let began = reader.transport.now();
-        let mut last = None;
+        let mut last_reply = None;
         let mut is_first = true;
         let mut has_just_logged_in = false;
         let tick = || {
@@ -166,20 +166,20 @@ impl<'a> Item<'a> {
         reader.in_rounds(&tick, || {
             let values = self.read_values();
             let sent = reader.transport.now();
-            let Some(exchange) = reader.read_extra(check, self.which, &values.values(self.load()))? else {
+            let Some(exchange) = reader.read_extra(check, self.position, &values.values(self.load()))? else {
                 return Ok(Round::Done);
             };
             let found = judge(&exchange);
-            last = Some(exchange);
+            last_reply = Some(exchange);
             // The request before the first read has shown that the session is valid.
             let is_first = std::mem::take(&mut is_first);
             if wanted(found) && (found == Found::Kept || is_first) {
                 return Ok(Round::Done);
             }
 
-            let longest = began + tally_base::nanos(wait.max(self.timeout));
+            let latest_deadline = began + tally_base::nanos(wait.max(self.timeout));
             let deadline = match found {
-                Found::Unknown => longest,
+                Found::Unknown => latest_deadline,
                 _ => began + tally_base::nanos(wait),
             };
             let is_last = wanted(found) || sent >= deadline;
@@ -191,12 +191,14 @@ impl<'a> Item<'a> {
                 if has_just_logged_in {
                     return Ok(Round::Again);
                 }
-                last = None;
-                let is_over = sent >= longest;
+                last_reply = None;
+                let is_over = sent >= latest_deadline;
                 return Ok(if is_over {
                     Round::Done
                 } else {
-                    Round::Wait { deadline: longest }
+                    Round::Wait {
+                        deadline: latest_deadline,
+                    }
                 });
             }
             Ok(if is_last {
@@ -205,17 +207,17 @@ impl<'a> Item<'a> {
                 Round::Wait { deadline }
             })
         })?;
-        Ok(last)
+        Ok(last_reply)
     }
 
     /// Returns whether the user has a new session.
     fn log_in_again(&mut self) -> Result<bool, TrialError> {
-        let (reader, which) = (self.reader, self.which);
-        let Some((user, steps)) = self.user.zip(Steps::of(reader.loads, which.load)) else {
+        let (reader, position) = (self.reader, self.position);
+        let Some((user, steps)) = self.user.zip(Steps::of(reader.loads, position.load)) else {
             return Ok(false);
         };
-        let record = &mut |request| reader.record_extra(which, request);
-        let Some(login) = Walk::log_in(steps, (which.load, user), reader.transport, reader.cx, record)?
+        let record = &mut |request| reader.record_extra(position, request);
+        let Some(login) = Walk::log_in(steps, (position.load, user), reader.transport, reader.cx, record)?
         else {
             return Ok(false);
         };

@@ -57,12 +57,13 @@ struct View {
     /// The state is unknown, so later steps show nothing.
     is_blind: bool,
     misses: Vec<Miss>,
-    /// How it failed the check before it was deleted.
+    /// The ways in which the item failed the check before any step deleted it.
     unfinished: Vec<Mismatch>,
     /// The check held for it, until a step deleted it.
     is_seen_deleted: bool,
 }
 
+/// Follows one check through a rehearsal, and collects what the check detects.
 pub(super) struct Witness<'a> {
     pub(super) check: &'a ReadBackCheck,
     pub(super) observed: Observations,
@@ -70,16 +71,17 @@ pub(super) struct Witness<'a> {
     /// The misses of earlier items, after which the check did not hold.
     open_misses: Vec<Miss>,
     /// The paths at whose end the check has waited in vain.
-    waited: BTreeSet<Path>,
+    timed_out_paths: BTreeSet<Path>,
     idle_waits: u32,
     /// Changes may take time to appear.
     lags: bool,
     has_held: bool,
-    /// It has yet to see how the service reports a missing item.
+    /// How the service reports a missing item is still to be learnt.
     needs_absence: bool,
-    /// The declared effects after which it has not yet shown what it should.
-    unmet: BTreeSet<usize>,
-    met: BTreeSet<usize>,
+    /// The steps seen so far that declare a write. The check should hold at or after each of them.
+    declared_writes: BTreeSet<usize>,
+    /// The steps at or after which the check has held.
+    confirmed_steps: BTreeSet<usize>,
     /// The steps without an `effect` that set a compared variable to the value that it had.
     coincidences: BTreeSet<usize>,
     /// A request and its read, for the case that it never holds.
@@ -99,12 +101,12 @@ impl<'a> Witness<'a> {
             observed,
             view: View::default(),
             open_misses: Vec::new(),
-            waited: BTreeSet::new(),
+            timed_out_paths: BTreeSet::new(),
             idle_waits: 0,
             lags: check.is_eventual,
             has_held: false,
-            unmet: BTreeSet::new(),
-            met: BTreeSet::new(),
+            declared_writes: BTreeSet::new(),
+            confirmed_steps: BTreeSet::new(),
             coincidences: BTreeSet::new(),
             evidence: None,
         }
@@ -118,7 +120,9 @@ impl<'a> Witness<'a> {
     /// Whether it has held at or after every write, so that another iteration would show no more.
     pub(super) fn is_satisfied(&self) -> bool {
         let is_open = |step: &usize| self.observed.changes.get(step) == Some(&Change::Unchanged);
-        self.has_held && self.unmet.is_subset(&self.met) && !self.coincidences.iter().any(is_open)
+        self.has_held
+            && self.declared_writes.is_subset(&self.confirmed_steps)
+            && !self.coincidences.iter().any(is_open)
     }
 
     pub(super) fn never_held(&self) -> Option<Doubt> {
@@ -147,7 +151,7 @@ impl<'a> Witness<'a> {
     pub(super) fn read_before(&mut self, item: &Item<'_>, values: &Snapshot) -> Result<(), TrialError> {
         let (check, load) = (self.check, item.load());
         let own = values.values(load);
-        let keys = item_variables(item.reader.loads, item.which.load, check);
+        let keys = item_variables(item.reader.loads, item.position.load, check);
         let is_assigned = load
             .scenario
             .as_ref()
@@ -161,7 +165,7 @@ impl<'a> Witness<'a> {
         if !is_named {
             return Ok(());
         }
-        let Some(reply) = item.reader.read_extra(check, item.which, &own)? else {
+        let Some(reply) = item.reader.read_extra(check, item.position, &own)? else {
             return Ok(());
         };
 
@@ -189,13 +193,19 @@ impl<'a> Witness<'a> {
                 break;
             }
             let own = action.values.values(item.load());
-            reply = reader.vary_name(check, item.which.load, &own, UNWRITTEN, |values, is_formed| {
-                if is_formed {
-                    reader.read_extra(check, item.which, values)
-                } else {
-                    Ok(None)
-                }
-            })?;
+            reply = reader.vary_name(
+                check,
+                item.position.load,
+                &own,
+                UNWRITTEN,
+                |values, names_other_item| {
+                    if names_other_item {
+                        reader.read_extra(check, item.position, values)
+                    } else {
+                        Ok(None)
+                    }
+                },
+            )?;
         }
 
         if let Some(reply) = reply.filter(|reply| judge(reply) == Found::Changed)
@@ -226,7 +236,7 @@ impl<'a> Witness<'a> {
         let entries = listing::entries(item.reader.loads, self.check, &reply);
         self.observed.longest_listing = self.observed.longest_listing.max(entries);
         if action.declares == Some(Effect::Write) {
-            self.unmet.insert(action.step);
+            self.declared_writes.insert(action.step);
         }
 
         let with_old = self.judge(item, &reply, &old);
@@ -316,12 +326,12 @@ impl<'a> Witness<'a> {
         }
 
         let path = self.observed.path(item.steps());
-        if self.waited.contains(&path) {
+        if self.timed_out_paths.contains(&path) {
             item.timeout = item.timeout.min(SHORT_WAIT);
         }
         let wait = match action.declares {
             None if self.view.is_deleted => Duration::ZERO,
-            _ if self.waited.contains(&path) => check.within.min(SHORT_WAIT),
+            _ if self.timed_out_paths.contains(&path) => check.within.min(SHORT_WAIT),
             _ => check.within,
         };
         let wanted = |found| match action.declares {
@@ -342,7 +352,7 @@ impl<'a> Witness<'a> {
         let reply = item.read_until(check, wait, watch, wanted)?;
         self.lags |= has_missed && is_reached;
         if !is_reached {
-            self.waited.insert(path);
+            self.timed_out_paths.insert(path);
         }
         Ok(reply)
     }
@@ -360,7 +370,7 @@ impl<'a> Witness<'a> {
 
     /// The check holds with the values of `action`.
     fn note_written(&mut self, item: &Item<'_>, action: &Action, reply: &Exchange) {
-        let keys = item_variables(item.reader.loads, item.which.load, self.check);
+        let keys = item_variables(item.reader.loads, item.position.load, self.check);
         let is_renamed = self.view.values.as_ref().is_some_and(|old| {
             let [old, new] = [old, &action.values].map(|values| &values.session.variables);
             keys.iter().any(|key| old[*key].text() != new[*key].text())
@@ -429,7 +439,7 @@ impl<'a> Witness<'a> {
     /// The check holds, so the states in which it did not were steps on the way.
     fn confirm_earlier_steps(&mut self, item: &Item<'_>, reply: &Exchange) {
         self.has_held = true;
-        self.met.extend(item.steps());
+        self.confirmed_steps.extend(item.steps());
         for miss in std::mem::take(&mut self.view.misses) {
             self.observed.note_state(&miss.steps, miss.state);
         }
