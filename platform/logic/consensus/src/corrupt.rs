@@ -31,6 +31,7 @@ pub(crate) struct Corruptible {
     corrupted: bool,
     /// The jobs of a request, by slot and timestamp.
     jobs: BTreeMap<(u8, u64), Vec<Digest>>,
+    /// The keys of `jobs`, oldest first.
     order: VecDeque<(u8, u64)>,
     /// The batches that a leader of `collect` has proposed lately, the newest last.
     proposals: VecDeque<Proposal>,
@@ -39,6 +40,7 @@ pub(crate) struct Corruptible {
 #[derive(Debug)]
 struct Proposal {
     sequence: u64,
+    /// The slot and timestamp of the worker's request.
     request: (u8, u64),
     outcomes: Vec<Outcome>,
 }
@@ -189,23 +191,23 @@ impl Replica for Corruptible {
     ) -> Result<(), MembershipError> {
         let next = Membership::from_record(record, self.identity.cluster, &self.identity.config)?;
         self.membership = Some(next);
-        let before = out.len();
+        let first_new_message = out.len();
         let result = self.inner.configure(now, record, out);
-        self.falsify(&mut out[before..]);
+        self.falsify(&mut out[first_new_message..]);
         result
     }
 
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<Outgoing>) {
         self.record_jobs(&message);
-        let before = out.len();
+        let first_new_message = out.len();
         self.inner.handle(now, from, message, out);
-        self.falsify(&mut out[before..]);
+        self.falsify(&mut out[first_new_message..]);
     }
 
     fn wake(&mut self, now: Instant, out: &mut Vec<Outgoing>) {
-        let before = out.len();
+        let first_new_message = out.len();
         self.inner.wake(now, out);
-        self.falsify(&mut out[before..]);
+        self.falsify(&mut out[first_new_message..]);
     }
 
     fn peer_lost(&mut self, now: Instant, peer: NodeId, out: &mut Vec<Outgoing>) {

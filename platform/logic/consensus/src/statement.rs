@@ -114,7 +114,8 @@ impl Statement {
     }
 }
 
-/// Bytes before the body: all fields whose width is fixed.
+/// Bytes before the body: the domain, kind, protocol version, cluster, layer, set number, epoch, view, sequence number
+/// and sender.
 const HEADER_BYTES: usize = DOMAIN.len() + 1 + 2 + size_of::<ClusterId>() + 1 + 4 + 4 + 4 + 8 + 2;
 const DOMAIN: &[u8; 25] = b"tally consensus statement";
 

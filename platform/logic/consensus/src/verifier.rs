@@ -41,6 +41,7 @@ impl SignedResult {
 pub struct Verifier {
     cluster: ClusterId,
     config: PlatformConfig,
+    /// How many epochs of each set are remembered.
     epochs: usize,
     sets: BTreeMap<SetId, VecDeque<Membership>>,
     cache: SignatureCache,

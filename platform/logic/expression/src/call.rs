@@ -52,6 +52,7 @@ pub fn quote(text: &str) -> String {
     format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
+/// Whether the arguments, with a newline between each two, fit the input of a call.
 pub(crate) fn fits_input(arguments: &[String]) -> bool {
     arguments.iter().map(|argument| argument.len() + 1).sum::<usize>() <= MAX_INPUT_BYTES + 1
 }

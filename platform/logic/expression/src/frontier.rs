@@ -212,11 +212,11 @@ impl Frontier {
                     continue;
                 };
                 let index = usize::from(*index);
-                let Some(below) = self.progress.get_mut(index) else {
+                let Some(operand_progress) = self.progress.get_mut(index) else {
                     continue;
                 };
-                below.demand = below.demand.saturating_sub(1);
-                if below.demand == 0 {
+                operand_progress.demand = operand_progress.demand.saturating_sub(1);
+                if operand_progress.demand == 0 {
                     released.push(index);
                 }
             }
@@ -245,7 +245,8 @@ impl Frontier {
         None
     }
 
-    /// What is known of an operand of the task at `reader`.
+    /// What is known of an operand of the task with the index `reader`. Unless that task `accepts_text` unchanged, a
+    /// function's text must parse as a number.
     fn operand_state(&self, operand: &Operand, reader: usize, accepts_text: bool) -> OperandState {
         let Operand::Task { index, negated } = operand else {
             return OperandState::Value;

@@ -1,4 +1,6 @@
 //! An exact rational with bounded terms: machine words while they suffice, big integers beyond.
+//!
+//! The *terms* of a rational are its numerator and its denominator.
 
 use num_bigint::BigInt;
 use num_integer::Integer;
@@ -126,6 +128,8 @@ impl Rational {
         };
         let magnitude = numerator.strip_prefix('-').unwrap_or(numerator);
         let is_zero = magnitude == "0" && numerator.len() == 1 && denominator.is_none();
+        // The numerator must be a plain `0` or have no leading zero. A denominator, if there is one, must be at least
+        // 2 and have no leading zero either.
         if !is_zero && !is_term(magnitude) || denominator.is_some_and(|d| d == "1" || !is_term(d)) {
             return Err(Failure::Syntax);
         }
@@ -180,6 +184,7 @@ pub(crate) fn small(
         return None;
     };
 
+    // The operands are a/b and c/d.
     let [a, b, c, d] = [*a, *b, *c, *d].map(i128::from);
     Some(Ok(match operation {
         Operation::Add if b == 1 && d == 1 => (a + c, 1),

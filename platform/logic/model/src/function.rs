@@ -142,7 +142,7 @@ pub struct Function {
     /// The names of its variables.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub variables: Vec<String>,
-    /// What it replaced, without what that replaced.
+    /// The version that this one replaced. Only one is kept: its own `previous` is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous: Option<Box<Self>>,
 }

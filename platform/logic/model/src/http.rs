@@ -40,7 +40,7 @@ pub struct HttpRequest {
     pub method: String,
     /// The whole path and the query, as they were sent.
     pub target: String,
-    /// Without those that the gateway withholds.
+    /// The client's headers, except those that the gateway withholds.
     pub headers: Headers,
     /// The IP address that it came from.
     pub client: String,
@@ -90,7 +90,7 @@ pub fn credentials(headers: &Headers) -> impl Iterator<Item = &(String, String)>
 pub struct HttpResponse {
     /// From 200 to 599.
     pub status: u16,
-    /// Without those that a function may not set.
+    /// The function's headers, except those that it may not set.
     pub headers: Headers,
     /// Base64 in JSON.
     #[serde(with = "base64_text")]

@@ -173,7 +173,7 @@ pub struct AnswerOutput {
     /// For the functions' logs. It is not certified, and no client of the request sees it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub logs: Vec<CallLog>,
-    /// The function whose call was stopped for its time, and so has no task in the answer.
+    /// The function whose call exceeded its time limit, and so has no task in the answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub out_of_time: Option<String>,
     /// Whether the request and the response were dropped from the store, to make room for newer ones.
@@ -186,6 +186,6 @@ pub struct AnswerOutput {
 pub struct CallLog {
     /// The function's name.
     pub function: String,
-    /// Without the values of its variables.
+    /// The logged text, without the values of the function's variables.
     pub text: String,
 }

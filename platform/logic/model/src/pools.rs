@@ -16,14 +16,15 @@ pub struct ResourceRequests {
 }
 
 impl ResourceRequests {
-    /// Those of the pod template, which are for one slot.
+    /// The requests in the pod template, which are sized for a member with one slot.
     pub const TEMPLATE: Self = Self {
         cpu_millis: 10,
         memory_mib: 16,
     };
     /// On kind, the workers use about this much CPU for each slot that is busy with tasks of 70 ms.
     const MILLIS_PER_SLOT: u32 = 6;
-    /// For members that agree on an answer: a set of five then weighs a little more than the gateway.
+    /// The millicores of a member in a set with a worker and replicas. A set of five then requests a little more CPU
+    /// than the gateway.
     const AGREEING_MILLIS: u32 = 25;
     /// What all members together may request, so that they fit on a two-core node beside the control plane.
     const BUDGET_MILLIS: u32 = 1_000;
@@ -68,8 +69,8 @@ impl PlatformConfig {
         let number = self
             .function_layers
             .binary_search_by(|other| other.as_str().cmp(name));
-        let own = number.ok().and_then(Layer::of_function);
-        own.unwrap_or_else(|| self.layer_of(Operation::Call))
+        let own_layer = number.ok().and_then(Layer::of_function);
+        own_layer.unwrap_or_else(|| self.layer_of(Operation::Call))
     }
 
     /// The layer that takes a job.
@@ -122,10 +123,10 @@ impl PlatformConfig {
     /// have still fit on a small node.
     pub fn member_requests(&self) -> ResourceRequests {
         let template = ResourceRequests::TEMPLATE;
-        let mut wanted =
+        let mut wanted_millis =
             template.cpu_millis + self.slots.saturating_sub(1) * ResourceRequests::MILLIS_PER_SLOT;
         if self.replicas_per_set() > 0 && self.protocol.has_worker() {
-            wanted = wanted.max(ResourceRequests::AGREEING_MILLIS);
+            wanted_millis = wanted_millis.max(ResourceRequests::AGREEING_MILLIS);
         }
 
         let sets = match self.scaler {
@@ -134,9 +135,9 @@ impl PlatformConfig {
         };
         let pods = sets * self.initial_layers().len() as u32 * self.members_per_set()
             + self.scaling.spares.unwrap_or(0);
-        let affordable = ResourceRequests::BUDGET_MILLIS / pods.max(1);
+        let affordable_millis = ResourceRequests::BUDGET_MILLIS / pods.max(1);
         ResourceRequests {
-            cpu_millis: wanted.min(affordable).max(template.cpu_millis),
+            cpu_millis: wanted_millis.min(affordable_millis).max(template.cpu_millis),
             ..template
         }
     }

@@ -86,6 +86,7 @@ pub enum Command {
 struct ProbeConfig {
     interval: Duration,
     timeout: Duration,
+    /// How many refused probes in a row are a fault. Timeouts weigh less, so more of them are needed.
     misses: u32,
 }
 
@@ -231,7 +232,7 @@ impl Admin {
         }
     }
 
-    /// Stores the mark, or removes it once the member responds, is replaced, or no longer leads.
+    /// Stores which member is unready, or clears that once the member responds, is replaced, or no longer leads.
     fn publish_readiness(&mut self, out: &mut Vec<Command>) {
         self.readiness.unready = self.readiness.unready.filter(|unready| {
             self.blocks_its_set(unready.node)
@@ -329,11 +330,11 @@ impl Admin {
             out.push(Command::Observe(missed));
         }
 
-        let enough = evidence >= self.config.misses.saturating_mul(REFUSAL_WEIGHT);
-        if !enough {
+        let has_enough_evidence = evidence >= self.config.misses.saturating_mul(REFUSAL_WEIGHT);
+        if !has_enough_evidence {
             probed.confirm_exit(now);
         }
-        if enough && probed.may_raise(now) && !mutant::is(Mutant::IgnoreSilence) {
+        if has_enough_evidence && probed.may_raise(now) && !mutant::is(Mutant::IgnoreSilence) {
             self.raise(now, node, incarnation, out);
         }
     }

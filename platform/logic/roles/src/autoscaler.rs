@@ -87,15 +87,17 @@ pub struct Autoscaler {
     rules: Rules,
     interval: Duration,
     started: bool,
-    tick: Instant,
+    next_tick: Instant,
     /// The layers that are being scaled.
     layers: Vec<LayerScaler>,
     /// The layers that have had no task yet, and about which nothing is decided or recorded.
     dormant: Vec<LayerScaler>,
+    /// The state of each set; none until the store has been read.
     sets: Option<BTreeMap<SetId, SetState>>,
     report: Option<LoadReport>,
     /// The decisions of an earlier process, once they have been read.
-    previous: Option<BTreeMap<Layer, u32>>,
+    inherited_targets: Option<BTreeMap<Layer, u32>>,
+    /// True once both the sets and the inherited targets have been read.
     deciding: bool,
     last_token: Token,
 }
@@ -133,12 +135,12 @@ impl Autoscaler {
             rules: config.scaling_rules(),
             interval: config.timing.scale_tick.max(Duration::from_millis(1)),
             started: false,
-            tick: Instant::ZERO,
+            next_tick: Instant::ZERO,
             layers,
             dormant,
             sets: None,
             report: None,
-            previous: None,
+            inherited_targets: None,
             deciding: false,
             last_token: 0,
         }
@@ -156,7 +158,7 @@ impl Autoscaler {
 
     /// Begins to decide once sets and earlier decisions have been read.
     fn begin(&mut self, now: Instant, out: &mut Vec<Command>) {
-        let Some(previous) = self.previous.clone() else {
+        let Some(previous) = self.inherited_targets.clone() else {
             return;
         };
         if self.sets.is_none() || self.deciding {
@@ -168,7 +170,7 @@ impl Autoscaler {
         }
 
         self.deciding = true;
-        self.tick = now + self.interval;
+        self.next_tick = now + self.interval;
         for scaler in &mut self.layers {
             scaler.begin(now, previous.get(&scaler.layer()).copied(), out);
             scaler.poll_depth(now, out);
@@ -260,7 +262,7 @@ impl Autoscaler {
 
     fn scale_changed(&mut self, changes: &[Change]) {
         // Only decisions of an earlier process count here; nobody else writes these keys.
-        if self.previous.is_some() {
+        if self.inherited_targets.is_some() {
             return;
         }
         let target = |change: &Change| {
@@ -268,7 +270,7 @@ impl Autoscaler {
             let target: ScaleTarget = serde_json::from_str(&change.value.as_ref()?.value).ok()?;
             Some((layer, target.wanted))
         };
-        self.previous = Some(changes.iter().filter_map(target).collect());
+        self.inherited_targets = Some(changes.iter().filter_map(target).collect());
     }
 
     /// Begins to scale the dormant layers that the report shows tasks of: the hint about their first one may have been lost.
@@ -365,18 +367,18 @@ impl Machine for Autoscaler {
         if !self.deciding {
             return;
         }
-        let tick = now >= self.tick;
-        if tick {
-            self.tick = now + self.interval;
+        let is_tick_due = now >= self.next_tick;
+        if is_tick_due {
+            self.next_tick = now + self.interval;
         }
         for scaler in &mut self.layers {
-            if tick {
+            if is_tick_due {
                 scaler.time_out_poll(now, self.rules.stale_after, out);
                 scaler.tick(now, out);
             }
             scaler.poll_if_due(now, out);
         }
-        if tick {
+        if is_tick_due {
             self.write(out);
         }
     }
@@ -393,7 +395,7 @@ impl Machine for Autoscaler {
         }
 
         let tick = Some(Deadline {
-            at: self.tick,
+            at: self.next_tick,
             reason: "scale tick",
         });
         let early_polls = self.layers.iter().filter_map(LayerScaler::next_early_poll);

@@ -100,6 +100,7 @@ struct SetConfig {
 /// A request to replace a member.
 #[derive(Clone, Copy, Debug)]
 struct ReplaceRequest {
+    /// The version of the request's key in the store.
     version: u64,
     incarnation: u32,
 }
@@ -115,12 +116,14 @@ pub struct Fleet {
     started: bool,
     /// The initial state of store and pods, while it is still being read.
     snapshot: Option<Snapshot>,
-    targets: BTreeMap<Layer, u32>,
+    target_set_counts: BTreeMap<Layer, u32>,
     /// The next set number, by layer; the first is 1.
     next: BTreeMap<Layer, u32>,
     sets: BTreeMap<SetId, Set>,
     repairs: BTreeMap<NodeId, ReplaceRequest>,
+    /// The sets that have no tasks left, each with the version of its `drained/` key.
     drained: BTreeMap<SetId, u64>,
+    /// The leaders that workers reported, each after the version of its `leader/` key.
     leaders: BTreeMap<SetId, (u64, Led)>,
     unready: Option<Unready>,
     store: StoreWriter,
@@ -161,7 +164,7 @@ impl Fleet {
             initial_layers: config.initial_layers(),
             started: false,
             snapshot: Some(Snapshot::default()),
-            targets: BTreeMap::new(),
+            target_set_counts: BTreeMap::new(),
             next: BTreeMap::new(),
             sets: BTreeMap::new(),
             repairs: BTreeMap::new(),
@@ -269,7 +272,7 @@ impl Fleet {
             let target = value.and_then(|stored| serde_json::from_str::<ScaleTarget>(&stored.value).ok());
             // A target that is deleted or cannot be read changes nothing.
             if let (Some(layer), Some(target)) = (name.and_then(Layer::from_name), target) {
-                self.targets.insert(layer, target.wanted);
+                self.target_set_counts.insert(layer, target.wanted);
             }
         }
     }
@@ -426,7 +429,7 @@ impl Fleet {
         let mut wanted_sets = BTreeMap::new();
         for (&layer, &min) in &self.min_sets {
             wanted_sets.extend(
-                self.targets
+                self.target_set_counts
                     .get(&layer)
                     .map(|&target| (layer, target.clamp(min, max_sets))),
             );
@@ -533,7 +536,7 @@ impl Fleet {
         out.extend(commands.into_iter().map(Command::Port));
     }
 
-    /// Handles a pod's response to `Describe`.
+    /// Handles a pod's response to `Describe`. `identity` is its address and public key, if it answered.
     fn on_described(
         &mut self,
         now: Instant,

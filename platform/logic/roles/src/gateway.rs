@@ -57,11 +57,12 @@ pub struct Gateway {
     readers: Readers,
     collector: Collector,
     retention: Retention,
-    reported: BTreeSet<RequestId>,
+    reported_duplicates: BTreeSet<RequestId>,
     reported_order: VecDeque<RequestId>,
-    depth_at: Option<Instant>,
+    depth_query_at: Option<Instant>,
+    /// The gauge as it was last reported.
     gauge: Option<Gauge>,
-    gauge_at: Instant,
+    next_gauge_at: Instant,
     /// The functions that can be called without being deployed.
     synthetic_functions: BTreeSet<String>,
 }
@@ -75,11 +76,11 @@ impl Gateway {
             readers: Readers::default(),
             collector: Collector::default(),
             retention: Retention::default(),
-            reported: BTreeSet::new(),
+            reported_duplicates: BTreeSet::new(),
             reported_order: VecDeque::new(),
-            depth_at: Some(Instant::ZERO),
+            depth_query_at: Some(Instant::ZERO),
             gauge: None,
-            gauge_at: Instant::ZERO,
+            next_gauge_at: Instant::ZERO,
             synthetic_functions: BTreeSet::new(),
         }
     }
@@ -146,7 +147,7 @@ impl Gateway {
                 Ok(depth) => self.on_inbound_depth(depth.visible + depth.in_flight),
                 Err(_) => {
                     self.ledger.gauge.port_errors += 1;
-                    self.depth_at = Some(now + DEPTH_RETRY);
+                    self.depth_query_at = Some(now + DEPTH_RETRY);
                 }
             },
             PortEvent::Got(token, result) => self.on_get(now, token, result, out),
@@ -281,6 +282,7 @@ impl Gateway {
     /// Sends a stored answer to everybody who waits for it.
     fn complete(&mut self, now: Instant, answer: &Arc<AnswerMessage>, out: &mut Vec<GatewayCommand>) {
         let id = answer.id;
+        // A request that is neither pending nor being accepted here was accepted by an earlier process.
         if !self.ledger.pending.remove(id) && !self.admission.mark_answered(id) {
             self.ledger.inherited = self.ledger.inherited.saturating_sub(1);
         }
@@ -337,7 +339,7 @@ impl Gateway {
 
     /// Remembers that a duplicate of `id` was reported. Returns false if it is among the last `MAX_REPORTED` already.
     fn mark_reported(&mut self, id: RequestId) -> bool {
-        if !self.reported.insert(id) {
+        if !self.reported_duplicates.insert(id) {
             return false;
         }
 
@@ -345,29 +347,29 @@ impl Gateway {
         if self.reported_order.len() > MAX_REPORTED
             && let Some(oldest) = self.reported_order.pop_front()
         {
-            self.reported.remove(&oldest);
+            self.reported_duplicates.remove(&oldest);
         }
         true
     }
 
     /// Called after every event: keeps the collector busy and reports changes.
     fn after_event(&mut self, now: Instant, out: &mut Vec<GatewayCommand>) {
-        if self.depth_at.is_some_and(|at| at <= now) {
+        if self.depth_query_at.is_some_and(|at| at <= now) {
             if self.ledger.started.is_none() {
                 self.ledger.started = Some(now);
                 self.retention.start(now, &self.ledger);
             }
-            self.depth_at = None;
+            self.depth_query_at = None;
             out.push(GatewayCommand::Port(PortCommand::Depth {
                 queue: QueueName::Inbound,
             }));
         }
         self.collector.poll(now, out);
         let gauge = self.gauge();
-        let due = self.gauge_at <= now || self.gauge.is_none_or(|last| last.ready != gauge.ready);
+        let due = self.next_gauge_at <= now || self.gauge.is_none_or(|last| last.ready != gauge.ready);
         if self.gauge != Some(gauge) && due {
             self.gauge = Some(gauge);
-            self.gauge_at = now + GAUGE_PERIOD;
+            self.next_gauge_at = now + GAUGE_PERIOD;
             out.push(GatewayCommand::Gauge(gauge));
         }
     }
@@ -403,9 +405,9 @@ impl Machine for Gateway {
     }
 
     fn deadline(&self) -> Option<Deadline> {
-        let gauge = (self.gauge != Some(self.gauge())).then_some(self.gauge_at);
+        let gauge = (self.gauge != Some(self.gauge())).then_some(self.next_gauge_at);
         [
-            (self.depth_at, "ask for the depth of inbound"),
+            (self.depth_query_at, "ask for the depth of inbound"),
             (self.admission.deadline(), "send again"),
             (self.readers.deadline(), "a wait is over"),
             (self.collector.deadline(), "collect again"),

@@ -120,7 +120,7 @@ pub struct Liar {
 }
 
 /// The bit of a member in a mask.
-const fn bit(node: NodeId) -> u16 {
+const fn mask_bit(node: NodeId) -> u16 {
     match node {
         NodeId::Replica(_, index) => 1 << (index % 15),
         NodeId::Worker(_) => 1 << 15,
@@ -196,7 +196,7 @@ impl Liar {
         match (self.lie, from) {
             (Lie::Twin(_), NodeId::Control) => (true, true),
             (Lie::Twin(mask), from) => {
-                let twin = mask & bit(from) != 0;
+                let twin = mask & mask_bit(from) != 0;
                 (!twin, twin)
             }
             _ => (true, false),
@@ -214,7 +214,7 @@ impl Liar {
     ) -> Vec<SentPacket> {
         self.count.attempted += 1;
         let falsified = self.falsify(now, random_bits, original.clone(), from_twin, peers);
-        let lies = match self.lie {
+        let is_lie = match self.lie {
             Lie::Wrong => has_outcomes(&original.packet),
             // Half of the set receives from the second machine instead of the first, or nothing if the second sends nothing.
             Lie::Twin(_) => from_twin != falsified.is_empty(),
@@ -234,8 +234,8 @@ impl Liar {
 
         // Twins that answer the scheduler say the same.
         let is_false_result = matches!(original.packet, Packet::Done(_)) && !matches!(self.lie, Lie::Twin(_));
-        let counts = original.to != NodeId::Control || is_false_result;
-        self.count.changed += u64::from(lies && counts);
+        let is_countable = original.to != NodeId::Control || is_false_result;
+        self.count.changed += u64::from(is_lie && is_countable);
         falsified
     }
 
@@ -257,8 +257,8 @@ impl Liar {
         let to = original.to;
         let dropped = match self.lie {
             Lie::Mute => true,
-            Lie::Censor(mask) => mask & bit(to) != 0,
-            Lie::Twin(mask) => to != NodeId::Control && (mask & bit(to) != 0) != from_twin,
+            Lie::Censor(mask) => mask & mask_bit(to) != 0,
+            Lie::Twin(mask) => to != NodeId::Control && (mask & mask_bit(to) != 0) != from_twin,
             Lie::Alternate(millis) => now.as_nanos() / (u64::from(millis.max(1)) * 1_000_000) % 2 == 1,
             Lie::Withhold => is_vote(&original.packet),
             _ => false,
@@ -268,7 +268,7 @@ impl Liar {
         }
 
         let mut original = original;
-        let more = match self.lie {
+        let extra_packet = match self.lie {
             Lie::Flood => return flood(&original, random_bits),
             Lie::Slow(delay_millis) => {
                 original.delay_millis = delay_millis;
@@ -300,7 +300,7 @@ impl Liar {
                 None
             }
         };
-        std::iter::once(original).chain(more).collect()
+        std::iter::once(original).chain(extra_packet).collect()
     }
 
     /// Remembers messages, and now and then replays one: to its original receiver, to another member of the set, or to a member

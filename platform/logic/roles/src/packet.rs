@@ -53,7 +53,7 @@ pub struct TaskDone {
 }
 
 impl TaskDone {
-    /// Whether it only reports that the sender stopped a call for its time. It has no certificate then.
+    /// Whether it only reports that the sender stopped a call at its time limit. It has no certificate then.
     pub fn is_out_of_time(&self) -> bool {
         self.outcome == Outcome::Error(Failure::Deadline)
     }

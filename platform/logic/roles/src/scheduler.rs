@@ -17,6 +17,8 @@
 //!
 //! The inbound message is the durable state of a request. Its lease is extended while the request is worked on. If the
 //! scheduler dies, the message is received and computed again.
+//!
+//! To *fold* a result is to record it in its request, which may make further tasks ready or complete the answer.
 
 mod answer;
 mod dispatch;
@@ -100,16 +102,19 @@ pub struct Scheduler {
     suspects: suspects::Suspects,
     silence: silence::Silence,
     votes: std::collections::BTreeMap<SetId, votes::SetVotes>,
+    /// The sends that their queue has not confirmed yet, by token.
     sending: std::collections::BTreeMap<u64, PendingSend>,
+    /// Whether a receive is outstanding, by the index of the queue.
     receiving: [bool; QueueName::ALL.len()],
     retry_at: Option<Instant>,
     retries: Vec<PendingSend>,
     next_token: u64,
     next_poll: Instant,
+    /// When the leases of the held messages are next extended.
     next_lease: Instant,
     load: LoadReport,
     next_report: Instant,
-    /// The report that is being stored.
+    /// The token of the write that is storing a load report.
     reporting: Option<u64>,
 }
 
@@ -255,21 +260,21 @@ impl Machine for Scheduler {
 
     fn deadline(&self) -> Option<Deadline> {
         let at = |at, reason| Some(Deadline { at, reason });
-        let mut first = at(self.next_lease, "extend leases");
-        first = Deadline::earlier(first, at(self.next_report, "report the load"));
-        first = Deadline::earlier(
-            first,
+        let mut earliest = at(self.next_lease, "extend leases");
+        earliest = Deadline::earlier(earliest, at(self.next_report, "report the load"));
+        earliest = Deadline::earlier(
+            earliest,
             self.retry_at.map(|at| Deadline {
                 at,
                 reason: "retry a failed port",
             }),
         );
-        first = Deadline::earlier(first, self.tasks.deadline());
-        first = Deadline::earlier(first, self.recovery.deadline());
+        earliest = Deadline::earlier(earliest, self.tasks.deadline());
+        earliest = Deadline::earlier(earliest, self.recovery.deadline());
         if self.report_mode() {
-            first = Deadline::earlier(first, at(self.next_poll, "the report's poll"));
+            earliest = Deadline::earlier(earliest, at(self.next_poll, "the report's poll"));
         }
-        first
+        earliest
     }
 }
 
@@ -299,8 +304,8 @@ impl Scheduler {
     fn extend_leases(&mut self, now: Instant, out: &mut Vec<Command>) {
         let visibility = self.config.timing.visibility;
         self.next_lease = now + visibility / 3;
-        let until = now + visibility * 2 / 3;
-        let renewed = now + visibility;
+        let expiring_by = now + visibility * 2 / 3;
+        let new_lease_end = now + visibility;
 
         let mut extend = |queue, receipts: Vec<_>| {
             if !receipts.is_empty() {
@@ -312,13 +317,16 @@ impl Scheduler {
             }
         };
 
-        let (inbound, mut dead) = self.requests.renew(until, renewed);
-        dead.extend(self.suspects.renew(until, renewed));
+        let (inbound, mut dead) = self.requests.renew(expiring_by, new_lease_end);
+        dead.extend(self.suspects.renew(expiring_by, new_lease_end));
         extend(QueueName::Inbound, inbound);
         extend(QueueName::Dead, dead);
         if self.config.queues_tasks() {
             for layer in Layer::PER_OPERATION {
-                extend(QueueName::Layer(layer), self.tasks.renew(layer, until, renewed));
+                extend(
+                    QueueName::Layer(layer),
+                    self.tasks.renew(layer, expiring_by, new_lease_end),
+                );
             }
         }
     }

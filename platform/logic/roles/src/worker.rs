@@ -52,10 +52,11 @@ pub struct WorkerRole {
     /// Tasks proposed to the replicas, with the worker's own result.
     proposed: BTreeMap<TaskId, Proposed>,
     /// Every task that waits, is worked on or is proposed.
-    known: BTreeSet<TaskId>,
-    /// Boxed, because the map moves its values.
-    done: BTreeMap<TaskId, Box<TaskDone>>,
-    done_order: VecDeque<TaskId>,
+    tasks_in_flight: BTreeSet<TaskId>,
+    /// The last finished tasks, to answer a repeated assignment. Boxed, because the map moves its values.
+    recent_results: BTreeMap<TaskId, Box<TaskDone>>,
+    /// The keys of `recent_results`, oldest first.
+    result_order: VecDeque<TaskId>,
     /// The newest epoch that it knows.
     epoch: Epoch,
     reported_own_fault: bool,
@@ -77,7 +78,7 @@ struct Running {
 
 #[derive(Debug)]
 struct Proposed {
-    own: Outcome,
+    own_outcome: Outcome,
     output: Option<Arc<CallOutput>>,
     durations: TaskDurations,
 }
@@ -179,9 +180,9 @@ impl WorkerRole {
             running: Vec::new(),
             calls: BTreeMap::new(),
             proposed: BTreeMap::new(),
-            known: BTreeSet::new(),
-            done: BTreeMap::new(),
-            done_order: VecDeque::new(),
+            tasks_in_flight: BTreeSet::new(),
+            recent_results: BTreeMap::new(),
+            result_order: VecDeque::new(),
             epoch: Epoch::default(),
             reported_own_fault: false,
             corrupt: false,
@@ -199,24 +200,24 @@ impl WorkerRole {
 
     /// Tasks that wait, are worked on or are proposed.
     pub fn in_flight(&self) -> usize {
-        self.known.len()
+        self.tasks_in_flight.len()
     }
 
     fn assign(&mut self, now: Instant, task: TaskMessage, out: &mut Vec<WorkerCommand>) {
         let id = task.job.task;
-        if let Some(done) = self.done.get(&id).filter(|done| done.job == task.job) {
+        if let Some(done) = self.recent_results.get(&id).filter(|done| done.job == task.job) {
             let done = done.clone();
             out.extend(self.report_done(done));
             return;
         }
-        if self.known.contains(&id) {
+        if self.tasks_in_flight.contains(&id) {
             return;
         }
-        if self.known.len() >= self.config.limits.in_flight || !self.serves_operation(&task.job) {
+        if self.tasks_in_flight.len() >= self.config.limits.in_flight || !self.serves_operation(&task.job) {
             out.push(to_control(Packet::Busy(id)));
             return;
         }
-        self.known.insert(id);
+        self.tasks_in_flight.insert(id);
         if task.job.runs_module() {
             return self.start_call(now, task, out);
         }
@@ -315,6 +316,8 @@ impl WorkerRole {
         self.compute(now, running.task, result, None, durations, out);
     }
 
+    /// Computes a task, unless `result` already has its outcome. Then proposes it to the replicas or, without a
+    /// consensus client, completes it.
     fn compute(
         &mut self,
         now: Instant,
@@ -325,12 +328,12 @@ impl WorkerRole {
         out: &mut Vec<WorkerCommand>,
     ) {
         let TaskMessage { job, work_key, .. } = task;
-        let own = result.as_deref().cloned().unwrap_or_else(|| compute(&job));
+        let own_outcome = result.as_deref().cloned().unwrap_or_else(|| compute(&job));
         if let Some(client) = &mut self.client {
             self.proposed.insert(
                 job.task,
                 Proposed {
-                    own,
+                    own_outcome,
                     output,
                     durations,
                 },
@@ -346,7 +349,7 @@ impl WorkerRole {
         } else {
             let done = TaskDone {
                 job,
-                outcome: own,
+                outcome: own_outcome,
                 certificate: None,
                 votes: 0,
                 members: 0,
@@ -358,7 +361,8 @@ impl WorkerRole {
         }
     }
 
-    /// A voter signs at this point, so that a task that is repeated in a new epoch is not computed again.
+    /// The packet that tells the scheduler a result. A voter signs only here, so that a task that is repeated in a new
+    /// epoch is not computed again.
     fn report_done(&mut self, mut done: Box<TaskDone>) -> Option<WorkerCommand> {
         if let Some(voter) = &mut self.voter {
             let vote = if self.corrupt {
@@ -376,17 +380,19 @@ impl WorkerRole {
         Some(to_control(Packet::Done(done)))
     }
 
+    /// Remembers the final result of a task, and reports it to the scheduler.
     fn complete(&mut self, done: TaskDone, out: &mut Vec<WorkerCommand>) {
         let id = done.job.task;
         let done = Box::new(done);
-        self.known.remove(&id);
-        if done.bytes() <= MAX_REMEMBERED_TASK_BYTES && self.done.insert(id, done.clone()).is_none() {
-            self.done_order.push_back(id);
+        self.tasks_in_flight.remove(&id);
+        if done.bytes() <= MAX_REMEMBERED_TASK_BYTES && self.recent_results.insert(id, done.clone()).is_none()
+        {
+            self.result_order.push_back(id);
         }
 
-        while self.done_order.len() > self.config.limits.in_flight * 2 {
-            if let Some(old) = self.done_order.pop_front() {
-                self.done.remove(&old);
+        while self.result_order.len() > self.config.limits.in_flight * 2 {
+            if let Some(old) = self.result_order.pop_front() {
+                self.recent_results.remove(&old);
             }
         }
         out.extend(self.report_done(done));
@@ -404,8 +410,8 @@ impl WorkerRole {
         if result.is_ok() && record.epoch > self.epoch {
             self.epoch = record.epoch;
             // Certificates of earlier epochs are accepted for a short time only. The replicas still have their answers.
-            self.done.clear();
-            self.done_order.clear();
+            self.recent_results.clear();
+            self.result_order.clear();
         }
         self.handle_client_events(now, events, out);
         if let Err(error) = result {
@@ -429,15 +435,15 @@ impl WorkerRole {
                     members,
                 } => {
                     let Some(Proposed {
-                        own,
+                        own_outcome,
                         output,
                         durations,
                     }) = self.proposed.remove(&job.task)
                     else {
                         continue;
                     };
-                    if own != outcome {
-                        self.report_own_fault(now, &job, &own, &outcome, out);
+                    if own_outcome != outcome {
+                        self.report_own_fault(now, &job, &own_outcome, &outcome, out);
                     }
                     let done = TaskDone {
                         job,
@@ -484,14 +490,14 @@ impl WorkerRole {
         &mut self,
         now: Instant,
         job: &Job,
-        own: &Outcome,
+        own_outcome: &Outcome,
         certified: &Outcome,
         out: &mut Vec<WorkerCommand>,
     ) {
         let note = format!(
             "task {}: worker computed {:.500}, its replicas certified {:.500}",
             job.task,
-            own.text(),
+            own_outcome.text(),
             certified.text()
         );
         out.push(self.observe(now, Step::CertificateRefused, None, Some(note.clone())));

@@ -8,9 +8,10 @@ use tally_model::Instant;
 /// Entries are stored in slots, so that the heap moves three words and not the entry itself.
 #[derive(Debug)]
 pub struct EventQueue<T> {
+    /// For each entry: when it is due, its number in the order of insertion, and its index in `slots`.
     heap: BinaryHeap<Reverse<(Instant, u64, u32)>>,
     slots: Vec<Option<T>>,
-    free: Vec<u32>,
+    free_slots: Vec<u32>,
     next_sequence: u64,
 }
 
@@ -20,14 +21,14 @@ impl<T> EventQueue<T> {
         Self {
             heap: BinaryHeap::new(),
             slots: Vec::new(),
-            free: Vec::new(),
+            free_slots: Vec::new(),
             next_sequence: 0,
         }
     }
 
     /// Adds an entry; entries of one instant come out in insertion order.
     pub fn push(&mut self, at: Instant, entry: T) {
-        let slot = self.free.pop().unwrap_or_else(|| {
+        let slot = self.free_slots.pop().unwrap_or_else(|| {
             self.slots.push(None);
             (self.slots.len() - 1) as u32
         });
@@ -58,7 +59,7 @@ impl<T> EventQueue<T> {
         }
         let Reverse((at, _, slot)) = self.heap.pop()?;
         let entry = self.slots[slot as usize].take()?;
-        self.free.push(slot);
+        self.free_slots.push(slot);
         Some((at, entry))
     }
 }

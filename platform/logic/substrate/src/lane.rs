@@ -13,8 +13,11 @@ pub(crate) struct Lane {
     pub(crate) policy: Policy,
     /// Queues whose dead letters come here.
     pub(crate) sources: BTreeSet<QueueId>,
+    /// The receivable messages, by their position in the queue.
     pub(crate) visible: BTreeSet<(u64, MessageId)>,
+    /// The received messages, by the end of their lease.
     leased: BTreeSet<(Instant, MessageId)>,
+    /// The delayed messages, by the end of their delay.
     delayed: BTreeSet<(Instant, MessageId)>,
 }
 

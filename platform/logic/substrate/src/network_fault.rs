@@ -74,7 +74,7 @@ struct FaultState {
     network_fault: NodeNetworkFault,
     until: Instant,
     count: Count,
-    /// When the last message from or to another node arrives.
+    /// When the last message arrives, by peer and direction (true for inward). It keeps messages in order.
     last_arrival: BTreeMap<(NodeId, bool), Instant>,
 }
 
@@ -115,15 +115,15 @@ impl NodeNetworkFaults {
     pub fn pass(
         &mut self,
         inward: bool,
-        other: NodeId,
+        peer: NodeId,
         now: Instant,
         draw: &mut dyn FnMut() -> u64,
     ) -> Vec<Duration> {
-        let mut copies = vec![Duration::ZERO];
+        let mut copy_delays = vec![Duration::ZERO];
         for fault in &mut self.faults {
-            copies = fault.pass(inward, other, now, copies, draw);
+            copy_delays = fault.pass(inward, peer, now, copy_delays, draw);
         }
-        copies
+        copy_delays
     }
 
     /// Each remembered fault: its name, its counters, and whether it has ended.
@@ -137,45 +137,45 @@ impl FaultState {
     fn pass(
         &mut self,
         inward: bool,
-        other: NodeId,
+        peer: NodeId,
         now: Instant,
-        copies: Vec<Duration>,
+        copy_delays: Vec<Duration>,
         draw: &mut dyn FnMut() -> u64,
     ) -> Vec<Duration> {
-        if !self.network_fault.flow.includes(inward) || self.network_fault.spared.contains(&other) {
-            return copies;
+        if !self.network_fault.flow.includes(inward) || self.network_fault.spared.contains(&peer) {
+            return copy_delays;
         }
         self.count.seen += 1;
         if now >= self.until {
-            return copies;
+            return copy_delays;
         }
 
         let remaining = self.until.since(now);
         let delays: Vec<Duration> = match &self.network_fault.does {
-            NetworkFailure::Held => copies.iter().map(|copy| remaining.max(*copy)).collect(),
+            NetworkFailure::Held => copy_delays.iter().map(|delay| remaining.max(*delay)).collect(),
             NetworkFailure::Rough(conditions) => {
                 let mut delays = Vec::new();
-                for copy in &copies {
+                for delay in &copy_delays {
                     match conditions.transit(draw) {
                         Transit::Lost => {}
-                        Transit::Arrives(after) => delays.push(*copy + after.min(remaining)),
+                        Transit::Arrives(after) => delays.push(*delay + after.min(remaining)),
                         Transit::Twice(first, second) => {
-                            delays.extend([*copy + first.min(remaining), *copy + second.min(remaining)]);
+                            delays.extend([*delay + first.min(remaining), *delay + second.min(remaining)]);
                         }
                     }
                 }
                 if conditions.reorder == 0 {
-                    let last_arrival = self.last_arrival.entry((other, inward)).or_default();
-                    for copy in &mut delays {
-                        *last_arrival = (*last_arrival).max(now + *copy);
-                        *copy = last_arrival.since(now);
+                    let last_arrival = self.last_arrival.entry((peer, inward)).or_default();
+                    for delay in &mut delays {
+                        *last_arrival = (*last_arrival).max(now + *delay);
+                        *delay = last_arrival.since(now);
                     }
                 }
                 delays
             }
         };
 
-        self.count.affected += u64::from(delays != copies);
+        self.count.affected += u64::from(delays != copy_delays);
         delays
     }
 }

@@ -21,6 +21,7 @@ const MAX_RECEIVE_BYTES: usize = 16 << 20;
 /// All queues of one platform, and those that were configured beside them.
 #[derive(Clone, Debug)]
 pub struct Queues {
+    /// Changes with each restart, which makes earlier receipts stale.
     generation: u64,
     next_message: u64,
     next_position: u64,
@@ -30,6 +31,7 @@ pub struct Queues {
     bytes: usize,
     /// Bytes of the bodies that are held in memory.
     resident_bytes: usize,
+    /// The rules and the message order of each queue.
     lanes: BTreeMap<QueueId, Lane>,
     /// Messages whose placement differs from what was last taken by [`Queues::take_changes`]; `None` if changes are not tracked.
     changed: Option<BTreeSet<MessageId>>,
@@ -246,12 +248,12 @@ impl Queues {
     pub fn delete(&mut self, now: Instant, queue: impl Into<QueueId>, receipts: &[Receipt]) -> usize {
         let queue = queue.into();
         self.expire_into(now, queue);
-        let before = receipts.len();
+        let receipt_count = receipts.len();
         let deleted = receipts
             .iter()
             .filter(|receipt| self.delete_one(queue, receipt))
             .count();
-        before - deleted
+        receipt_count - deleted
     }
 
     /// Sets the remaining lease, zero to give messages back; returns how many receipts were stale. A lease that has
@@ -274,23 +276,23 @@ impl Queues {
 
     /// How full a queue is at `now`.
     pub fn depth(&mut self, now: Instant, queue: impl Into<QueueId>) -> Depth {
-        let census = self.message_counts(now, queue);
+        let counts = self.message_counts(now, queue);
         Depth {
-            visible: census.visible,
-            in_flight: census.in_flight,
+            visible: counts.visible,
+            in_flight: counts.in_flight,
         }
     }
 
     /// The depth of a queue as of the last other call; it does not expire leases.
     pub fn peek(&self, queue: impl Into<QueueId>) -> Depth {
-        let census = self
+        let counts = self
             .lanes
             .get(&queue.into())
             .map(Lane::message_counts)
             .unwrap_or_default();
         Depth {
-            visible: census.visible,
-            in_flight: census.in_flight,
+            visible: counts.visible,
+            in_flight: counts.in_flight,
         }
     }
 

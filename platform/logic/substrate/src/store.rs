@@ -16,7 +16,7 @@ pub struct WatchId(u64);
 struct Watcher {
     prefix: String,
     pending: BTreeMap<String, Option<Versioned>>,
-    synced: bool,
+    has_reported_initial_keys: bool,
 }
 
 /// A key, with its first bytes as numbers in the same order. Most keys of a large store differ in them, so that a search
@@ -117,7 +117,7 @@ impl Store {
             Watcher {
                 prefix: prefix.to_owned(),
                 pending,
-                synced: false,
+                has_reported_initial_keys: false,
             },
         );
         id
@@ -127,10 +127,10 @@ impl Store {
     /// `None` if nothing changed, or if the watch was ended.
     pub fn changes(&mut self, watch: WatchId) -> Option<Vec<Change>> {
         let watcher = self.watchers.get_mut(&watch)?;
-        if watcher.synced && watcher.pending.is_empty() {
+        if watcher.has_reported_initial_keys && watcher.pending.is_empty() {
             return None;
         }
-        watcher.synced = true;
+        watcher.has_reported_initial_keys = true;
         let pending = std::mem::take(&mut watcher.pending);
         Some(
             pending
@@ -159,7 +159,7 @@ fn notify(watchers: &mut BTreeMap<WatchId, Watcher>, key: &str, value: Option<&V
         .filter(|watcher| key.starts_with(&watcher.prefix))
     {
         // A key that was created and deleted before the first call is not reported.
-        if !watcher.synced && value.is_none() {
+        if !watcher.has_reported_initial_keys && value.is_none() {
             watcher.pending.remove(key);
         } else {
             watcher.pending.insert(key.to_owned(), value.cloned());

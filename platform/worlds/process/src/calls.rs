@@ -19,20 +19,22 @@ use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use crate::guests::Guests;
 use crate::modules::Modules;
 
-/// Results that are remembered, because a call comes in several messages: far more than are in flight.
+/// How many results are cached, because the same call comes in several messages. It is far more than are in flight.
 const MAX_RESULTS: usize = 512;
-/// Bytes of the operands and outputs that are remembered: more than a set is given of the largest at a time.
+/// The limit on the cached operands and outputs. It holds all calls that a set is given at a time, even of the largest
+/// size.
 const MAX_RESULT_BYTES: usize = 24 << 20;
-/// [`MAX_RESULTS`] results of up to this size fit anyway.
+/// A result of up to this size needs no trimming of the cache, because [`MAX_RESULTS`] of them fit.
 const SMALL_RESULT_BYTES: usize = MAX_RESULT_BYTES / MAX_RESULTS;
 /// Packets of one sender that wait for results. Further ones are lost, as the transport allows.
 const MAX_HELD: usize = 128;
 
-type Slot = Arc<OnceCell<Execution>>;
+/// The result of one call. All who ask for it while it runs wait for the same execution.
+type ResultCell = Arc<OnceCell<Execution>>;
 
 #[derive(Default)]
 struct Results {
-    by_job: BTreeMap<Arc<Job>, Slot>,
+    by_job: BTreeMap<Arc<Job>, ResultCell>,
     /// Oldest first.
     order: VecDeque<Arc<Job>>,
 }
@@ -61,12 +63,13 @@ fn certifiable_outcome(execution: &Execution) -> Option<Arc<Outcome>> {
     (!execution.is_out_of_time()).then(|| Arc::clone(&execution.outcome))
 }
 
+/// Runs the calls of one member, and caches their results.
 pub(crate) struct Calls {
     me: NodeId,
     modules: Modules,
     guests: Guests,
     results: Mutex<Results>,
-    held: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
+    permits_by_sender: Mutex<BTreeMap<NodeId, Arc<Semaphore>>>,
 }
 
 impl Calls {
@@ -81,7 +84,7 @@ impl Calls {
             modules: Modules::new(transport),
             guests: Guests::new(cpu_time),
             results: Mutex::default(),
-            held: Mutex::default(),
+            permits_by_sender: Mutex::default(),
         })
     }
 
@@ -162,19 +165,23 @@ impl Calls {
         Some(message)
     }
 
-    /// Room for one more waiting packet, if the sender is of this set and has any left.
+    /// A permit for one more packet to wait for results; none if the sender is of another set or has used all its
+    /// permits.
     fn hold(&self, from: NodeId) -> Option<OwnedSemaphorePermit> {
         if from.set() != self.me.set() {
             return None;
         }
-        let mut held = self.held.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut held = self
+            .permits_by_sender
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
         let room = held
             .entry(from)
             .or_insert_with(|| Arc::new(Semaphore::new(MAX_HELD)));
         Arc::clone(room).try_acquire_owned().ok()
     }
 
-    fn slot(&self, job: &Job) -> Slot {
+    fn slot(&self, job: &Job) -> ResultCell {
         let mut results = self.results.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(slot) = results.by_job.get(job) {
             return Arc::clone(slot);

@@ -1,4 +1,6 @@
 //! Decides when a call runs on a member: few run at a time, and slow ones do not hold up brief ones.
+//!
+//! A *guest* is a running instance of a user's WebAssembly module.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -13,7 +15,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// A compiled module.
 pub(crate) struct Module {
     program: Program,
-    turns: Semaphore,
+    /// Limits how many calls of this module run at a time.
+    call_permits: Semaphore,
     /// Its share of the member's memory, which is free again once neither the cache nor a call has the module.
     _room: OwnedSemaphorePermit,
 }
@@ -22,16 +25,17 @@ impl Module {
     pub(crate) fn compile(module: &[u8], room: OwnedSemaphorePermit) -> Result<Arc<Self>, String> {
         Ok(Arc::new(Self {
             program: Program::compile(module).map_err(|error| error.to_string())?,
-            turns: Semaphore::new(CALLS_PER_MODULE),
+            call_permits: Semaphore::new(CALLS_PER_MODULE),
             _room: room,
         }))
     }
 }
 
 pub(crate) struct Guests {
-    running: Semaphore,
-    /// For one more call, which is stopped unless it is brief.
-    overtaking: Semaphore,
+    /// Limits how many calls run at a time, across all modules.
+    running_permits: Semaphore,
+    /// Lets one more call start while all running permits are taken. That call is stopped unless it is brief.
+    overtaking_permit: Semaphore,
     /// After how much CPU time a call is stopped.
     cpu_time: Duration,
 }
@@ -39,25 +43,25 @@ pub(crate) struct Guests {
 impl Guests {
     pub(crate) fn new(cpu_time: Duration) -> Self {
         Self {
-            running: Semaphore::new(CALLS_PER_MEMBER),
-            overtaking: Semaphore::new(1),
+            running_permits: Semaphore::new(CALLS_PER_MEMBER),
+            overtaking_permit: Semaphore::new(1),
             cpu_time,
         }
     }
 
-    /// None if this member cannot run it.
+    /// Runs a call once the limits allow it. Returns none if this member cannot run the call.
     pub(crate) async fn run(&self, module: &Arc<Module>, call: Call) -> Option<Execution> {
-        let _turn = module.turns.acquire().await;
+        let _module_permit = module.call_permits.acquire().await;
 
-        // Calls have no effects, so one that turns out slow can start over in its turn.
-        if self.running.available_permits() == 0 {
-            let _overtaking = self.overtaking.acquire().await;
+        // Calls have no effects, so one that turns out slow can start over with a running permit.
+        if self.running_permits.available_permits() == 0 {
+            let _overtaking = self.overtaking_permit.acquire().await;
             if let Some(execution) = on_thread(module, call.clone(), Program::call_briefly).await {
                 return Some(execution);
             }
         }
 
-        let _running = self.running.acquire().await;
+        let _running = self.running_permits.acquire().await;
         let cpu_time = self.cpu_time;
         on_thread(module, call, move |program, call| {
             call_to_end(program, call, cpu_time)
@@ -105,7 +109,10 @@ mod tests {
     #[tokio::test]
     async fn a_brief_call_overtakes_slow_ones() {
         let guests = Guests::new(Duration::MAX);
-        let _slow_calls = guests.running.try_acquire_many(CALLS_PER_MEMBER as u32).unwrap();
+        let _slow_calls = guests
+            .running_permits
+            .try_acquire_many(CALLS_PER_MEMBER as u32)
+            .unwrap();
         let room = Arc::new(Semaphore::new(1)).try_acquire_owned().unwrap();
         let module = Module::compile(ECHO_MODULE, room).unwrap();
         let call = Call {

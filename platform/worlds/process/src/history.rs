@@ -27,6 +27,7 @@ struct Records {
 struct LogFile {
     path: PathBuf,
     file: File,
+    /// The number of lines in the file.
     count: usize,
     /// The file ends in an incomplete line.
     torn: bool,
@@ -112,13 +113,13 @@ impl History {
         };
         let mut stored = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let stored = &mut *stored;
-        let written = stored.file.as_mut().map(|lines| lines.append(text));
+        let written = stored.file.as_mut().map(|log_file| log_file.append(text));
         stored.records.push_back(record);
         if stored.records.len() > RECORDS_MAX {
             stored.records.pop_front();
         }
         let compacted = match &mut stored.file {
-            Some(lines) if lines.count >= 2 * RECORDS_MAX => lines.replace(&stored.records),
+            Some(log_file) if log_file.count >= 2 * RECORDS_MAX => log_file.replace(&stored.records),
             Some(_) | None => Ok(()),
         };
         if let Err(error) = written.unwrap_or(Ok(())).and(compacted) {

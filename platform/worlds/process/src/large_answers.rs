@@ -16,7 +16,8 @@ use tokio::sync::mpsc;
 pub(crate) const MAX_KEPT_BYTES: usize = 128 << 20;
 /// An answer is large if its request and response have more bytes than this.
 const SMALL_BYTES: usize = 16 << 10;
-/// Answers that wait to be counted. Further ones stay whole for their retention.
+/// Capacity of the channel to [`keep_newest`]. An answer that does not fit is not counted, and stays whole until it
+/// expires.
 pub(crate) const MAX_WAITING: usize = 4_096;
 /// Several answers are stored at a time, so one discard at a time would fall behind.
 const MAX_CONCURRENT_DISCARDS: usize = 16;

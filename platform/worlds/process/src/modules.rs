@@ -19,7 +19,8 @@ const MAX_CACHED: usize = 256;
 /// Bytes of all modules that are being compiled, cached or called: two of the largest with their variables. Compiled code
 /// takes up to twelve times as many.
 const MAX_RESIDENT_BYTES: usize = 2 * (MAX_MODULE_BYTES + CHUNK_BYTES);
-/// While it waits for room, a load looks this often for a module that another has added to the cache.
+/// How often a load that waits for memory tries to evict again: another load may have added a module to the cache
+/// meanwhile.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(100);
 /// Modules that are fetched and compiled at a time.
 const MAX_LOADS: usize = 2;
@@ -28,16 +29,18 @@ const CHUNK_TIMEOUT: Duration = Duration::from_millis(500);
 /// Requests for one chunk before the call goes back to the scheduler.
 const CHUNK_ATTEMPTS: usize = 6;
 
-type Slot = Arc<OnceCell<Arc<Module>>>;
+/// A cache entry, which is empty until its module is compiled. Concurrent calls wait for the same load.
+type ModuleCell = Arc<OnceCell<Arc<Module>>>;
 
 pub(crate) struct Modules {
     transport: Box<dyn Transport>,
     /// The most recently used first.
-    cache: Mutex<VecDeque<(Version, Slot)>>,
+    cache: Mutex<VecDeque<(Version, ModuleCell)>>,
+    /// Passes each received chunk to all loads in progress.
     chunks: broadcast::Sender<ModuleChunk>,
-    loads: Semaphore,
+    load_permits: Semaphore,
     /// One permit for each of [`MAX_RESIDENT_BYTES`].
-    room: Arc<Semaphore>,
+    free_bytes: Arc<Semaphore>,
 }
 
 impl Modules {
@@ -46,8 +49,8 @@ impl Modules {
             transport: Box::new(transport),
             cache: Mutex::default(),
             chunks: broadcast::Sender::new(MAX_LOADS * CHUNK_ATTEMPTS),
-            loads: Semaphore::new(MAX_LOADS),
-            room: Arc::new(Semaphore::new(MAX_RESIDENT_BYTES)),
+            load_permits: Semaphore::new(MAX_LOADS),
+            free_bytes: Arc::new(Semaphore::new(MAX_RESIDENT_BYTES)),
         }
     }
 
@@ -70,7 +73,7 @@ impl Modules {
             .cloned()
     }
 
-    fn slot(&self, version: Version) -> Slot {
+    fn slot(&self, version: Version) -> ModuleCell {
         let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
         let position = cache.iter().position(|(cached, _)| *cached == version);
         let slot = position
@@ -82,16 +85,17 @@ impl Modules {
         slot
     }
 
-    /// Drops the least recently used modules until so many bytes are free, and waits for the calls that still have them.
+    /// Reserves `bytes` of memory. Evicts the least recently used modules as needed, and waits for the calls that still
+    /// use them.
     async fn make_room(&self, bytes: usize) -> OwnedSemaphorePermit {
         loop {
-            if let Ok(room) = Arc::clone(&self.room).try_acquire_many_owned(bytes as u32) {
+            if let Ok(room) = Arc::clone(&self.free_bytes).try_acquire_many_owned(bytes as u32) {
                 return room;
             }
             if self.evict_oldest() {
                 continue;
             }
-            let room = Arc::clone(&self.room).acquire_many_owned(bytes as u32);
+            let room = Arc::clone(&self.free_bytes).acquire_many_owned(bytes as u32);
             if let Ok(Ok(room)) = tokio::time::timeout(EVICTION_INTERVAL, room).await {
                 return room;
             }
@@ -106,7 +110,7 @@ impl Modules {
     }
 
     async fn load(&self, version: Version) -> Result<Arc<Module>, String> {
-        let _load = self.loads.acquire().await;
+        let _load = self.load_permits.acquire().await;
         let mut module = Vec::new();
         for index in 0..=MAX_MODULE_BYTES / CHUNK_BYTES {
             let chunk = self

@@ -21,7 +21,8 @@ use tally_runtime::SystemClock;
 use tally_wasm::{Program, embed_variables, salt_of, version_of};
 use tokio::sync::Mutex;
 
-/// Fits a packet and a request to etcd. The last chunk of a module is shorter, and may be empty.
+/// The size of a chunk, which fits both a packet and a request to etcd. The last chunk of a module is shorter, and may
+/// be empty.
 pub(crate) const CHUNK_BYTES: usize = 256 << 10;
 /// Bytes of all stored modules.
 const MAX_STORED_BYTES: usize = 256 << 20;
@@ -44,7 +45,8 @@ pub(crate) struct StoredRegistry<M> {
     /// How long a module without a name is kept at least, for the requests that were accepted with it.
     retention: Duration,
     max_bytes: usize,
-    changing: Mutex<()>,
+    /// Lets only one deployment, rollback or removal run at a time.
+    change_lock: Mutex<()>,
 }
 
 impl<M: MetadataStore> StoredRegistry<M> {
@@ -54,7 +56,7 @@ impl<M: MetadataStore> StoredRegistry<M> {
             clock,
             retention,
             max_bytes: MAX_STORED_BYTES,
-            changing: Mutex::new(()),
+            change_lock: Mutex::new(()),
         }
     }
 
@@ -93,20 +95,20 @@ impl<M: MetadataStore> StoredRegistry<M> {
         self.put(module_key(module.version), value).await
     }
 
-    /// Deletes expired modules until `new` fits: oldest first, but last those to which a function can go back.
+    /// Deletes expired modules until `new` fits: oldest first, and rollback targets last.
     async fn make_room(&self, new: &Function) -> Result<(), RegistryError> {
         let functions = self.list().await?;
-        let others = functions
+        let other_functions = functions
             .iter()
             .filter(|function| function.name != new.name)
             .count();
-        if others >= MAX_ENTRIES {
+        if other_functions >= MAX_ENTRIES {
             return Err(RegistryError::Full(format!(
                 "{MAX_ENTRIES} functions are deployed; remove one"
             )));
         }
 
-        let named: BTreeSet<Version> = functions.iter().map(|function| function.version).collect();
+        let current_versions: BTreeSet<Version> = functions.iter().map(|function| function.version).collect();
         let previous = functions.iter().filter_map(|function| function.previous.as_ref());
         let previous: BTreeSet<Version> = previous.map(|function| function.version).collect();
         let mut modules: Vec<StoredModule> = self.read_all("module/").await?;
@@ -117,7 +119,8 @@ impl<M: MetadataStore> StoredRegistry<M> {
             || modules.iter().map(|module| module.bytes).sum::<usize>() + new.bytes > self.max_bytes
         {
             let expired = modules.iter().position(|module| {
-                !named.contains(&module.version) && new.deployed.since(module.used) >= self.retention
+                !current_versions.contains(&module.version)
+                    && new.deployed.since(module.used) >= self.retention
             });
             let Some(expired) = expired else {
                 return Err(RegistryError::Full(format!(
@@ -150,7 +153,7 @@ impl<M: MetadataStore> StoredRegistry<M> {
         if let Some(mut replaced) = current {
             self.mark_used(&replaced).await?;
             let earlier = replaced.previous.take();
-            // Deploying the same again must not cost the way back.
+            // Deploying the same version again keeps the rollback target.
             let is_same = (replaced.version, replaced.http) == (function.version, function.http);
             function.previous = if is_same {
                 earlier
@@ -181,7 +184,7 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
 
     fn deploy<'a>(&'a self, name: &'a str, deployment: Deployment) -> RegistryFuture<'a, Function> {
         Box::pin(async move {
-            let _changing = self.changing.lock().await;
+            let _changing = self.change_lock.lock().await;
             let Deployment {
                 module,
                 http,
@@ -233,7 +236,7 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
 
     fn roll_back<'a>(&'a self, name: &'a str) -> RegistryFuture<'a, Option<Function>> {
         Box::pin(async move {
-            let _changing = self.changing.lock().await;
+            let _changing = self.change_lock.lock().await;
             let Some(current) = self.get(name).await? else {
                 return Ok(None);
             };
@@ -258,7 +261,7 @@ impl<M: MetadataStore> Registry for StoredRegistry<M> {
 
     fn remove<'a>(&'a self, name: &'a str) -> RegistryFuture<'a, Option<Function>> {
         Box::pin(async move {
-            let _changing = self.changing.lock().await;
+            let _changing = self.change_lock.lock().await;
             let function = self.get(name).await?;
             if let Some(function) = &function {
                 self.mark_used(function).await?;

@@ -26,11 +26,12 @@ const WATCH_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
 struct Snapshot {
-    current: BTreeMap<SetId, SetRecord>,
+    sets: BTreeMap<SetId, SetRecord>,
     depths: ByLayer<Depth>,
+    /// The number of visible messages in the dead-letter queue.
     dead: u64,
     polled_at: Option<Instant>,
-    faults: u64,
+    faults_raised: u64,
 }
 
 impl Snapshot {
@@ -38,7 +39,7 @@ impl Snapshot {
     fn layers(&self, platform: &PlatformConfig) -> Vec<Layer> {
         let mut layers = platform.layers();
         layers.retain(|layer| {
-            !platform.on_demand_layers().contains(layer) || self.current.keys().any(|set| set.layer == *layer)
+            !platform.on_demand_layers().contains(layer) || self.sets.keys().any(|set| set.layer == *layer)
         });
         layers
     }
@@ -80,7 +81,7 @@ impl Status {
     /// Counts faults.
     pub fn observe(&self, observation: &Observation) {
         if observation.step == Step::FaultRaised {
-            self.with_snapshot(|snapshot| snapshot.faults += 1);
+            self.with_snapshot(|snapshot| snapshot.faults_raised += 1);
         }
     }
 
@@ -94,8 +95,8 @@ impl Status {
                     .value
                     .and_then(|value| serde_json::from_str::<SetRecord>(&value.value).ok());
                 match record {
-                    Some(record) => drop(snapshot.current.insert(id, record)),
-                    None => drop(snapshot.current.remove(&id)),
+                    Some(record) => drop(snapshot.sets.insert(id, record)),
+                    None => drop(snapshot.sets.remove(&id)),
                 }
             }
         });
@@ -120,7 +121,7 @@ impl StatusSource for Status {
     fn status(&self) -> PlatformStatus {
         self.with_snapshot(|snapshot| {
             let count = |layer: Layer, wanted: &dyn Fn(SetState) -> bool| {
-                let sets = snapshot.current.range(SetId::all_of(layer));
+                let sets = snapshot.sets.range(SetId::all_of(layer));
                 sets.filter(|(_, set)| wanted(set.state)).count() as u32
             };
             let status_of = |layer: Layer| LayerStatus {
@@ -139,8 +140,8 @@ impl StatusSource for Status {
                     .into_iter()
                     .map(status_of)
                     .collect(),
-                sets: snapshot.current.len() as u32,
-                faults: snapshot.faults,
+                sets: snapshot.sets.len() as u32,
+                faults: snapshot.faults_raised,
                 dead: snapshot.dead,
                 rss_bytes: Some(own_resident_bytes()),
                 config: Some(self.platform.clone()),
@@ -152,7 +153,7 @@ impl StatusSource for Status {
     fn sets(&self) -> Vec<SetRecord> {
         // Current records come last, because the last record of a set counts.
         let mut records = self.history.records();
-        self.with_snapshot(|snapshot| records.extend(snapshot.current.values().cloned()));
+        self.with_snapshot(|snapshot| records.extend(snapshot.sets.values().cloned()));
         records
     }
 }

@@ -21,9 +21,12 @@ pub(crate) struct CollectClient {
     signer: Signer,
     membership: Option<Arc<Membership>>,
     waiting: VecDeque<Item>,
+    /// The proposed batches without a certificate, by slot.
     in_flight: BTreeMap<u8, InFlightBatch>,
+    /// The number of the last proposal. PBFT calls this counter a timestamp.
     timestamp: u64,
     quorum_timer: QuorumTimeout,
+    /// For each reported member: its incarnation, and when it was last reported.
     suspected: BTreeMap<NodeId, (u32, Instant)>,
     /// Members that the leader reported as silent, and since when.
     silent: BTreeMap<u8, Instant>,
@@ -324,12 +327,12 @@ impl Client for CollectClient {
     }
 
     fn handle(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<ClientEvent>) {
-        let known = self.membership.as_ref().map(|known| known.epoch());
+        let own_epoch = self.membership.as_ref().map(|membership| membership.epoch());
         let result = if Some(message.set) != self.signer.identity.node.set() {
             Err(Refusal::OtherSet)
-        } else if known.is_none_or(|known| message.epoch > known) {
+        } else if own_epoch.is_none_or(|own_epoch| message.epoch > own_epoch) {
             self.early.push(from, message)
-        } else if known.is_some_and(|known| message.epoch < known) {
+        } else if own_epoch.is_some_and(|own_epoch| message.epoch < own_epoch) {
             Err(Refusal::OtherEpoch)
         } else {
             self.dispatch(now, message, out)

@@ -19,9 +19,10 @@ const MAX_USED_SEQUENCES: usize = 1024;
 #[derive(Debug)]
 pub(super) struct Follower {
     index: u8,
-    slots: BTreeMap<u8, LastVote>,
-    used: BTreeSet<u64>,
-    floor: u64,
+    last_vote_by_slot: BTreeMap<u8, LastVote>,
+    /// The sequence numbers that this follower has voted on. A second batch under one of them is refused.
+    used_sequences: BTreeSet<u64>,
+    highest_forgotten_sequence: u64,
 }
 
 /// The last batch of a slot, and this follower's vote on it, which may be sent again but never changed.
@@ -38,9 +39,9 @@ impl Follower {
     pub(super) const fn new(index: u8) -> Self {
         Self {
             index,
-            slots: BTreeMap::new(),
-            used: BTreeSet::new(),
-            floor: 0,
+            last_vote_by_slot: BTreeMap::new(),
+            used_sequences: BTreeSet::new(),
+            highest_forgotten_sequence: 0,
         }
     }
 
@@ -57,13 +58,15 @@ impl Follower {
             return Err(Refusal::OutOfBounds);
         }
 
-        if let Some(last) = self.slots.get(&propose.slot)
+        if let Some(last) = self.last_vote_by_slot.get(&propose.slot)
             && last.is_duplicate(&pre_prepare)?
         {
             out.push(send(membership, last.commit.clone()));
             return Ok(());
         }
-        if pre_prepare.sequence <= self.floor || self.used.contains(&pre_prepare.sequence) {
+        if pre_prepare.sequence <= self.highest_forgotten_sequence
+            || self.used_sequences.contains(&pre_prepare.sequence)
+        {
             return Err(Refusal::Conflict);
         }
 
@@ -114,11 +117,14 @@ impl Follower {
     }
 
     fn remember(&mut self, pre_prepare: PrePrepare, commit: Commit) {
-        self.used.insert(pre_prepare.sequence);
-        while self.used.len() > MAX_USED_SEQUENCES {
-            self.floor = self.used.pop_first().unwrap_or(self.floor);
+        self.used_sequences.insert(pre_prepare.sequence);
+        while self.used_sequences.len() > MAX_USED_SEQUENCES {
+            self.highest_forgotten_sequence = self
+                .used_sequences
+                .pop_first()
+                .unwrap_or(self.highest_forgotten_sequence);
         }
-        self.slots.insert(
+        self.last_vote_by_slot.insert(
             pre_prepare.propose.slot,
             LastVote {
                 timestamp: pre_prepare.propose.timestamp,

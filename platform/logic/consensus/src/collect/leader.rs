@@ -31,6 +31,7 @@ pub(super) struct Leader {
     last_sequence: u64,
     /// (timestamp, sequence) of the last batch of each slot.
     slots: BTreeMap<u8, (u64, u64)>,
+    /// The recent batches and their votes, by sequence number.
     rounds: BTreeMap<u64, Round>,
     vote_monitor: VoteMonitor,
 }
@@ -200,6 +201,8 @@ impl Leader {
         if unanimous && self.vote_monitor.on_unanimous() {
             self.report_health(signer, membership, out);
         }
+        // No more votes can come. Only the last batch of a slot is kept, because the worker may ask for its answer
+        // again.
         if unanimous && self.slots.values().all(|slot| slot.1 != sequence) {
             self.rounds.remove(&sequence);
         }
@@ -313,12 +316,12 @@ impl Leader {
         while self.rounds.len() > MAX_ROUNDS {
             self.rounds.pop_first();
         }
-        let current: Vec<u64> = self.slots.values().map(|(_, sequence)| *sequence).collect();
+        let last_of_each_slot: Vec<u64> = self.slots.values().map(|(_, sequence)| *sequence).collect();
         for (sequence, round) in self.rounds.iter_mut().rev().skip(MAX_FULL_ROUNDS) {
             if round.pre_prepare.is_none() {
                 break;
             }
-            if !current.contains(sequence) {
+            if !last_of_each_slot.contains(sequence) {
                 round.compact();
             }
         }
@@ -338,11 +341,11 @@ fn resend(
         return;
     }
 
-    let mut waiting = false;
+    let mut is_vote_missing = false;
     if let Some(pre_prepare) = &round.pre_prepare {
         for (member, to) in membership.others(leader) {
             if !round.has_vote(member) {
-                waiting = true;
+                is_vote_missing = true;
                 out.push(Outgoing {
                     to,
                     message: wrap(membership, Body::PrePrepare((**pre_prepare).clone())),
@@ -352,8 +355,8 @@ fn resend(
     }
 
     round.resend_count += 1;
-    round.resend_at =
-        (waiting && round.resend_count < RESENDS_PER_TIMEOUT).then(|| now + resend_after(quorum_timeout));
+    round.resend_at = (is_vote_missing && round.resend_count < RESENDS_PER_TIMEOUT)
+        .then(|| now + resend_after(quorum_timeout));
 }
 
 fn to_worker(membership: &Membership, body: Body) -> Outgoing {

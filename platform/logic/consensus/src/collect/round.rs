@@ -33,7 +33,9 @@ pub(super) struct Round {
     pub(super) digests: Vec<Digest>,
     pub(super) resend_at: Option<Instant>,
     pub(super) resend_count: u32,
+    /// By member: the Merkle root that it voted for, and its signature.
     votes: BTreeMap<u8, (Digest, Signature)>,
+    /// The outcomes behind each root that differs from the leader's.
     dissent: BTreeMap<Digest, Vec<Outcome>>,
 }
 

@@ -9,12 +9,13 @@ use tally_model::Instant;
 #[derive(Debug)]
 pub(super) struct VoteMonitor {
     timeout: Duration,
+    /// By member: since when it has owed a vote.
     pending_since: BTreeMap<u8, Instant>,
     silent: BTreeSet<u8>,
     /// When to report the silent ones again.
     next_report: Option<Instant>,
     /// All members have voted on one batch since a member was last silent.
-    full: bool,
+    all_voted: bool,
     /// How many reports were sent.
     pub(super) number: u64,
 }
@@ -26,7 +27,7 @@ impl VoteMonitor {
             pending_since: BTreeMap::new(),
             silent: BTreeSet::new(),
             next_report: None,
-            full: false,
+            all_voted: false,
             number: 0,
         }
     }
@@ -48,8 +49,8 @@ impl VoteMonitor {
 
     /// All members voted on one batch. True if that was not so before.
     pub(super) fn on_unanimous(&mut self) -> bool {
-        let changed = !self.full && self.silent.is_empty();
-        self.full |= changed;
+        let changed = !self.all_voted && self.silent.is_empty();
+        self.all_voted |= changed;
         changed
     }
 
@@ -67,12 +68,12 @@ impl VoteMonitor {
             self.next_report = None;
             return false;
         }
-        self.full = false;
-        let again = self.next_report.is_some_and(|at| at <= now);
-        if changed || again {
+        self.all_voted = false;
+        let is_repeat_due = self.next_report.is_some_and(|at| at <= now);
+        if changed || is_repeat_due {
             self.next_report = Some(now + self.timeout);
         }
-        changed || again
+        changed || is_repeat_due
     }
 
     pub(super) fn silent(&self) -> Vec<u8> {

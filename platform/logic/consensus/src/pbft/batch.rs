@@ -60,6 +60,7 @@ impl Batch {
         if self.requests.is_empty() || self.requests.len() > MAX_BATCH || jobs > MAX_BATCH {
             return Err(Refusal::OutOfBounds);
         }
+        // No client may have two requests in one batch.
         let mut earlier = &self.requests[..];
         while let Some((last, before)) = earlier.split_last() {
             if before.iter().any(|request| request.client() == last.client()) {
@@ -226,7 +227,7 @@ impl Pending {
         self.waiting.iter().map(|entry| &entry.request)
     }
 
-    /// The oldest pending request.
+    /// The client and timestamp of the oldest pending request.
     pub(super) fn oldest(&self) -> Option<(ClientId, u64)> {
         self.waiting
             .iter()

@@ -192,7 +192,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Sends what `to` needs to enter this view.
+    /// Sends what `to`, which reported `view`, needs to enter this member's view: this member's VIEW-CHANGE while the
+    /// change is in progress, and afterwards the NEW-VIEW if `to` is in an earlier view or still waits for this one.
     fn send_view(
         &self,
         membership: &Membership,

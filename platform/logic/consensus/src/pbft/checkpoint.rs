@@ -21,6 +21,7 @@ pub(super) struct Checkpoints {
     pub(super) snapshots: BTreeMap<u64, (Digest, Vec<u8>)>,
     /// The proof of a later state, which this member has not reached yet.
     pub(super) ahead: Option<CheckpointProof>,
+    /// By member, then by sequence number: the digest of the state that the member signed, and its signature.
     votes: BTreeMap<u8, BTreeMap<u64, (Digest, Signature)>>,
 }
 
@@ -43,18 +44,18 @@ impl Checkpoints {
         !old && !known
     }
 
-    /// Records a vote whose signature was checked. Returns the proof if `need` votes match.
-    pub(super) fn record(&mut self, vote: Checkpoint, epoch: Epoch, need: u8) -> Option<CheckpointProof> {
+    /// Records a vote whose signature was checked. Returns the proof if `quorum` votes match.
+    pub(super) fn record(&mut self, vote: Checkpoint, epoch: Epoch, quorum: u8) -> Option<CheckpointProof> {
         let Checkpoint {
             sequence,
             member,
             digest,
             signature,
         } = vote;
-        let own = self.votes.entry(member).or_default();
-        own.entry(sequence).or_insert((digest, signature));
-        while own.len() > MAX_VOTES_PER_MEMBER {
-            own.pop_first();
+        let member_votes = self.votes.entry(member).or_default();
+        member_votes.entry(sequence).or_insert((digest, signature));
+        while member_votes.len() > MAX_VOTES_PER_MEMBER {
+            member_votes.pop_first();
         }
 
         let votes: Vec<Vote> = self
@@ -67,9 +68,9 @@ impl Checkpoints {
                     signature: signature.clone(),
                 })
             })
-            .take(usize::from(need))
+            .take(usize::from(quorum))
             .collect();
-        (votes.len() >= usize::from(need)).then_some(CheckpointProof {
+        (votes.len() >= usize::from(quorum)).then_some(CheckpointProof {
             epoch,
             sequence,
             digest,

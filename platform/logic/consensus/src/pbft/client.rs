@@ -29,10 +29,11 @@ const RESENDS_PER_TIMEOUT: u32 = 16;
 pub struct Client {
     identity: MemberIdentity,
     /// True for `pbft`. False for `vote`, which has no leader: requests go to all replicas.
-    ordered: bool,
+    has_primary: bool,
     effort: SignatureCounts,
     membership: Option<Arc<Membership>>,
     waiting: VecDeque<Item>,
+    /// The unanswered requests, by slot.
     in_flight: BTreeMap<u8, InFlightRequest>,
     /// The last timestamp of any slot; each slot's timestamps grow.
     timestamp: u64,
@@ -54,7 +55,7 @@ impl Client {
     pub fn new(identity: MemberIdentity) -> Self {
         let timeout = identity.config.timing.quorum_timeout;
         Self {
-            ordered: identity.config.protocol != Protocol::Vote,
+            has_primary: identity.config.protocol != Protocol::Vote,
             identity,
             effort: SignatureCounts::default(),
             membership: None,
@@ -110,6 +111,8 @@ impl Client {
             return !self.waiting.is_empty();
         }
         let bytes = |items: usize| self.waiting.iter().take(items).map(Item::bytes).sum::<usize>();
+        // Only a full request is sent now. Outside the eager slots it must also be small, or the replicas would refuse
+        // it.
         self.waiting.len() >= MAX_BATCH
             && (usize::from(slot) < EAGER_SLOTS || bytes(MAX_BATCH) <= MAX_SMALL_REQUEST_BYTES)
     }
@@ -138,7 +141,7 @@ impl Client {
             .sign(&statement::request(&membership.scope, content.digest));
 
         let leader = primary(membership, self.view(membership));
-        if !self.ordered || self.broken_connections.contains(leader) {
+        if !self.has_primary || self.broken_connections.contains(leader) {
             broadcast(membership, &request, out);
         } else {
             out.push(send(membership, leader, &request));
@@ -229,7 +232,7 @@ impl Client {
     }
 
     fn report_leader(&mut self, membership: &Membership, out: &mut Vec<ClientEvent>) {
-        if !self.ordered {
+        if !self.has_primary {
             return;
         }
         let epoch = membership.epoch();
@@ -252,7 +255,7 @@ impl Client {
             return;
         };
         out.push(ClientEvent::Suspect {
-            kind: if self.ordered && member == primary(membership, self.view(membership)) {
+            kind: if self.has_primary && member == primary(membership, self.view(membership)) {
                 FaultType::Leader
             } else {
                 FaultType::Follower
@@ -369,7 +372,7 @@ impl crate::Client for Client {
         };
         let grace = Settings::of(&self.identity.config).grace;
         let newly_broken = self.broken_connections.on_disconnect(now, index, grace);
-        if newly_broken && self.ordered && index == primary(&membership, self.view(&membership)) {
+        if newly_broken && self.has_primary && index == primary(&membership, self.view(&membership)) {
             for flight in self.in_flight.values() {
                 broadcast(&membership, &flight.request, out);
             }

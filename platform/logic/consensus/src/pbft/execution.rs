@@ -21,7 +21,7 @@ pub struct Executed {
     pub sequence: u64,
     /// Digest of the batch.
     pub digest: Digest,
-    /// The requests that were executed, not those that were only answered again.
+    /// The client and timestamp of each request that was executed. Requests that were only answered again are left out.
     pub requests: Vec<(ClientId, u64)>,
     /// The outcomes, per request.
     pub outcomes: Vec<Arc<[Outcome]>>,
@@ -32,6 +32,7 @@ pub struct Executed {
 /// The state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Execution {
+    /// The sequence number of the last executed batch.
     pub(super) executed: u64,
     history: Digest,
     /// The epoch that execution has reached.
@@ -61,7 +62,7 @@ impl Execution {
     pub(super) fn apply(&mut self, suite: Suite, batch_digest: Digest, stored: &StoredBatch) -> Executed {
         self.executed += 1;
         self.history = digest(suite, Domain::History, &[&self.history.0, &batch_digest.0]);
-        let mut done = Executed {
+        let mut executed_batch = Executed {
             sequence: self.executed,
             digest: batch_digest,
             requests: Vec::new(),
@@ -88,10 +89,10 @@ impl Execution {
                 outcomes: outcomes.clone(),
             };
             self.table.record(client, reply);
-            done.requests.push((client, request.timestamp));
-            done.outcomes.push(outcomes);
+            executed_batch.requests.push((client, request.timestamp));
+            executed_batch.outcomes.push(outcomes);
         }
-        done
+        executed_batch
     }
 
     /// Serialises the state.

@@ -107,6 +107,7 @@ impl InFlightRequest {
         })
     }
 
+    /// The replies that name the `claimed` sequence number and Merkle root.
     fn matching(&self, claimed: (u64, Digest)) -> impl Iterator<Item = (&Tree, &Reply)> {
         self.replies
             .iter()

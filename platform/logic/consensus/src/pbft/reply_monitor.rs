@@ -14,10 +14,11 @@ const REPORT_AGAIN_TIMEOUTS: u32 = 10;
 pub(super) struct ReplyMonitor {
     timeout: Duration,
     missing: BTreeMap<u8, MissingReplies>,
-    received: BTreeSet<u8>,
-    members: u8,
+    has_replied: BTreeSet<u8>,
+    /// The number of replicas. It is `u8::MAX` until the first answer, so that the set cannot count as complete before.
+    set_size: u8,
     /// Whether all members reply, as it was reported last.
-    full: Option<bool>,
+    all_reply: Option<bool>,
 }
 
 #[derive(Debug)]
@@ -32,15 +33,15 @@ impl ReplyMonitor {
         Self {
             timeout,
             missing: BTreeMap::new(),
-            received: BTreeSet::new(),
-            members: u8::MAX,
-            full: None,
+            has_replied: BTreeSet::new(),
+            set_size: u8::MAX,
+            all_reply: None,
         }
     }
 
     /// A request was answered by `replied`; the others' replies are outstanding from now on.
     pub(super) fn answered(&mut self, now: Instant, members: u8, replied: &[u8]) {
-        self.members = members;
+        self.set_size = members;
         let due = now + self.timeout;
         for member in 0..members {
             if replied.contains(&member) {
@@ -56,8 +57,8 @@ impl ReplyMonitor {
     /// Records a reply. Returns whether all members have replied and no reply is outstanding.
     pub(super) fn received(&mut self, member: u8) -> bool {
         self.missing.remove(&member);
-        self.received.insert(member);
-        self.missing.is_empty() && self.received.len() >= usize::from(self.members)
+        self.has_replied.insert(member);
+        self.missing.is_empty() && self.has_replied.len() >= usize::from(self.set_size)
     }
 
     /// Members to report now.
@@ -81,11 +82,12 @@ impl ReplyMonitor {
 
     /// Records whether all members reply; returns whether that changed.
     pub(super) fn set_full(&mut self, full: bool) -> bool {
-        let changed = self.full != Some(full);
-        self.full = Some(full);
+        let changed = self.all_reply != Some(full);
+        self.all_reply = Some(full);
         changed
     }
 
+    /// When the next silent replica is due to be reported.
     pub(super) fn at(&self) -> Option<Instant> {
         self.missing.values().map(|entry| entry.due).min()
     }

@@ -102,6 +102,7 @@ impl Replica {
         self.prune();
     }
 
+    /// Drops the batches that the log no longer names, except the last executed one.
     pub(super) fn prune(&mut self) {
         let mut needed = self.log.digests();
         needed.extend(self.recent.back().map(|executed| executed.digest));

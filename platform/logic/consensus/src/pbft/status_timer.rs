@@ -12,11 +12,12 @@ const EARLY_REQUESTS: u32 = 8;
 #[derive(Debug, Default)]
 pub(super) struct StatusTimer {
     next: Option<(Instant, u64)>,
-    sent: u32,
+    statuses_sent: u32,
 }
 
 impl StatusTimer {
-    /// Starts the timer if something is `missing`, and starts it anew whenever `progress`, which counts progress, has changed.
+    /// Runs the timer while something is `missing`. `progress` is a number that grows when the member executes a batch
+    /// or gets a stable checkpoint; each change of it restarts the timer.
     pub(super) fn update(
         &mut self,
         now: Instant,
@@ -27,8 +28,8 @@ impl StatusTimer {
     ) {
         self.next = match self.next {
             _ if !missing => None,
-            Some((at, before)) if before == progress => Some((at, before)),
-            _ if is_learner && self.sent < EARLY_REQUESTS => {
+            Some((at, earlier_progress)) if earlier_progress == progress => Some((at, earlier_progress)),
+            _ if is_learner && self.statuses_sent < EARLY_REQUESTS => {
                 Some((now + settings.status_after / EARLY_REQUESTS, progress))
             }
             _ => Some((now + settings.status_after, progress)),
@@ -38,7 +39,7 @@ impl StatusTimer {
     /// The STATUS was sent.
     pub(super) fn sent(&mut self) {
         self.next = None;
-        self.sent = self.sent.saturating_add(1);
+        self.statuses_sent = self.statuses_sent.saturating_add(1);
     }
 
     pub(super) fn is_due(&self, now: Instant) -> bool {

@@ -1,4 +1,4 @@
-//! When a backup leaves a view: after T, or after twice the last timeout if nothing was executed in the view before.
+//! When a backup leaves a view: after the base timeout, or after twice the last timeout if nothing was executed in the view before.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ const MAX_DOUBLINGS: u32 = 10;
 /// What the view-change timer is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WaitingFor {
-    /// The execution of this request.
+    /// The execution of the request with this client and timestamp.
     Request(ClientId, u64),
     /// The execution of this sequence number.
     Sequence(u64),
@@ -28,7 +28,8 @@ pub(super) enum WaitingFor {
 pub(super) struct Timer {
     base: Duration,
     doublings: u32,
-    progressed: bool,
+    has_executed_since_timeout: bool,
+    /// What the timer waits for, and when it expires; none while it is stopped.
     watch: Option<(WaitingFor, Instant)>,
 }
 
@@ -37,7 +38,7 @@ impl Timer {
         Self {
             base,
             doublings: 0,
-            progressed: true,
+            has_executed_since_timeout: true,
             watch: None,
         }
     }
@@ -72,16 +73,16 @@ impl Timer {
 
     /// The view timed out. If nothing was executed since the last time, the next one gets twice as long.
     pub(super) fn on_timeout(&mut self) {
-        if !self.progressed {
+        if !self.has_executed_since_timeout {
             self.doublings = (self.doublings + 1).min(MAX_DOUBLINGS);
         }
-        self.progressed = false;
+        self.has_executed_since_timeout = false;
         self.watch = None;
     }
 
     /// Something new was executed.
     pub(super) fn progress(&mut self) {
         self.doublings = 0;
-        self.progressed = true;
+        self.has_executed_since_timeout = true;
     }
 }

@@ -1,4 +1,7 @@
 //! When a VIEW-CHANGE is valid, and which PRE-PREPAREs follow from 2f+1 of them (OSDI'99, section 4.4).
+//!
+//! The letters are the paper's. In a VIEW-CHANGE, n_s is the sender's last stable checkpoint, C is the proof of that
+//! checkpoint, and P lists the batches that the sender prepared after it.
 
 use std::collections::BTreeMap;
 
@@ -62,20 +65,29 @@ impl NewViewPlan {
             .cloned();
         let low = stable.as_ref().map_or(base, |proof| proof.sequence);
 
-        let mut best: BTreeMap<u64, &PreparedProof> = BTreeMap::new();
+        let mut proof_of_highest_view: BTreeMap<u64, &PreparedProof> = BTreeMap::new();
         for proof in changes.iter().flat_map(|change| &*change.prepared) {
             if proof.sequence <= low {
                 continue;
             }
-            let known = best.entry(proof.sequence).or_insert(proof);
+            let known = proof_of_highest_view.entry(proof.sequence).or_insert(proof);
             if (proof.view > known.view) != mutant::is(Mutant::LowestView) {
                 *known = proof;
             }
         }
 
-        let high = best.last_key_value().map_or(low, |(sequence, _)| *sequence);
+        let high = proof_of_highest_view
+            .last_key_value()
+            .map_or(low, |(sequence, _)| *sequence);
         let orders = (low.saturating_add(1)..=high)
-            .map(|sequence| (sequence, best.get(&sequence).map_or(null, |proof| proof.digest)))
+            .map(|sequence| {
+                (
+                    sequence,
+                    proof_of_highest_view
+                        .get(&sequence)
+                        .map_or(null, |proof| proof.digest),
+                )
+            })
             .collect();
         Self { stable, orders }
     }

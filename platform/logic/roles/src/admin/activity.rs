@@ -12,6 +12,7 @@ const IDLE_AFTER: Duration = Duration::from_secs(5);
 /// The counters of the newest report.
 #[derive(Debug, Default)]
 pub(super) struct Activity {
+    /// The arrivals and completions of each layer.
     counters: Option<Vec<(u64, u64)>>,
     changed_at: Instant,
     is_idle: bool,

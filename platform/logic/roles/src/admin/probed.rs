@@ -33,8 +33,11 @@ pub(super) struct ProbedMember {
     /// When the newest probe was sent.
     last_probe: Option<Instant>,
     in_flight: bool,
+    /// Probes missed in a row.
     misses: u32,
+    /// The total weight of those misses; a refused probe weighs more than a timeout.
     evidence: u32,
+    /// When a fault of this member was last reported.
     raised_at: Option<Instant>,
     pace: Pace,
     /// When the probe in flight becomes overdue; none once it has.

@@ -18,7 +18,7 @@ const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy, Debug, Default)]
 struct Episode {
     /// Whether the depth exceeded the threshold during this episode.
-    over: bool,
+    exceeded_threshold: bool,
     /// Whether the policy asked for more sets during this episode.
     scaled_up: bool,
 }
@@ -40,19 +40,24 @@ pub(super) struct LayerScaler {
     /// Tasks enqueued between the last two queries, which the answer includes.
     polled_arrivals: u64,
     depth: Depth,
+    /// The number of sets that take tasks.
     ready: u32,
+    /// The number of sets that are starting or fenced.
     starting: u32,
-    starts: StartupTimes,
+    startup_times: StartupTimes,
     /// The layer's load from the reports since the last signal, or why the newest report was unusable.
     interval: Option<Result<Interval, String>>,
-    /// The newest decision; none before the first.
+    /// The number of sets in the newest decision; none before the first.
     wanted: Option<u32>,
     why: String,
     decided_at: Instant,
     /// Why the decision is held for lack of a usable signal; digits are removed, so that reasons can be compared.
     held: Option<String>,
+    /// The last decision of each shadow policy: the sets that it wanted, and whether it held for lack of a signal.
     shadows: Vec<(u32, bool)>,
-    stored: Option<u32>,
+    /// The number of sets that the store has; none if that is unknown.
+    stored_target: Option<u32>,
+    /// The write in flight, and the number of sets in it.
     writing: Option<(Token, u32)>,
     /// The enqueue that probably brought the depth above the threshold.
     threshold_crossed_at: Option<Instant>,
@@ -77,14 +82,14 @@ impl LayerScaler {
             depth: Depth::default(),
             ready: 0,
             starting: 0,
-            starts: StartupTimes::default(),
+            startup_times: StartupTimes::default(),
             interval: None,
             wanted: None,
             why: String::new(),
             decided_at: Instant::ZERO,
             held: None,
             shadows: Vec::new(),
-            stored: None,
+            stored_target: None,
             writing: None,
             threshold_crossed_at: None,
             busy_since: None,
@@ -105,7 +110,7 @@ impl LayerScaler {
     /// Continues with the decision of an earlier process.
     pub(super) fn begin(&mut self, now: Instant, previous: Option<u32>, out: &mut Vec<Command>) {
         let decisions = self.policies.start(previous);
-        self.stored = previous;
+        self.stored_target = previous;
         self.wanted = previous;
         self.shadows = decisions
             .shadows
@@ -117,7 +122,7 @@ impl LayerScaler {
 
     /// Records how long a set took from being requested to being ready.
     pub(super) fn record_startup(&mut self, took: Duration) {
-        self.starts.add(took);
+        self.startup_times.add(took);
     }
 
     /// Keeps the report for the next signal; several reports add up.
@@ -208,7 +213,7 @@ impl LayerScaler {
                 in_flight: depth.in_flight,
             }),
             interval: self.interval.take(),
-            start_delay: self.starts.p90(),
+            start_delay: self.startup_times.p90(),
             ready: self.ready,
             starting: self.starting,
         };
@@ -254,7 +259,7 @@ impl LayerScaler {
                 .unwrap_or(now)
                 .max(self.busy_since.unwrap_or(Instant::ZERO));
             let episode = self.episode(since, out);
-            if !std::mem::replace(&mut episode.over, true) {
+            if !std::mem::replace(&mut episode.exceeded_threshold, true) {
                 let over = Observation::new(since, Step::OverThreshold).with_value(backlog as f64);
                 out.push(Command::Observe(over.with_operation(self.layer)));
             }
@@ -335,7 +340,7 @@ impl LayerScaler {
     /// Writes the decision if the store has another one and no write is in flight.
     pub(super) fn write(&mut self, last_token: &mut Token, out: &mut Vec<Command>) {
         let Some(wanted) = self.wanted else { return };
-        if self.writing.is_some() || self.stored == Some(wanted) {
+        if self.writing.is_some() || self.stored_target == Some(wanted) {
             return;
         }
 
@@ -361,7 +366,7 @@ impl LayerScaler {
     pub(super) fn put_done(&mut self, token: Token, written: bool) {
         if let Some((_, wanted)) = self.writing.take_if(|(sent, _)| *sent == token) {
             // After a failure it is unknown what the store has.
-            self.stored = written.then_some(wanted);
+            self.stored_target = written.then_some(wanted);
         }
     }
 }

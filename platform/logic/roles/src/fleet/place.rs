@@ -49,7 +49,7 @@ pub(super) struct MemberSlot {
     pub(super) node: NodeId,
     pub(super) incarnation: u32,
     /// Since when its pod is known to exist.
-    since: Option<Instant>,
+    pod_seen_at: Option<Instant>,
     /// The pod was seen running.
     running: bool,
     /// A `Describe` call to the pod is in flight.
@@ -64,7 +64,7 @@ impl MemberSlot {
         Self {
             node,
             incarnation,
-            since: None,
+            pod_seen_at: None,
             running: false,
             describing: false,
             describe_backoff: Backoff::default(),
@@ -77,7 +77,7 @@ impl MemberSlot {
         if !mutant::is(Mutant::SameIncarnation) {
             self.incarnation = self.incarnation.saturating_add(1);
         }
-        self.since = None;
+        self.pod_seen_at = None;
         self.running = false;
         self.describing = false;
         self.describe_backoff = Backoff::default();
@@ -90,17 +90,22 @@ impl MemberSlot {
     }
 
     /// Handles the result of `Describe`; true if this incarnation was being asked and identified itself.
-    pub(super) fn on_described(&mut self, now: Instant, incarnation: u32, known: bool) -> bool {
+    pub(super) fn on_described(
+        &mut self,
+        now: Instant,
+        incarnation: u32,
+        has_identified_itself: bool,
+    ) -> bool {
         if incarnation != self.incarnation || !self.describing {
             return false;
         }
         self.describing = false;
-        if known {
+        if has_identified_itself {
             self.create_backoff = Backoff::default();
         } else {
             self.describe_backoff.fail(now);
         }
-        known
+        has_identified_itself
     }
 
     /// Takes the next step towards a running member; true if it has a new incarnation, which has to be stored first.
@@ -125,7 +130,7 @@ impl MemberSlot {
             return false;
         };
 
-        let deadline = *self.since.get_or_insert(now) + timeout;
+        let deadline = *self.pod_seen_at.get_or_insert(now) + timeout;
         if pod.phase == PodPhase::Gone || cx.requeue.due(now, deadline, "start timeout") {
             self.vacate_failed(now);
             return true;

@@ -168,16 +168,17 @@ impl Set {
             .slots
             .iter()
             .position(|slot| matches!(slot.node, NodeId::Worker(_)));
-        let tolerated = self.record.founded.is_some()
+        let are_losses_tolerated = self.record.founded.is_some()
             && worker.is_none_or(|index| self.is_up(index))
             && self.missing() <= max_faulty;
-        all || tolerated
+        all || are_losses_tolerated
     }
 
     /// Adopts the leader that the replicas elected.
     pub(super) fn set_leader(&mut self, led: Led) {
-        let known = usize::from(led.leader) < self.slots.len().saturating_sub(1);
-        if known && led.epoch == self.record.epoch && led.leader != self.record.leader {
+        // One of the slots is the worker's.
+        let is_replica_index = usize::from(led.leader) < self.slots.len().saturating_sub(1);
+        if is_replica_index && led.epoch == self.record.epoch && led.leader != self.record.leader {
             self.record.leader = led.leader;
             self.dirty = true;
         }
@@ -191,7 +192,7 @@ impl Set {
         cx.observe(Observation::new(cx.now, Step::DrainStarted).with_set(self.record.id));
     }
 
-    /// Handles a pod's response to `Describe`.
+    /// Handles a pod's response to `Describe`. `identity` is its address and public key, if it answered.
     pub(super) fn on_described(
         &mut self,
         node: NodeId,
@@ -207,8 +208,9 @@ impl Set {
             .pods
             .pod(node, incarnation)
             .is_some_and(|pod| pod.phase == PodPhase::Running);
-        let known = self.slots[index].on_described(cx.now, incarnation, alive && identity.is_some());
-        if !known || self.record.state == SetState::Draining {
+        let has_identified_itself =
+            self.slots[index].on_described(cx.now, incarnation, alive && identity.is_some());
+        if !has_identified_itself || self.record.state == SetState::Draining {
             return;
         }
         let Some((address, public_key)) = identity else {
@@ -270,7 +272,8 @@ impl Set {
             Some(leader) if needs_lock => {
                 let key = lock_key(id);
                 let holder = lock_holder(leader);
-                // A write of the record that names the current leader may still be in flight.
+                // A write of the record that names the current leader may still be in flight. Until it is confirmed, the
+                // lock may be requested only for the holder that it was already requested for.
                 let may_change = cx.store.is_synced(&record_key(id));
                 (may_change || cx.store.wants(&key, &holder)) && cx.store.lock(key, holder)
             }
@@ -278,6 +281,7 @@ impl Set {
         }
     }
 
+    /// Takes the next step for each member that is not up, and drains a set that has lost too many.
     fn fill(&mut self, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) {
         let id = self.record.id;
         let incomplete = (0..self.slots.len()).any(|index| !self.is_up(index));
@@ -335,6 +339,7 @@ impl Set {
         }
     }
 
+    /// Takes the next step in deleting a draining set: waits for its tasks, deletes its pods, then deletes its record.
     fn finalize(&mut self, drained: bool, set_config: &SetConfig, cx: &mut ReconcileContext<'_>) {
         let id = self.record.id;
         if let DeletionStage::NotStarted(since) = self.deletion {

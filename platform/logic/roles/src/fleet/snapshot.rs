@@ -15,7 +15,7 @@ use super::store_writer::StoreWriter;
 #[derive(Debug)]
 pub(super) struct Snapshot {
     /// Prefixes that were not read yet; the empty one stands for the pods.
-    missing: BTreeSet<&'static str>,
+    unread_prefixes: BTreeSet<&'static str>,
     pub(super) records: BTreeMap<SetId, SetRecord>,
     pub(super) incarnations: BTreeMap<SetId, Incarnations>,
     /// Sets that have a leader lock.
@@ -29,7 +29,7 @@ const PODS: &str = "";
 impl Default for Snapshot {
     fn default() -> Self {
         Self {
-            missing: [
+            unread_prefixes: [
                 SETS_PREFIX,
                 FLEET_PREFIX,
                 SCALE_PREFIX,
@@ -50,17 +50,17 @@ impl Default for Snapshot {
 impl Snapshot {
     /// True once everything was read.
     pub(super) fn is_complete(&self) -> bool {
-        self.missing.is_empty()
+        self.unread_prefixes.is_empty()
     }
 
     pub(super) fn pods_seen(&mut self) {
-        self.missing.remove(PODS);
+        self.unread_prefixes.remove(PODS);
     }
 
     /// Reads the keys that a watch reports. Unreadable ones are deleted: only the fleet writes here, and a set without a
     /// record is useless.
     pub(super) fn read(&mut self, prefix: &str, changes: Vec<Change>, store: &mut StoreWriter) {
-        self.missing.remove(prefix);
+        self.unread_prefixes.remove(prefix);
         if prefix != SETS_PREFIX && prefix != FLEET_PREFIX {
             return;
         }
@@ -73,6 +73,7 @@ impl Snapshot {
         }
     }
 
+    /// Adds one key to the snapshot. Returns false if the key is unknown or its value cannot be read.
     fn parse_entry(&mut self, key: &str, value: &str) -> bool {
         if let Some(id) = key
             .strip_prefix(SETS_PREFIX)

@@ -20,7 +20,7 @@ struct Entry {
     /// Whether a write failed, so that it is unknown whether it happened.
     indeterminate: bool,
     /// Whether it is a lock, which is written only while nobody holds it.
-    lock: bool,
+    is_lock: bool,
     /// The write in flight.
     in_flight: Option<(Token, Option<String>)>,
     backoff: Backoff,
@@ -33,8 +33,8 @@ impl Entry {
 
     /// The next write. A lock that somebody else holds has to be released first.
     fn next(&self) -> (Option<String>, Precondition) {
-        let held = self.stored.is_some() && self.stored != self.wanted;
-        match (self.lock, held) {
+        let is_held_by_another = self.stored.is_some() && self.stored != self.wanted;
+        match (self.is_lock, is_held_by_another) {
             (false, _) => (self.wanted.clone(), Precondition::Any),
             (true, true) => (None, Precondition::Any),
             (true, false) => (self.wanted.clone(), Precondition::Absent),
@@ -60,6 +60,7 @@ struct ConditionalDelete {
 #[derive(Debug, Default)]
 pub(super) struct StoreWriter {
     entries: BTreeMap<String, Entry>,
+    /// By key and the version to delete.
     deletes: BTreeMap<(String, u64), ConditionalDelete>,
     last_token: Token,
 }
@@ -80,7 +81,7 @@ impl StoreWriter {
     /// Requests a lock for `holder`; true once it is acquired.
     pub(super) fn lock(&mut self, key: String, holder: String) -> bool {
         let entry = self.entries.entry(key).or_default();
-        entry.lock = true;
+        entry.is_lock = true;
         entry.wanted = Some(holder);
         entry.is_synced()
     }
@@ -164,7 +165,7 @@ impl StoreWriter {
         match event {
             PortEvent::PutDone(token, Ok(Put::Written(_))) => self.on_write_result(now, *token, None),
             PortEvent::PutDone(token, Ok(Put::Refused(holder))) => match self.entry_by_token(*token) {
-                Some(entry) if entry.lock => entry.refused(holder.as_ref()),
+                Some(entry) if entry.is_lock => entry.refused(holder.as_ref()),
                 _ => self.on_write_result(now, *token, Some(&Self::refused())),
             },
             PortEvent::PutDone(token, Err(error)) => self.on_write_result(now, *token, Some(error)),

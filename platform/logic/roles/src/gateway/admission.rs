@@ -43,6 +43,7 @@ struct Admitting {
     digest: String,
     message: RequestMessage,
     has_key: bool,
+    /// The clients that wait for the response; a repeated submission joins the first.
     calls: Vec<CallId>,
     stage: Stage,
     /// Set if it calls a function that is not deployed. This is the response, unless the request was accepted earlier.
@@ -51,7 +52,7 @@ struct Admitting {
     answered: bool,
     /// It was one of [`Ledger::inherited`].
     inherited: bool,
-    attempts: u32,
+    failed_sends: u32,
 }
 
 /// The response when an idempotency key was already used for another request.
@@ -71,8 +72,9 @@ pub(crate) struct Admission {
     unsent: Pending,
     /// Lookups in flight for submissions that cannot be admitted now.
     lookups: usize,
+    /// The requests whose record is stored and whose message waits to be sent.
     outbox: VecDeque<RequestId>,
-    sends: usize,
+    sends_in_flight: usize,
     retries: BTreeSet<(Instant, RequestId)>,
     atomic_writes: bool,
 }
@@ -135,7 +137,7 @@ impl Admission {
             refusal,
             answered: false,
             inherited: false,
-            attempts: 0,
+            failed_sends: 0,
         };
         self.admitting.insert(id, admitting);
 
@@ -255,7 +257,7 @@ impl Admission {
 
     /// Sends queued messages while fewer than `MAX_CONCURRENT_SENDS` sends are in flight.
     fn flush(&mut self, ledger: &mut Ledger, out: &mut Vec<GatewayCommand>) {
-        while self.sends < MAX_CONCURRENT_SENDS && !self.outbox.is_empty() {
+        while self.sends_in_flight < MAX_CONCURRENT_SENDS && !self.outbox.is_empty() {
             let mut ids = Vec::new();
             let mut bodies = Vec::new();
             while ids.len() < BATCH_SIZE {
@@ -277,7 +279,7 @@ impl Admission {
                     self.finish(id, &Response::Accepted { id }, out);
                 }
             }
-            self.sends += 1;
+            self.sends_in_flight += 1;
             out.push(GatewayCommand::Port(PortCommand::Send {
                 token: ledger.register_call(PendingCall::Send(ids)),
                 queue: QueueName::Inbound,
@@ -295,7 +297,7 @@ impl Admission {
         ledger: &mut Ledger,
         out: &mut Vec<GatewayCommand>,
     ) {
-        self.sends = self.sends.saturating_sub(1);
+        self.sends_in_flight = self.sends_in_flight.saturating_sub(1);
         match result {
             Ok(()) => {
                 for id in ids {
@@ -326,9 +328,9 @@ impl Admission {
         let Some(admitting) = self.admitting.get_mut(&id) else {
             return;
         };
-        admitting.attempts += 1;
-        if is_transient && admitting.attempts < MAX_SEND_ATTEMPTS {
-            self.retries.insert((now + backoff(admitting.attempts), id));
+        admitting.failed_sends += 1;
+        if is_transient && admitting.failed_sends < MAX_SEND_ATTEMPTS {
+            self.retries.insert((now + backoff(admitting.failed_sends), id));
             return;
         }
 

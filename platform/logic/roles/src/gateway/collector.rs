@@ -51,13 +51,15 @@ pub(crate) struct Collector {
     receiving: bool,
     receive_at: Instant,
     receive_failures: u32,
-    next: u64,
+    /// Each received message gets a number, because several messages may answer the same request.
+    last_number: u64,
     held: BTreeMap<u64, Held>,
     /// Total size of the held answers.
     bytes: usize,
+    /// When to repeat a failed write, and the number of its message.
     retries: BTreeSet<(Instant, u64)>,
-    finished: Vec<Receipt>,
-    deleting: Vec<Receipt>,
+    receipts_to_delete: Vec<Receipt>,
+    receipts_being_deleted: Vec<Receipt>,
     delete_at: Instant,
     delete_failures: u32,
 }
@@ -74,12 +76,15 @@ impl Collector {
                 wait: LONG_WAIT,
             }));
         }
-        if self.deleting.is_empty() && !self.finished.is_empty() && self.delete_at <= now {
-            let group = self.finished.len().min(BATCH_SIZE);
-            self.deleting = self.finished.drain(..group).collect();
+        if self.receipts_being_deleted.is_empty()
+            && !self.receipts_to_delete.is_empty()
+            && self.delete_at <= now
+        {
+            let batch_size = self.receipts_to_delete.len().min(BATCH_SIZE);
+            self.receipts_being_deleted = self.receipts_to_delete.drain(..batch_size).collect();
             out.push(GatewayCommand::Port(PortCommand::Delete {
                 queue: QueueName::Outbound,
-                receipts: self.deleting.clone(),
+                receipts: self.receipts_being_deleted.clone(),
             }));
         }
     }
@@ -129,7 +134,7 @@ impl Collector {
             return;
         };
 
-        self.next += 1;
+        self.last_number += 1;
         let id = answer.id;
         let held = Held {
             answer: Arc::new(answer),
@@ -139,10 +144,10 @@ impl Collector {
             bytes: delivery.body.len(),
         };
         self.bytes += held.bytes;
-        self.held.insert(self.next, held);
+        self.held.insert(self.last_number, held);
 
         out.push(GatewayCommand::Port(PortCommand::Put {
-            token: ledger.register_call(PendingCall::Store(self.next)),
+            token: ledger.register_call(PendingCall::Store(self.last_number)),
             key: answer_key(id),
             value: delivery.body,
             when: if mutant::is(Mutant::OverwriteAnswer) {
@@ -179,7 +184,7 @@ impl Collector {
             }
             Ok(earlier) => {
                 let held = self.take(number)?;
-                self.finished.push(held.receipt);
+                self.receipts_to_delete.push(held.receipt);
                 Some(match earlier {
                     None => Collected::Stored(held.answer),
                     Some(earlier) => Collected::Duplicate(earlier, held.answer),
@@ -215,14 +220,14 @@ impl Collector {
 
     /// Handles the result of a delete.
     pub(crate) fn on_deleted(&mut self, now: Instant, result: Result<usize, PortError>, ledger: &mut Ledger) {
-        let receipts = std::mem::take(&mut self.deleting);
+        let receipts = std::mem::take(&mut self.receipts_being_deleted);
         match result {
             Ok(_) => self.delete_failures = 0,
             Err(error) => {
                 ledger.gauge.port_errors += 1;
                 self.delete_failures += 1;
                 if error.transient && self.delete_failures < MAX_DELETE_ATTEMPTS {
-                    self.finished.extend(receipts);
+                    self.receipts_to_delete.extend(receipts);
                     self.delete_at = now + backoff(self.delete_failures);
                 } else {
                     self.delete_failures = 0;
@@ -271,7 +276,8 @@ impl Collector {
     pub(crate) fn deadline(&self) -> Option<Instant> {
         let receive =
             (!self.receiving && self.retries.is_empty() && self.room() > 0).then_some(self.receive_at);
-        let delete = (self.deleting.is_empty() && !self.finished.is_empty()).then_some(self.delete_at);
+        let delete = (self.receipts_being_deleted.is_empty() && !self.receipts_to_delete.is_empty())
+            .then_some(self.delete_at);
         let retry = self.retries.first().map(|(at, _)| *at);
         [receive, delete, retry].into_iter().flatten().min()
     }

@@ -123,7 +123,7 @@ pub(crate) struct Ledger {
     /// See [`Gauge`]; `pending` and `waiting` are filled in when it is reported.
     pub(crate) gauge: Gauge,
     calls: BTreeMap<Token, PendingCall>,
-    next: Token,
+    last_token: Token,
 }
 
 impl Ledger {
@@ -140,15 +140,15 @@ impl Ledger {
             removing: BTreeSet::new(),
             gauge: Gauge::default(),
             calls: BTreeMap::new(),
-            next: 0,
+            last_token: 0,
         }
     }
 
     /// A token for a call, which [`Ledger::take_call`] resolves.
     pub(crate) fn register_call(&mut self, purpose: PendingCall) -> Token {
-        self.next += 1;
-        self.calls.insert(self.next, purpose);
-        self.next
+        self.last_token += 1;
+        self.calls.insert(self.last_token, purpose);
+        self.last_token
     }
 
     /// Takes the purpose of a token; each token resolves only once.

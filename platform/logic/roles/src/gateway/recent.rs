@@ -10,7 +10,7 @@ use tally_model::{AnswerMessage, AnswerOutput, CertifiedTask, RequestId};
 #[derive(Debug)]
 pub(crate) struct AnswerCache {
     answers: BTreeMap<RequestId, Arc<AnswerMessage>>,
-    /// Oldest first, each with its size; removed ones stay here until they would be the oldest.
+    /// The answers with their sizes in bytes, oldest first. An answer that was removed stays here until it is evicted.
     order: VecDeque<(Arc<AnswerMessage>, usize)>,
     weight: usize,
     max_entries: usize,
@@ -43,6 +43,7 @@ impl AnswerCache {
         self.answers.insert(answer.id, Arc::clone(answer));
         self.order.push_back((Arc::clone(answer), weight));
         self.weight += weight;
+        // The newest answer stays even if it alone exceeds the limit on bytes.
         while self.order.len() > self.max_entries || (self.weight > self.max_weight && self.order.len() > 1) {
             let Some((oldest, weight)) = self.order.pop_front() else {
                 return;

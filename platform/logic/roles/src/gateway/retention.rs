@@ -24,7 +24,8 @@ const MAX_SCHEDULED: usize = 1_000_000;
 /// The answers to remove, and when.
 #[derive(Debug, Default)]
 pub(crate) struct Retention {
-    due: VecDeque<(Instant, [u8; 16])>,
+    /// When each answer expires, and the bytes of its request id; the earliest first.
+    scheduled_removals: VecDeque<(Instant, [u8; 16])>,
     sweep: Sweep,
     /// Removals that wait for [`Ledger::sample`].
     awaiting_sample: Vec<RequestId>,
@@ -46,14 +47,14 @@ impl Retention {
 
     /// Schedules the removal of an answer.
     pub(crate) fn schedule(&mut self, now: Instant, id: RequestId, ledger: &Ledger) {
-        if self.due.len() >= MAX_SCHEDULED
-            && let Some((at, _)) = self.due.pop_front()
+        if self.scheduled_removals.len() >= MAX_SCHEDULED
+            && let Some((at, _)) = self.scheduled_removals.pop_front()
         {
             self.sweep.add_untracked(at);
         }
         // As bytes, because the alignment of a u128 would cost a third more.
         let at = now + ledger.timing.retention;
-        self.due.push_back((at, id.0.to_ne_bytes()));
+        self.scheduled_removals.push_back((at, id.0.to_ne_bytes()));
     }
 
     /// Starts removals that are due, a bounded number at a time.
@@ -65,10 +66,10 @@ impl Retention {
         out: &mut Vec<GatewayCommand>,
     ) {
         while ledger.can_start_removal() {
-            match self.due.front() {
+            match self.scheduled_removals.front() {
                 Some((at, id)) if *at <= now => {
                     let id = RequestId(u128::from_ne_bytes(*id));
-                    self.due.pop_front();
+                    self.scheduled_removals.pop_front();
                     if admission.contains(id) {
                         // It was submitted again just now: the client gets the answer, which therefore stays a little
                         // longer.
@@ -225,6 +226,7 @@ impl Retention {
         self.end(now, id, admission, ledger, out);
     }
 
+    /// Ends the removal of one answer, which makes room for the next.
     fn end(
         &mut self,
         now: Instant,
@@ -243,7 +245,7 @@ impl Retention {
         if !ledger.can_start_removal() {
             return None;
         }
-        let due = self.due.front().map(|(at, _)| *at);
+        let due = self.scheduled_removals.front().map(|(at, _)| *at);
         [due, self.sweep.deadline(ledger)].into_iter().flatten().min()
     }
 }

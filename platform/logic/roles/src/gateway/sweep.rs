@@ -4,6 +4,8 @@
 //! The store lists keys by prefix, so answers are read in the order of their ids: a prefix with too many answers for one
 //! page is divided into its sixteen longer ones, and only the current prefix is kept. There is a second sweep after the
 //! start, and further ones only if more answers came than are remembered.
+//!
+//! An answer is *remembered*, or tracked, if its removal is scheduled in memory (see `retention.rs`).
 
 use tally_model::{Instant, Versioned};
 
@@ -23,7 +25,7 @@ pub(super) struct Sweep {
     /// When the next page, or the next sweep, is due.
     due: Option<Instant>,
     /// First digits of the ids of the next page; `None` between two sweeps.
-    digits: Option<String>,
+    id_prefix: Option<String>,
     /// When this sweep began, or the last one.
     began: Instant,
     /// The latest time at which an answer that is not remembered may expire.
@@ -43,7 +45,7 @@ impl Sweep {
     /// Notes that an answer which expires at `until` is not remembered, so a sweep must find it.
     pub(super) fn add_untracked(&mut self, until: Instant) {
         self.untracked_until = self.untracked_until.max(Some(until));
-        if self.digits.is_none() && self.due.is_none() {
+        if self.id_prefix.is_none() && self.due.is_none() {
             self.due = Some(until);
         }
     }
@@ -53,10 +55,10 @@ impl Sweep {
         if self.deadline(ledger).is_none_or(|due| due > now) {
             return;
         }
-        if self.digits.is_none() {
+        if self.id_prefix.is_none() {
             self.began = now;
         }
-        let digits = self.digits.get_or_insert_default();
+        let digits = self.id_prefix.get_or_insert_default();
         self.reading = true;
         out.push(GatewayCommand::Port(PortCommand::List {
             token: ledger.register_call(PendingCall::Sweep),
@@ -74,16 +76,17 @@ impl Sweep {
     /// Handles a page; returns its answers if they are all that the prefix has.
     pub(super) fn read<T>(&mut self, now: Instant, page: Vec<T>, ledger: &Ledger) -> Vec<T> {
         self.reading = false;
-        let digits = self.digits.take().unwrap_or_default();
+        let digits = self.id_prefix.take().unwrap_or_default();
         let full = page.len() >= PAGE;
-        self.digits = if full {
+        self.id_prefix = if full {
             Some(digits + "0")
         } else {
             next_prefix(digits)
         };
-        self.due = if self.digits.is_some() {
+        self.due = if self.id_prefix.is_some() {
             Some(now + PAUSE_BETWEEN_PAGES)
         } else {
+            // This sweep is over. Another is needed only if an untracked answer may have expired after this one began.
             let next = self.untracked_until.filter(|until| *until > self.began);
             next.map(|until| until.min(self.began + ledger.timing.retention).max(now))
         };

@@ -1,4 +1,7 @@
 //! Forged packets.
+//!
+//! Each choice (which field, which byte, which bit) is read from a different part of one random number, hence the
+//! shifts.
 
 use std::ops::DerefMut;
 

@@ -69,7 +69,7 @@ pub struct ByzantineReplica {
     /// The active lie, or else the last one.
     fault: Option<Box<ActiveFault>>,
     /// Messages that are late, in the order in which they are due.
-    late: VecDeque<(Instant, NodeId, Packet)>,
+    delayed_packets: VecDeque<(Instant, NodeId, Packet)>,
     /// Buffer, kept to reuse its memory.
     output: Vec<ReplicaCommand>,
 }
@@ -106,7 +106,7 @@ impl ByzantineReplica {
             identity: Box::new(identity),
             record: None,
             fault: None,
-            late: VecDeque::new(),
+            delayed_packets: VecDeque::new(),
             output: Vec::new(),
         })
     }
@@ -177,7 +177,7 @@ impl ByzantineReplica {
             return;
         };
 
-        let before = fault.liar.count();
+        let count_before = fault.liar.count();
         for output in self.output.drain(..) {
             let (to, packet) = match output {
                 ReplicaCommand::Send { to, packet } => (to, packet),
@@ -205,15 +205,15 @@ impl ByzantineReplica {
             {
                 if delay_millis == 0 {
                     out.push(Command::Replica(ReplicaCommand::Send { to, packet }));
-                } else if self.late.len() < MAX_DELAYED {
+                } else if self.delayed_packets.len() < MAX_DELAYED {
                     let due = now + Duration::from_millis(u64::from(delay_millis));
-                    let index = self.late.partition_point(|(at, ..)| *at <= due);
-                    self.late.insert(index, (due, to, packet));
+                    let index = self.delayed_packets.partition_point(|(at, ..)| *at <= due);
+                    self.delayed_packets.insert(index, (due, to, packet));
                 }
             }
         }
 
-        if fault.liar.count() != before {
+        if fault.liar.count() != count_before {
             self.report(out);
         }
     }
@@ -278,8 +278,8 @@ impl Machine for ByzantineReplica {
     }
 
     fn wake(&mut self, now: Instant, out: &mut Vec<Command>) {
-        while self.late.front().is_some_and(|(due, ..)| *due <= now) {
-            if let Some((_, to, packet)) = self.late.pop_front() {
+        while self.delayed_packets.front().is_some_and(|(due, ..)| *due <= now) {
+            if let Some((_, to, packet)) = self.delayed_packets.pop_front() {
                 out.push(Command::Replica(ReplicaCommand::Send { to, packet }));
             }
         }
@@ -298,7 +298,7 @@ impl Machine for ByzantineReplica {
     fn deadline(&self) -> Option<Deadline> {
         let due = |at, reason| Deadline { at, reason };
         let late = self
-            .late
+            .delayed_packets
             .front()
             .map(|(at, ..)| due(*at, "a late message leaves"));
         let fault = self.fault.as_ref().filter(|fault| !fault.is_over);

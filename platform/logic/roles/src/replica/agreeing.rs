@@ -25,13 +25,13 @@ pub(super) struct AgreeingReplica {
     config: PlatformConfig,
     node: NodeId,
     inner: Box<dyn Replica>,
-    /// In the order in which they are due.
+    /// The messages that wait for the service times of their jobs, in the order in which they are due.
     held: VecDeque<Held>,
     computed: Computed,
     /// The view that was observed last.
     view: Option<(Epoch, u32)>,
     /// Buffer for the protocol's messages, kept to reuse its memory.
-    sent: Vec<Outgoing>,
+    outgoing: Vec<Outgoing>,
 }
 
 #[derive(Debug)]
@@ -50,7 +50,7 @@ impl AgreeingReplica {
             inner: tally_consensus::replica(identity)?,
             held: VecDeque::new(),
             view: None,
-            sent: Vec::new(),
+            outgoing: Vec::new(),
         })
     }
 
@@ -98,12 +98,12 @@ impl AgreeingReplica {
     }
 
     fn deliver(&mut self, now: Instant, from: NodeId, message: Message, out: &mut Vec<ReplicaCommand>) {
-        self.inner.handle(now, from, message, &mut self.sent);
+        self.inner.handle(now, from, message, &mut self.outgoing);
         self.send(out);
     }
 
     fn send(&mut self, out: &mut Vec<ReplicaCommand>) {
-        let sent = self.sent.drain(..);
+        let sent = self.outgoing.drain(..);
         out.extend(sent.map(|Outgoing { to, message }| ReplicaCommand::Send {
             to,
             packet: Packet::Set(message),
@@ -155,7 +155,7 @@ impl Machine for AgreeingReplica {
             ReplicaEvent::Corrupt(corrupt) => return self.inner.corrupt(corrupt),
             ReplicaEvent::SpinDone { .. } => return,
             ReplicaEvent::PeerLost { node } => {
-                self.inner.peer_lost(now, node, &mut self.sent);
+                self.inner.peer_lost(now, node, &mut self.outgoing);
                 self.send(out);
                 self.observe_view(now, out);
                 return;
@@ -164,7 +164,7 @@ impl Machine for AgreeingReplica {
 
         match packet {
             Packet::Configure(record) if from == NodeId::Control => {
-                if let Err(error) = self.inner.configure(now, &record, &mut self.sent) {
+                if let Err(error) = self.inner.configure(now, &record, &mut self.outgoing) {
                     out.push(ReplicaCommand::Observe(
                         Observation::new(now, Step::CertificateRefused)
                             .with_node(self.node)
@@ -194,7 +194,7 @@ impl Machine for AgreeingReplica {
                 self.deliver(now, from, message, out);
             }
         }
-        self.inner.wake(now, &mut self.sent);
+        self.inner.wake(now, &mut self.outgoing);
         self.send(out);
         self.observe_view(now, out);
     }

@@ -1,4 +1,7 @@
 //! Tasks between being ready and their answer: waiting for room, or in flight at a set.
+//!
+//! A *lane* holds the waiting tasks of one operator or function. The lanes of a layer are served round-robin (see
+//! `turns.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +17,7 @@ use super::turns::{Lane, Turns};
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub(super) message: TaskMessage,
-    /// Of its messages in the layer's queue; none if it never was there.
+    /// The receipts of the task's messages in the layer's queue; empty if the task never passed through that queue.
     pub(super) receipts: Receipts,
     layer: Layer,
     lane: Lane,
@@ -247,8 +250,13 @@ impl TaskTracker {
         })
     }
 
-    /// Receipts in a layer's queue whose lease ends before `until`; they are marked as `renewed`.
-    pub(super) fn renew(&mut self, layer: Layer, until: Instant, renewed: Instant) -> Vec<Receipt> {
+    /// Returns the receipts in a layer's queue whose lease ends by `expiring_by`, and records `new_lease_end` for them.
+    pub(super) fn renew(
+        &mut self,
+        layer: Layer,
+        expiring_by: Instant,
+        new_lease_end: Instant,
+    ) -> Vec<Receipt> {
         let in_flight = self
             .in_flight
             .values_mut()
@@ -258,7 +266,7 @@ impl TaskTracker {
             .map(Box::as_mut)
             .chain(in_flight)
             .filter(|waiting| waiting.layer == layer)
-            .flat_map(|waiting| waiting.receipts.renew(until, renewed))
+            .flat_map(|waiting| waiting.receipts.renew(expiring_by, new_lease_end))
             .collect()
     }
 }

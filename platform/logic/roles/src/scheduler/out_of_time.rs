@@ -1,7 +1,7 @@
-//! Ends the requests whose calls were stopped for their time.
+//! Ends the requests whose calls exceeded their time limit.
 //!
-//! Members differ in speed, so they cannot agree on that, and it has no certificate. A faulty worker can therefore fail a
-//! request that has waited for so long, but it cannot give it a result.
+//! Members differ in speed, so they cannot agree on a timeout, and it has no certificate. A faulty worker can therefore fail a
+//! request that has waited for the whole time limit, but it cannot forge a result.
 
 use tally_model::function::MAX_CALL_TIME;
 use tally_model::{Instant, NodeId, QueueName};
@@ -10,6 +10,8 @@ use super::{Command, Scheduler};
 use crate::packet::TaskDone;
 
 impl Scheduler {
+    /// Handles a member's report that it stopped a call at the time limit.
+    ///
     /// A report that is too early is ignored, and the task expires as usual. A late one counts: where members share few
     /// cores, the task has gone to another set before any has used up its CPU time.
     pub(super) fn on_call_out_of_time(
@@ -26,6 +28,7 @@ impl Scheduler {
         let ready = self.tasks.ready_since(&done.job);
         let is_plausible =
             done.job.runs_module() && ready.is_some_and(|ready| now.since(ready) >= MAX_CALL_TIME);
+        // In `direct` one replica's word is not enough: f+1 must report the timeout, so that one of them is correct.
         if !is_plausible || (self.is_direct() && !self.has_quorum_out_of_time(set, from, task)) {
             return;
         }

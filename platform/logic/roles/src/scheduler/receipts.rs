@@ -15,8 +15,8 @@ const MAX_RECEIPTS: usize = 4;
 pub(super) struct Receipts(Vec<(Receipt, Instant)>);
 
 impl Receipts {
-    pub(super) fn of(receipt: Receipt, lease: Instant) -> Self {
-        Self(vec![(receipt, lease)])
+    pub(super) fn of(receipt: Receipt, lease_end: Instant) -> Self {
+        Self(vec![(receipt, lease_end)])
     }
 
     /// Adds the receipts of another delivery. If there are too many, the oldest are dropped, because they are most likely stale.
@@ -26,11 +26,18 @@ impl Receipts {
         self.0.drain(..excess);
     }
 
-    /// Returns the receipts whose lease ends by `until`, and sets their lease end to `renewed`.
-    pub(super) fn renew(&mut self, until: Instant, renewed: Instant) -> impl Iterator<Item = Receipt> {
-        let due = self.0.iter_mut().filter(move |(_, lease)| *lease <= until);
-        due.map(move |(receipt, lease)| {
-            *lease = renewed;
+    /// Returns the receipts whose lease ends by `expiring_by`, and records `new_lease_end` for them.
+    pub(super) fn renew(
+        &mut self,
+        expiring_by: Instant,
+        new_lease_end: Instant,
+    ) -> impl Iterator<Item = Receipt> {
+        let due = self
+            .0
+            .iter_mut()
+            .filter(move |(_, lease_end)| *lease_end <= expiring_by);
+        due.map(move |(receipt, lease_end)| {
+            *lease_end = new_lease_end;
             receipt.clone()
         })
     }

@@ -30,6 +30,7 @@ pub struct Repair {
 /// Repairs being stored, and the report's pause.
 #[derive(Debug, Default)]
 pub(super) struct Recovery {
+    /// By the token of each write in flight: the receipt of the fault event to delete once the write is durable.
     storing: BTreeMap<u64, Receipt>,
     paused_until: Option<Instant>,
 }
@@ -39,6 +40,7 @@ impl Recovery {
         self.paused_until.is_some_and(|until| now < until)
     }
 
+    /// Ends the pause if its time is over; returns whether it did.
     pub(super) fn resume(&mut self, now: Instant) -> bool {
         let over = self.paused_until.is_some_and(|until| until <= now);
         if over {

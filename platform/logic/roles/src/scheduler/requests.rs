@@ -26,16 +26,17 @@ struct Request {
     held: Held,
     frontier: Option<Frontier>,
     /// The expression, if it is not split.
-    whole: Option<String>,
+    whole_expression: Option<String>,
     /// Size of its text and of its results.
     bytes: usize,
-    /// Tasks handed out and not folded yet.
-    open: BTreeSet<u16>,
+    /// The indices of the tasks that were handed out and have no result yet.
+    open_tasks: BTreeSet<u16>,
     /// Boxed, because a node of the map has room for eleven and most requests have few.
-    done: BTreeMap<u16, Box<CertifiedTask>>,
-    /// An outcome that does not come from its tasks: the text does not parse, or a task was dead-lettered.
-    ended: Option<(Outcome, String)>,
+    certified_tasks: BTreeMap<u16, Box<CertifiedTask>>,
+    /// An outcome that does not come from its tasks, and its explanation: for example, the text does not parse.
+    forced_outcome: Option<(Outcome, String)>,
     output: Option<Box<AnswerOutput>>,
+    /// Its answer has been built, but is not durable yet.
     answered: bool,
 }
 
@@ -79,7 +80,7 @@ pub(super) struct Requests {
     tasks: usize,
     /// Total size of all requests.
     bytes: usize,
-    /// Total size of those that are answered.
+    /// Total size of the requests whose answer is built but not durable yet.
     unsent_bytes: usize,
     /// Finished requests with their time of acceptance, because a key that is reused after its retention gives the same id to
     /// another request.
@@ -159,7 +160,7 @@ impl Requests {
     pub(super) fn needs(&self, task: TaskId) -> bool {
         self.table
             .get(&task.request)
-            .is_some_and(|request| !request.answered && request.open.contains(&task.index))
+            .is_some_and(|request| !request.answered && request.open_tasks.contains(&task.index))
     }
 
     pub(super) fn progress(&mut self, now: Instant, id: RequestId) -> Progress {
@@ -180,7 +181,7 @@ impl Requests {
         };
         let mut tasks = Vec::new();
         for ready in frontier.ready() {
-            request.open.insert(ready.index);
+            request.open_tasks.insert(ready.index);
             // An HTTP request has one task, and takes the place of its arguments.
             let right = match request.message.http.take() {
                 Some(http) => serde_json::to_string(&http).unwrap_or_default(),
@@ -193,7 +194,7 @@ impl Requests {
                         index: ready.index,
                     },
                     operation: ready.operation,
-                    expression: request.whole.clone(),
+                    expression: request.whole_expression.clone(),
                     left: ready.left,
                     right,
                 },
@@ -209,6 +210,7 @@ impl Requests {
         }
     }
 
+    /// Records the result of a task in its request, which may make further tasks ready.
     pub(super) fn fold(&mut self, task: TaskId, certified: CertifiedTask, output: Option<Arc<CallOutput>>) {
         let Some(request) = self
             .table
@@ -217,7 +219,7 @@ impl Requests {
         else {
             return;
         };
-        request.open.remove(&task.index);
+        request.open_tasks.remove(&task.index);
         let bytes = bytes_of(&certified) + output.as_deref().map_or(0, CallOutput::bytes);
         if let Some(CallOutput { response, log }) = output.map(Arc::unwrap_or_clone) {
             request.add_log(&certified.job, log);
@@ -230,7 +232,7 @@ impl Requests {
         if let Some(frontier) = &mut request.frontier {
             frontier.complete(task.index, certified.outcome.clone());
         }
-        request.done.insert(task.index, Box::new(certified));
+        request.certified_tasks.insert(task.index, Box::new(certified));
     }
 
     pub(super) fn is_complete(&self, id: RequestId) -> bool {
@@ -239,18 +241,18 @@ impl Requests {
             .is_some_and(|request| request.outcome().is_some())
     }
 
-    /// Ends a request with this outcome; false if it is unknown or answered.
+    /// Forces an outcome on a request, whatever its tasks give; false if the request is unknown or answered.
     pub(super) fn end(&mut self, id: RequestId, outcome: Outcome, detail: &str) -> bool {
         match self.table.get_mut(&id) {
             Some(request) if !request.answered => {
-                request.ended = Some((outcome, detail.to_owned()));
+                request.forced_outcome = Some((outcome, detail.to_owned()));
                 true
             }
             Some(_) | None => false,
         }
     }
 
-    /// Ends the request of a call that was stopped for its time.
+    /// Ends the request of a call that exceeded its time limit.
     pub(super) fn end_out_of_time(&mut self, done: &TaskDone) {
         let id = done.job.task.request;
         let name = done.job.function_name().unwrap_or_default();
@@ -287,13 +289,18 @@ impl Requests {
         Some(request.held)
     }
 
-    /// Receipts whose lease ends before `until`, in the inbound and in the dead-letter queue; they are marked as `renewed`.
-    pub(super) fn renew(&mut self, until: Instant, renewed: Instant) -> (Vec<Receipt>, Vec<Receipt>) {
+    /// Returns the receipts whose lease ends by `expiring_by`, of the inbound and of the dead-letter queue, and records
+    /// `new_lease_end` for them.
+    pub(super) fn renew(
+        &mut self,
+        expiring_by: Instant,
+        new_lease_end: Instant,
+    ) -> (Vec<Receipt>, Vec<Receipt>) {
         let mut inbound = Vec::new();
         let mut dead = Vec::new();
         for request in self.table.values_mut() {
-            inbound.extend(request.held.inbound.renew(until, renewed));
-            dead.extend(request.held.dead.renew(until, renewed));
+            inbound.extend(request.held.inbound.renew(expiring_by, new_lease_end));
+            dead.extend(request.held.dead.renew(expiring_by, new_lease_end));
         }
         (inbound, dead)
     }
@@ -317,10 +324,10 @@ impl Request {
             message,
             held,
             frontier: None,
-            whole: None,
-            open: BTreeSet::new(),
-            done: BTreeMap::new(),
-            ended: None,
+            whole_expression: None,
+            open_tasks: BTreeSet::new(),
+            certified_tasks: BTreeMap::new(),
+            forced_outcome: None,
             output: None,
             answered: false,
         };
@@ -331,13 +338,13 @@ impl Request {
                 if dispatch == Dispatch::Whole && request.message.functions.is_empty() {
                     dag = dag.undivided();
                     // The shortest text of the same tree is what is sent, stored and certified, however it was typed.
-                    request.whole = Some(expression.to_string());
+                    request.whole_expression = Some(expression.to_string());
                 }
                 request.frontier = Some(Frontier::new(dag));
             }
             Err(error) => {
                 let detail = error.diagnostics.first().map(|d| d.message.clone());
-                request.ended = Some((Outcome::Error(error.failure), detail.unwrap_or_default()));
+                request.forced_outcome = Some((Outcome::Error(error.failure), detail.unwrap_or_default()));
             }
         }
         request
@@ -366,17 +373,20 @@ impl Request {
     }
 
     fn outcome(&self) -> Option<(Outcome, Option<String>)> {
-        if let Some((outcome, detail)) = &self.ended {
+        if let Some((outcome, detail)) = &self.forced_outcome {
             return Some((outcome.clone(), Some(detail.clone())));
         }
 
         let outcome = self.frontier.as_ref()?.answer()?;
-        let detail = self.done.values().find_map(|task| match &task.outcome {
-            Outcome::FailedCall(failure, detail) if outcome == Outcome::Error(*failure) => {
-                Some(detail.clone())
-            }
-            _ => None,
-        });
+        let detail = self
+            .certified_tasks
+            .values()
+            .find_map(|task| match &task.outcome {
+                Outcome::FailedCall(failure, detail) if outcome == Outcome::Error(*failure) => {
+                    Some(detail.clone())
+                }
+                _ => None,
+            });
         Some((outcome, detail))
     }
 
@@ -384,7 +394,7 @@ impl Request {
         AnswerMessage {
             id: self.message.id,
             outcome,
-            tasks: std::mem::take(&mut self.done)
+            tasks: std::mem::take(&mut self.certified_tasks)
                 .into_values()
                 .map(|task| *task)
                 .collect(),

@@ -12,7 +12,8 @@ use super::turns::Lane;
 
 /// A call that is expected to take this long is slow, and so is one whose function has not been measured.
 const SLOW_CALL: Duration = Duration::from_millis(25);
-/// The expected time of one function's calls at a set: that of the slow ones that run, and of one that waits.
+/// The most expected time that one function's calls may add up to at a set: enough for as many slow calls as run at
+/// once, and one more that waits.
 const MAX_WORK_PER_FUNCTION: Duration = SLOW_CALL.saturating_mul(CALLS_PER_MODULE as u32 + 1);
 /// Calls at a set, however brief: enough that they share batches.
 const MAX_CALLS: usize = 32;
@@ -62,8 +63,8 @@ impl CallDurations {
 #[derive(Debug, Default)]
 pub(super) struct SetLoad {
     pub(super) tasks: usize,
-    /// Those that occupy a slot, or wait for one.
-    timed: usize,
+    /// The tasks that occupy a slot, or wait for one.
+    slot_tasks: usize,
     /// The function and the expected duration of each call.
     calls: Vec<(Lane, Duration)>,
 }
@@ -77,13 +78,14 @@ impl SetLoad {
         match cost {
             Cost::Negligible => true,
             // Functions differ so much in duration that a task which waited at a full set could wait for minutes.
-            Cost::Slot if !config.functions.is_empty() => self.timed < config.slots as usize,
-            Cost::Slot => self.timed <= config.slots as usize,
+            Cost::Slot if !config.functions.is_empty() => self.slot_tasks < config.slots as usize,
+            Cost::Slot => self.slot_tasks <= config.slots as usize,
             Cost::Call(expected) => self.has_room_for_call(lane, expected),
         }
     }
 
-    /// Brief calls need no place among the slow ones, because a member lets them overtake.
+    /// Checks three limits: on all calls, on one function's expected time, and on slow calls. The last does not apply
+    /// to a brief call, because a member lets brief calls overtake slow ones.
     fn has_room_for_call(&self, function: &Lane, expected: Duration) -> bool {
         let of_function = self.calls.iter().filter(|(lane, _)| lane == function);
         let work: Duration = of_function.map(|(_, duration)| *duration).sum();
@@ -98,7 +100,7 @@ impl SetLoad {
         self.tasks += 1;
         match cost {
             Cost::Negligible => {}
-            Cost::Slot => self.timed += 1,
+            Cost::Slot => self.slot_tasks += 1,
             Cost::Call(expected) => self.calls.push((lane.clone(), expected)),
         }
     }
@@ -108,7 +110,7 @@ impl SetLoad {
         self.tasks -= 1;
         match cost {
             Cost::Negligible => {}
-            Cost::Slot => self.timed -= 1,
+            Cost::Slot => self.slot_tasks -= 1,
             Cost::Call(expected) => {
                 let mut calls = self.calls.iter();
                 if let Some(position) = calls.position(|call| call.0 == *lane && call.1 == expected) {

@@ -26,9 +26,9 @@ struct Set {
     /// The replicas whose connections are broken.
     lost_replicas: BTreeSet<NodeId>,
     avoided_until: Instant,
-    answered: bool,
-    drained: bool,
-    /// The worker that was last blamed for a wrong answer, and when.
+    has_answered: bool,
+    is_reported_drained: bool,
+    /// The incarnation of the worker that was last blamed for a wrong answer, and when.
     blamed: Option<(u32, Instant)>,
 }
 
@@ -92,9 +92,9 @@ impl Sets {
 
     /// How many more tasks the sets of a layer can take.
     pub(super) fn room(&self, now: Instant, layer: Layer, tasks: &TaskTracker) -> usize {
-        let pipeline = max_tasks(&self.config, layer);
+        let tasks_per_set = max_tasks(&self.config, layer);
         self.available(now, layer)
-            .map(|set| pipeline.saturating_sub(tasks.in_flight_at(set.record.id)))
+            .map(|set| tasks_per_set.saturating_sub(tasks.in_flight_at(set.record.id)))
             .sum()
     }
 
@@ -160,19 +160,19 @@ impl Sets {
     pub(super) fn first_answer(&mut self, id: SetId) -> bool {
         self.table
             .get_mut(&id)
-            .is_some_and(|set| !std::mem::replace(&mut set.answered, true))
+            .is_some_and(|set| !std::mem::replace(&mut set.has_answered, true))
     }
 
     /// True once, when a draining set is first found empty.
     pub(super) fn take_drained(&mut self, id: SetId) -> bool {
         self.table.get_mut(&id).is_some_and(|set| {
-            set.record.state == SetState::Draining && !std::mem::replace(&mut set.drained, true)
+            set.record.state == SetState::Draining && !std::mem::replace(&mut set.is_reported_drained, true)
         })
     }
 
     /// Whether a set has finished its last task, so that its members are being stopped.
     pub(super) fn is_retired(&self, id: SetId) -> bool {
-        self.table.get(&id).is_none_or(|set| set.drained)
+        self.table.get(&id).is_none_or(|set| set.is_reported_drained)
     }
 
     pub(super) fn set_reachable(&mut self, node: NodeId, is_reachable: bool) {
@@ -224,14 +224,14 @@ impl Sets {
             connected: BTreeSet::new(),
             lost_replicas: BTreeSet::new(),
             avoided_until: Instant::ZERO,
-            answered: false,
-            drained: false,
+            has_answered: false,
+            is_reported_drained: false,
             blamed: None,
         });
 
         let update = Update::between(&set.record, &record);
         if update.worker_changed {
-            set.answered = false;
+            set.has_answered = false;
             set.avoided_until = Instant::ZERO;
         }
         for node in update.moved.iter().map(|(node, _)| node).chain(&update.gone) {
@@ -244,9 +244,9 @@ impl Sets {
 
     fn remove(&mut self, id: SetId) -> Vec<NodeId> {
         self.verifier.forget(id);
-        self.table
-            .remove(&id)
-            .map_or(Vec::new(), |set| set.record.members().map(|m| m.node).collect())
+        self.table.remove(&id).map_or(Vec::new(), |set| {
+            set.record.members().map(|member| member.node).collect()
+        })
     }
 }
 
@@ -254,6 +254,7 @@ impl Sets {
 #[derive(Debug)]
 struct Update {
     gone: Vec<NodeId>,
+    /// The members that are new, replaced or at another address, each with its address.
     moved: Vec<(NodeId, String)>,
     worker_changed: bool,
     epoch_changed: bool,
@@ -263,13 +264,13 @@ impl Update {
     fn between(old: &SetRecord, new: &SetRecord) -> Self {
         let before: BTreeMap<NodeId, (u32, &str)> = old
             .members()
-            .map(|m| (m.node, (m.incarnation, m.address.as_str())))
+            .map(|member| (member.node, (member.incarnation, member.address.as_str())))
             .collect();
-        let after: BTreeSet<NodeId> = new.members().map(|m| m.node).collect();
+        let after: BTreeSet<NodeId> = new.members().map(|member| member.node).collect();
         let moved: Vec<(NodeId, String)> = new
             .members()
-            .filter(|m| before.get(&m.node) != Some(&(m.incarnation, m.address.as_str())))
-            .map(|m| (m.node, m.address.clone()))
+            .filter(|member| before.get(&member.node) != Some(&(member.incarnation, member.address.as_str())))
+            .map(|member| (member.node, member.address.clone()))
             .collect();
         let worker = NodeId::Worker(new.id);
         let worker_changed =

@@ -64,10 +64,10 @@ impl Suspects {
         recording.into_iter().chain(&mut self.waiting)
     }
 
-    /// Receipts whose lease ends before `until`; they are marked as `renewed`.
-    pub(super) fn renew(&mut self, until: Instant, renewed: Instant) -> Vec<Receipt> {
+    /// Returns the receipts whose lease ends by `expiring_by`, and records `new_lease_end` for them.
+    pub(super) fn renew(&mut self, expiring_by: Instant, new_lease_end: Instant) -> Vec<Receipt> {
         self.all()
-            .flat_map(|suspect| suspect.receipts.renew(until, renewed))
+            .flat_map(|suspect| suspect.receipts.renew(expiring_by, new_lease_end))
             .collect()
     }
 }

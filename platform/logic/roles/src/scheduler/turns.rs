@@ -1,5 +1,8 @@
 //! The order in which the waiting tasks of a layer get a set: operations and functions take turns, so that a backlog of
 //! one does not delay another.
+//!
+//! Each operator and each version of a function has a *lane*, a FIFO queue of its tasks. The lanes are served round-
+//! robin, one task per *turn*.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -9,7 +12,7 @@ use tally_model::{Job, Operation, TaskId};
 /// Tasks that are served in the order of their arrival.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Lane {
-    /// Those of one operator.
+    /// The tasks of one operator.
     Operator(Operation),
     /// The calls of one version of a function, `NAME@VERSION`.
     Function(Arc<str>),
@@ -51,6 +54,7 @@ impl Turns {
         self.open(lane).push_front(task);
     }
 
+    /// The tasks of a lane. A lane that had none is created, and gets the last turn.
     fn open(&mut self, lane: Lane) -> &mut VecDeque<TaskId> {
         self.lanes.entry(lane).or_insert_with_key(|lane| {
             self.order.push_back(lane.clone());

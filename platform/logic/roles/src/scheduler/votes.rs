@@ -1,6 +1,8 @@
 //! `protocol = direct`: sends a task to all replicas of a set, and accepts the first quorum of results that match.
 //!
 //! The quorum masks a replica that lies or stays silent. It is reported all the same, so that the set can mask the next one.
+//!
+//! A *round* collects the results of one set's replicas for one task. It is *decided* once a quorum of them match.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -16,9 +18,11 @@ use crate::worker::longest_service;
 
 /// Rounds that a set keeps beyond those in flight, to check results that come after their quorum.
 const PAST_ROUNDS: usize = 64;
-/// A decided round whose operand is longer stays only until the next such one begins.
+/// An operand above this size is large. To save memory, a new round with a large operand drops the decided rounds that
+/// have one.
 const LARGE_OPERAND_BYTES: usize = 32 << 10;
-/// Quorums in a row that a silent replica has missed. One lost result, and being last with the next, make two.
+/// How many quorums in a row a replica must miss to count as silent. A healthy one can miss two: one result is lost,
+/// and the next arrives after its quorum.
 const MISSED_QUORUMS: u32 = 3;
 
 /// The recent tasks of one set, and how its replicas took part.
@@ -37,14 +41,14 @@ struct Round {
     poll: Poll,
     /// The replicas that had no room for the task.
     busy: BTreeSet<NodeId>,
-    /// The replicas that stopped the call for its time.
+    /// The replicas that stopped the call at its time limit.
     out_of_time: BTreeSet<NodeId>,
 }
 
 #[derive(Debug)]
 struct Absence {
     since: Instant,
-    quorums: u32,
+    missed_quorums: u32,
 }
 
 impl SetVotes {
@@ -161,7 +165,8 @@ impl Scheduler {
         }
     }
 
-    /// Notes that a replica stopped a call. True once so many have that one of them is correct.
+    /// Notes that a replica stopped a call at its time limit. True once f+1 replicas have, so that one of them is
+    /// correct.
     pub(super) fn has_quorum_out_of_time(&mut self, set: SetId, from: NodeId, task: TaskId) -> bool {
         let Some(round) = self.votes.get_mut(&set).and_then(|votes| votes.round(task)) else {
             return false;
@@ -204,10 +209,10 @@ impl Scheduler {
             let absent = &mut self.votes.entry(set).or_default().absent;
             let absence = absent.entry(node).or_insert(Absence {
                 since: now,
-                quorums: 0,
+                missed_quorums: 0,
             });
-            absence.quorums = absence.quorums.saturating_add(1);
-            if absence.quorums >= MISSED_QUORUMS && now.since(absence.since) >= timeout {
+            absence.missed_quorums = absence.missed_quorums.saturating_add(1);
+            if absence.missed_quorums >= MISSED_QUORUMS && now.since(absence.since) >= timeout {
                 self.report_replica(now, node, MissedMessage::DirectResult.reason(), out);
             }
         }

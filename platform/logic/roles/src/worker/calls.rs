@@ -20,14 +20,14 @@ pub struct Execution {
 }
 
 impl Execution {
-    /// Whether it was stopped for its time. A faster member may finish it, so no member may vote for this outcome.
+    /// Whether the call exceeded its time limit. A faster member may finish it, so no member may vote for this outcome.
     pub fn is_out_of_time(&self) -> bool {
         *self.outcome == Outcome::Error(Failure::Deadline)
     }
 }
 
 impl WorkerRole {
-    /// Starts a call here and at the replicas. One that misses the packet runs the call when it is proposed.
+    /// Starts a call here and at the replicas. A replica that misses the packet runs the call when it is proposed.
     pub(super) fn start_call(&mut self, now: Instant, task: TaskMessage, out: &mut Vec<WorkerCommand>) {
         self.announce(&task, out);
         out.push(WorkerCommand::Call(task.job.clone()));
@@ -46,7 +46,7 @@ impl WorkerRole {
             return;
         };
         let Some(execution) = execution else {
-            self.known.remove(&id);
+            self.tasks_in_flight.remove(&id);
             out.push(to_control(Packet::Busy(id)));
             return;
         };
@@ -54,7 +54,7 @@ impl WorkerRole {
         let worked = execution.worked;
         let waited = now.since(arrived).saturating_sub(worked);
         if execution.is_out_of_time() {
-            self.known.remove(&id);
+            self.tasks_in_flight.remove(&id);
             out.push(to_control(Packet::Done(Box::new(TaskDone {
                 job: task.job,
                 outcome: Outcome::Error(Failure::Deadline),

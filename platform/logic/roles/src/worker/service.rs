@@ -121,6 +121,7 @@ fn uniform_pair(seed: u64, work_key: u64, index: u16) -> (f64, f64) {
     let word = |at: usize| {
         let mut word = [0; 8];
         word.copy_from_slice(&bytes.as_bytes()[at..at + 8]);
+        // The top 53 bits are as many as an `f64` holds exactly.
         (u64::from_be_bytes(word) >> 11) as f64 / (1_u64 << 53) as f64
     };
     (word(0), word(8))

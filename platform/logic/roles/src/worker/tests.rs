@@ -300,8 +300,8 @@ fn repeated_assignments_cost_nothing() {
         quick.assign(batch * 50..batch * 50 + 50);
         quick.run(0);
     }
-    assert_eq!(quick.worker.done.len(), 128);
-    assert_eq!(quick.worker.done_order.len(), 128);
+    assert_eq!(quick.worker.recent_results.len(), 128);
+    assert_eq!(quick.worker.result_order.len(), 128);
 }
 
 /// A missing quorum puts one fault per missing follower on the bus; the next epoch answers the task.
