@@ -1,4 +1,8 @@
 //! Parses tokens into a syntax tree, by recursive descent.
+//!
+//! Each level of precedence has a method. From the weakest binding to the strongest, they are `any` (`||`), `all`
+//! (`&&`), `not`, `comparison`, `sum` and `value`. The `head` of an expression is the span of its operator or function
+//! name.
 
 use tally_base::{Diagnostic, Span};
 
@@ -18,13 +22,13 @@ pub fn parse<'a>(text: &'a str, example: &str) -> Parsed<'a> {
     let tokens = tokens(text)?;
     let mut parser = Parser {
         tokens,
-        at: 0,
+        next_token: 0,
         depth: 0,
         end: text.len(),
         example,
     };
     let root = parser.any()?;
-    match parser.tokens.get(parser.at) {
+    match parser.tokens.get(parser.next_token) {
         None => Ok(root),
         Some((_, span)) => {
             let message = format!("unexpected `{}`", text[span.start..span.end].escape_debug());
@@ -35,8 +39,9 @@ pub fn parse<'a>(text: &'a str, example: &str) -> Parsed<'a> {
 
 struct Parser<'a, 'b> {
     tokens: Vec<(Token<'a>, Span)>,
-    at: usize,
+    next_token: usize,
     depth: usize,
+    /// The length of the text in bytes.
     end: usize,
     example: &'b str,
 }
@@ -45,15 +50,15 @@ impl<'a> Parser<'a, '_> {
     /// The span of the next token, or the end of the text.
     fn here(&self) -> Span {
         self.tokens
-            .get(self.at)
+            .get(self.next_token)
             .map_or(Span::new(self.end, self.end), |(_, span)| *span)
     }
 
     /// Consumes the next token if it is one of `words`.
     fn take(&mut self, words: &[&str]) -> Option<(&'a str, Span)> {
-        match self.tokens.get(self.at)? {
+        match self.tokens.get(self.next_token)? {
             (Token::Word(word), span) if words.contains(word) => {
-                self.at += 1;
+                self.next_token += 1;
                 Some((word, *span))
             }
             _ => None,
@@ -62,10 +67,11 @@ impl<'a> Parser<'a, '_> {
 
     /// An expression that began at `start` and ends with the last consumed token.
     fn expr(&self, start: Span, head: Span, kind: Kind<'a>) -> Expr<'a> {
-        let span = start.join(self.tokens[self.at - 1].1);
+        let span = start.join(self.tokens[self.next_token - 1].1);
         Expr { span, head, kind }
     }
 
+    /// Runs the rule `inner` one level deeper. The limit on the depth bounds the stack.
     fn nested(&mut self, inner: fn(&mut Self) -> Parsed<'a>) -> Result<Box<Expr<'a>>, Diagnostic> {
         if self.depth == MAX_DEPTH {
             let message = format!("nested more than {MAX_DEPTH} levels deep");
@@ -85,6 +91,7 @@ impl<'a> Parser<'a, '_> {
         self.list(&["&&", "and"], Self::not, Kind::All)
     }
 
+    /// Parses items that are separated by one of `operators`. Several items are wrapped in `kind`; a single one is not.
     fn list(
         &mut self,
         operators: &[&str],
@@ -154,8 +161,8 @@ impl<'a> Parser<'a, '_> {
 
     fn value(&mut self) -> Parsed<'a> {
         let head = self.here();
-        let token = self.tokens.get(self.at).map(|(token, _)| token.clone());
-        self.at += 1;
+        let token = self.tokens.get(self.next_token).map(|(token, _)| token.clone());
+        self.next_token += 1;
         let kind = match token {
             Some(Token::Text(text)) => Kind::Text(text),
             Some(Token::Number(number)) => Kind::Number(number),

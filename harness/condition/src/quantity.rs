@@ -18,15 +18,15 @@ impl Decimal {
             .unwrap_or(text.len());
         let (number, rest) = text.split_at(end);
         let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let dangling = number.ends_with('.') || fraction.contains('.');
-        if whole.is_empty() || dangling {
+        let has_stray_dot = number.ends_with('.') || fraction.contains('.');
+        if whole.is_empty() || has_stray_dot {
             return None;
         }
-        let Some(room) = 18_usize.checked_sub(whole.len()) else {
+        let Some(max_decimals) = 18_usize.checked_sub(whole.len()) else {
             let (mantissa, scale) = (10_u128.pow(18), 1);
             return Some((Self { mantissa, scale }, rest));
         };
-        let fraction = &fraction[..fraction.len().min(room)];
+        let fraction = &fraction[..fraction.len().min(max_decimals)];
         let mantissa = format!("{whole}{fraction}").parse().ok()?;
         let scale = 10_u128.pow(fraction.len() as u32);
         Some((Self { mantissa, scale }, rest))
@@ -73,12 +73,12 @@ fn unit(table: &[(&str, u128)], name: &str) -> Option<u128> {
 
 /// `250ms`, `1.5s`, `2m`, or several units from the largest down: `1m30s`.
 pub fn duration(mut text: &str) -> Option<Duration> {
-    let (mut nanos, mut previous) = (0_u64, u128::MAX);
+    let (mut nanos, mut last_unit_nanos) = (0_u64, u128::MAX);
     loop {
         let (number, rest) = Decimal::split(text)?;
         let (name, rest) = rest.split_at(rest.find(|c: char| c.is_ascii_digit()).unwrap_or(rest.len()));
-        previous = unit(&TIME, name).filter(|factor| *factor < previous)?;
-        (nanos, text) = (nanos.saturating_add(number.times(previous, 1)), rest);
+        last_unit_nanos = unit(&TIME, name).filter(|factor| *factor < last_unit_nanos)?;
+        (nanos, text) = (nanos.saturating_add(number.times(last_unit_nanos, 1)), rest);
         if text.is_empty() {
             return Some(Duration::from_nanos(nanos));
         }

@@ -39,6 +39,7 @@ pub(crate) fn tokens(text: &str) -> Result<Vec<(Token<'_>, Span)>, Diagnostic> {
     Ok(tokens)
 }
 
+/// Reads the token at the start of `rest`, which is at byte `at` of the condition. Also returns its length in bytes.
 fn token(rest: &str, first: char, at: usize) -> Result<(Token<'_>, usize), Diagnostic> {
     let unquoted = rest.strip_prefix(['\'', '"']).unwrap_or(rest);
     if unquoted.starts_with("{{") {
@@ -47,22 +48,22 @@ fn token(rest: &str, first: char, at: usize) -> Result<(Token<'_>, usize), Diagn
         return Err(error(Span::new(start, start + 2), message, "write `body == id`"));
     }
 
-    let run = |more: &[char]| {
-        let end = rest.find(|c: char| !c.is_alphanumeric() && !more.contains(&c));
+    let leading_word = |punctuation: &[char]| {
+        let end = rest.find(|c: char| !c.is_alphanumeric() && !punctuation.contains(&c));
         &rest[..end.unwrap_or(rest.len())]
     };
     if first == '\'' || first == '"' {
         return quoted(rest, first, at);
     }
     if first.is_ascii_digit() {
-        let number = run(&['.', '%']);
+        let number = leading_word(&['.', '%']);
         return Ok((Token::Number(number), number.len()));
     }
     if first.is_alphabetic() || first == '_' {
         // A hyphen belongs to a qualified name such as `row.user-id`, and is a minus sign after any other.
-        let word = run(&['_', '.']);
+        let word = leading_word(&['_', '.']);
         let word = if word.contains('.') {
-            run(&['_', '.', '-'])
+            leading_word(&['_', '.', '-'])
         } else {
             word
         };

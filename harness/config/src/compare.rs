@@ -56,10 +56,10 @@ keys! {
 }
 
 /// Keys that all arms share; they are set by a flag or for the whole file.
-const SHARED: [&str; 5] = ["version", "name", "seed", "trials", "compare"];
+const SHARED_KEYS: [&str; 5] = ["version", "name", "seed", "trials", "compare"];
 
 /// Keys of `[target]` in which arms usually differ. An arm may leave out `target.` before them.
-const OF_TARGET: [&str; 4] = ["manifest", "patch", "command", "url"];
+const TARGET_KEYS: [&str; 4] = ["manifest", "patch", "command", "url"];
 
 /// Reads the table. `scaler_table` is the table to which an arm's `scaler` belongs.
 pub(crate) fn read(
@@ -125,8 +125,8 @@ fn read_gates(table: &Table<CompareKeys>, diagnostics: &mut Diagnostics) -> Vec<
 
 /// What one arm changes, as for `--set`.
 fn arm_overrides(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics) -> Vec<(String, String)> {
-    let fits = |b: u8| b.is_ascii_alphanumeric() || b"-_".contains(&b);
-    if !(1..=40).contains(&arm.key.len()) || !arm.key.bytes().all(fits) {
+    let is_name_byte = |b: u8| b.is_ascii_alphanumeric() || b"-_".contains(&b);
+    if !(1..=40).contains(&arm.key.len()) || !arm.key.bytes().all(is_name_byte) {
         diagnostics
             .at(
                 &arm.key_place,
@@ -143,7 +143,7 @@ fn arm_overrides(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics)
     };
     for entry in entries
         .iter()
-        .filter(|entry| SHARED.contains(&entry.key.as_str()))
+        .filter(|entry| SHARED_KEYS.contains(&entry.key.as_str()))
     {
         let message = format!("`{}` is the same for all arms", entry.key);
         diagnostics
@@ -156,7 +156,7 @@ fn arm_overrides(arm: &Entry, scaler_table: &str, diagnostics: &mut Diagnostics)
         let key = path.join(".");
         let key = match key.split('.').next().unwrap_or_default() {
             "scaler" => format!("{scaler_table}.{key}"),
-            first if OF_TARGET.contains(&first) => format!("target.{key}"),
+            first if TARGET_KEYS.contains(&first) => format!("target.{key}"),
             _ => key,
         };
         (key, to_toml_value(&leaf.node).to_string())

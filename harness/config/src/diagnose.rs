@@ -116,7 +116,8 @@ impl Place {
     }
 }
 
-/// The name that `written` is most likely a misspelling of. A long word is none, and comparing it would take long.
+/// The name that `written` is most likely a misspelling of. A very long word gets no suggestion, because comparing it
+/// is slow.
 pub fn did_you_mean<'a>(written: &str, names: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     (written.len() <= 100).then(|| tally_base::did_you_mean(written, names))?
 }

@@ -75,7 +75,7 @@ impl Node {
         }
     }
 
-    /// The same, but a number or a boolean as the string that spells it.
+    /// This node, with a number or a boolean converted to a string: `5` becomes `"5"`.
     pub(crate) fn as_text(&self) -> std::borrow::Cow<'_, Self> {
         let text = match &self.value {
             Value::Integer(number) => number.to_string(),
@@ -209,6 +209,7 @@ pub(crate) fn override_value(key: &str, text: &str) -> Node {
     node
 }
 
+/// Sets the place of `node` and of everything inside it.
 fn relocate(node: &mut Node, place: &Place) {
     node.place = place.clone();
     match &mut node.value {
@@ -269,6 +270,7 @@ fn node(spanned: &Spanned<DeValue<'_>>, source: &str) -> Node {
 /// Where the content of a quoted string begins; none if it has escapes.
 fn verbatim_start(source: &str, span: Span, text: &str) -> Option<usize> {
     let written = source.get(span.start..span.end)?;
+    // A TOML string has one or three quotes on each side.
     [1, 3]
         .into_iter()
         .find(|quotes| {

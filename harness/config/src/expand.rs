@@ -36,7 +36,7 @@ impl Plan {
         };
 
         for (index, load) in (0..).zip(&experiment.loads) {
-            let before = plan.schedule.len();
+            let earlier_requests = plan.schedule.len();
             match load.pattern.users() {
                 Some(users) => plan.closed.push(ClosedLoad {
                     load: index,
@@ -49,6 +49,7 @@ impl Plan {
                     },
                     extension: load.extension.clone(),
                 }),
+                // `generate` has already scheduled the open-loop requests of a service.
                 None if experiment.service().is_some() => {}
                 None => add_requests(experiment, index, load, format, &mut plan.schedule),
             }
@@ -56,7 +57,7 @@ impl Plan {
             plan.loads.push(PlannedLoad {
                 name: load.name.clone(),
                 pattern: load.pattern.clone(),
-                requests: generated + (plan.schedule.len() - before) as u64,
+                requests: generated + (plan.schedule.len() - earlier_requests) as u64,
             });
         }
 
@@ -70,11 +71,11 @@ impl Plan {
         plan
     }
 
-    /// A hash of the first `first` requests (number, due time, payload) and of the first requests of as many closed-loop users:
+    /// A hash of the first `limit` requests (number, due time, payload) and of the first requests of as many closed-loop users:
     /// 32 lower-case hexadecimal digits. [`Plan::fingerprint`] covers all requests.
-    pub fn workload_fingerprint(&self, first: usize, format: &Format) -> String {
+    pub fn workload_fingerprint(&self, limit: usize, format: &Format) -> String {
         let mut fingerprint = Fingerprint::default();
-        for request in self.schedule.iter().take(first) {
+        for request in self.schedule.iter().take(limit) {
             fingerprint.add(request.n, request.due, request.payload);
         }
         for load in &self.closed {
@@ -82,7 +83,7 @@ impl Plan {
             if let Pattern::Users { stages } = &self.loads[load.load as usize].pattern {
                 fingerprint.add_fact("stages", &serde_json::json!(stages).to_string());
             }
-            for user in 0..load.users.min(first as u32) {
+            for user in 0..load.users.min(limit as u32) {
                 let payloads = match format.plugin {
                     Some(plugin) => plugin.user_payloads(load, user),
                     None => Box::new(std::iter::repeat(Payload::default())),

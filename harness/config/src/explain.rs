@@ -133,8 +133,8 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
             (true, Duration::ZERO) => "; stops the trial as soon as it is false".to_owned(),
             (true, grace) => format!("; stops the trial if it is false for {}", format_duration(grace)),
         };
-        let breaks = expectation.when == When::Before && !plan.faults.is_empty();
-        let before = if breaks {
+        let is_precondition = expectation.when == When::Before && !plan.faults.is_empty();
+        let precondition_note = if is_precondition {
             "; if it is false, nothing is injected and the trial ends with exit code 6"
         } else {
             ""
@@ -146,7 +146,7 @@ fn write(experiment: &Experiment, plan: &Plan, format: &Format, out: &mut String
         };
         writeln!(
             out,
-            "  {} ({}){before}{abort}{default}",
+            "  {} ({}){precondition_note}{abort}{default}",
             expectation.that, expectation.when
         )?;
     }

@@ -41,7 +41,7 @@ impl Fault {
         std::iter::successors(Some(first), next).take_while(fits)
     }
 
-    /// How long after it is due it ends at the latest.
+    /// The longest time from the fault's due time to its end: its length, plus any wait for a successor.
     pub(crate) fn span(&self) -> Duration {
         self.length
             .saturating_add(self.selector.successor_within.unwrap_or_default())
@@ -52,7 +52,8 @@ impl Fault {
         self.schedule.is_some() && self.schedule == other.schedule
     }
 
-    /// Those of `all` that are in its schedule, and the time slots that are long enough for each of them.
+    /// The faults of `all` that share this fault's schedule, and the start of each time slot in which the longest of
+    /// them fits. Without a schedule, the slots are the fault's own times.
     pub(crate) fn slots<'a>(
         &self,
         all: &'a [Self],
@@ -71,13 +72,16 @@ impl Fault {
         let Some(schedule) = &self.schedule else {
             return slots.collect();
         };
-        let mut stream = Stream::new(seed, schedule, "schedule");
-        let mut left = Vec::new();
+        let mut random = Stream::new(seed, schedule, "schedule");
+        let mut undrawn = Vec::new();
         let is_drawn = |_: &Duration| {
-            if left.is_empty() {
-                left = members.clone();
+            if undrawn.is_empty() {
+                undrawn = members.clone();
             }
-            left.swap_remove(stream.below(left.len() as u64) as usize).name == self.name
+            undrawn
+                .swap_remove(random.below(undrawn.len() as u64) as usize)
+                .name
+                == self.name
         };
         slots.filter(is_drawn).collect()
     }

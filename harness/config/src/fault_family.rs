@@ -21,7 +21,7 @@ pub trait FaultFamily: FaultAction + Serialize + DeserializeOwned {
     const KEYS: &[Key] = &[];
     /// Values of `kind` that users try but that do not exist, each with a hint.
     const INSTEAD: &[Word] = &[];
-    /// It is stored as an object with this one key; with `None`, as it serializes.
+    /// The tag under which a fault is stored: `{ "TAG": fields }`. With `None`, the fields are stored without a tag.
     const STORED_AS: Option<&str> = Some(Self::KINDS[0].stored_name);
 
     /// Reads its keys, and reports what is invalid or could have no effect.
@@ -68,15 +68,15 @@ impl FaultTable<'_> {
             return Some(BTreeMap::new());
         };
 
-        let before = diagnostics.count();
+        let earlier_diagnostics = diagnostics.count();
         let nodes = service
             .nodes()
             .filter(|node| self.candidates().contains(&node.name));
-        let one = |node: &Program| {
+        let read_node = |node: &Program| {
             let value = read(&for_node(self.table, keys, node, service), node, diagnostics)?;
-            (diagnostics.count() == before).then(|| (node.name.clone(), value))
+            (diagnostics.count() == earlier_diagnostics).then(|| (node.name.clone(), value))
         };
-        nodes.map(one).collect()
+        nodes.map(read_node).collect()
     }
 
     /// Its kind as the file spells it, which may be an alias.

@@ -134,22 +134,28 @@ impl FaultTarget for Service {
     }
 
     fn may_overlap(&self, one: &Fault, other: &Fault) -> bool {
-        let stops_it = |fault: &Fault| fault.kind.info().stops_process;
-        let is_of_disk = |fault: &Fault| fault.kind.info().needs == Capability::Disk;
-        let has_choice = |fault: &Fault| fault.selector.among.len() > 1 && fault.selector.pick != Pick::All;
+        let stops_victim = |fault: &Fault| fault.kind.info().stops_process;
+        let is_disk_fault = |fault: &Fault| fault.kind.info().needs == Capability::Disk;
+        let has_choice_of_victims =
+            |fault: &Fault| fault.selector.among.len() > 1 && fault.selector.pick != Pick::All;
         let roles = one
             .selector
             .node_role
             .as_ref()
             .zip(other.selector.node_role.as_ref());
-        // A process is stopped in one way at a time, and a disk fails in one.
-        let compete = stops_it(one) && stops_it(other) && !has_choice(one) && !has_choice(other)
-            || is_of_disk(one) && is_of_disk(other);
+        // Two faults compete if both stop a process and neither can choose another victim, or if both are disk faults:
+        // a process or a disk can fail in only one way at a time.
+        let compete = stops_victim(one)
+            && stops_victim(other)
+            && !has_choice_of_victims(one)
+            && !has_choice_of_victims(other)
+            || is_disk_fault(one) && is_disk_fault(other);
         let is_step = |fault: &Fault| fault.kind.info().needs == Capability::Steps;
-        // Each counts the requests that it affects.
-        let is_of_requests = |fault: &Fault| fault.kind.info().needs == Capability::Requests;
+        // Request faults can be told apart, because each one counts the requests that it affects.
+        let is_request_fault = |fault: &Fault| fault.kind.info().needs == Capability::Requests;
+        // Other faults may overlap if they hit different roles, or if they differ in kind and do not compete.
         is_step(one)
-            || is_of_requests(one)
+            || is_request_fault(one)
             || roles.is_some_and(|(one, other)| one != other)
             || one.kind.name() != other.kind.name() && !compete
     }
@@ -176,12 +182,12 @@ impl FaultTarget for Service {
             Capability::Connections,
             Capability::Requests,
         ];
-        let loaded = self
+        let program_under_load = self
             .topology
             .program
             .as_deref()
             .filter(|name| known.contains(name));
-        let mut default = loaded
+        let mut default = program_under_load
             .or(self.nodes().next_back().map(|node| node.group()))
             .unwrap_or(self.first_target_name());
         if kind.is_some_and(|kind| network.contains(&kind.needs)) {
@@ -204,6 +210,7 @@ impl FaultTarget for Service {
             vec![default.to_owned()]
         };
 
+        // The candidates, each once. A cluster stands for its nodes, and a name without nodes for itself.
         let mut among = Vec::new();
         for name in &names {
             let nodes = self.nodes_of(name);

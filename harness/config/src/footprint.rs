@@ -73,7 +73,8 @@ impl Touch {
 pub struct Footprint(BTreeSet<Touch>);
 
 impl Footprint {
-    /// As far as the experiment shows it; its launcher knows the rest. `in_cluster` says that pods send the load.
+    /// The part of the footprint that follows from the experiment; the target's launcher knows the rest. `in_cluster`
+    /// says that pods send the load.
     pub fn of(experiment: &Experiment, in_cluster: bool) -> Self {
         let mut footprint = Self::default();
         for fault in &experiment.faults {

@@ -66,6 +66,8 @@ pub fn parse_gate(text: &str) -> Result<Gate, String> {
             ));
         }
     };
+    // A percentage is relative to the baseline, except for `success_rate`, where it means percentage points. A time is
+    // converted to nanoseconds.
     let (size, is_relative) = match Quantity::parse(size) {
         Some(Quantity::Share(share)) if sign > 0.0 || share < 1.0 => (share, metric != Metric::SuccessRate),
         Some(Quantity::Time(seconds)) if fails_above => (seconds * 1e9, false),

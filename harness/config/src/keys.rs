@@ -72,6 +72,8 @@ macro_rules! keys {
             $vis const SECTION: &'static $crate::Section = &$crate::Section {
                 title: $title,
                 keys: &[$($crate::Key {
+                    // `[given, fallback][0]` selects an optional macro argument if it is present, and else the
+                    // fallback.
                     name: [$($key,)? stringify!($field)][0],
                     kind: [$($kind,)? <$type as $crate::FromValue>::KIND][0],
                     required: [

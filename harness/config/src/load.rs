@@ -146,7 +146,7 @@ pub(crate) fn pattern(
     is_service: bool,
     diagnostics: &mut Diagnostics,
 ) -> Option<(Pattern, Option<Think>)> {
-    let before = diagnostics.count();
+    let earlier_diagnostics = diagnostics.count();
     let (mut pattern, key) = if table.has("stages") {
         let help = "`stages` set the users or the rate: remove it";
         table.refuse(&["pattern"], help, diagnostics);
@@ -171,9 +171,9 @@ pub(crate) fn pattern(
 
     let mut think = table.keys.think;
     if let Pattern::Closed { think: fixed, .. } = &mut pattern
-        && let Some(given) = think.take_if(|think| think.min == think.max)
+        && let Some(constant_think) = think.take_if(|think| think.min == think.max)
     {
-        *fixed = given.min;
+        *fixed = constant_think.min;
     }
     if pattern.users().is_none() && !table.has("steps") {
         table.no_effect(
@@ -191,13 +191,13 @@ pub(crate) fn pattern(
         );
     }
 
-    if diagnostics.count() == before && pattern.is_silent() {
+    if diagnostics.count() == earlier_diagnostics && pattern.is_silent() {
         table
             .invalid(key, "F0205", "this load never sends anything", diagnostics)
             .label("no requests")
             .help("write a rate above 0");
     }
-    (diagnostics.count() == before).then_some((pattern, think))
+    (diagnostics.count() == earlier_diagnostics).then_some((pattern, think))
 }
 
 /// Reads `pattern` and its parameters. Also returns the key that sets its rate.
@@ -226,11 +226,11 @@ fn named_pattern(table: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Opti
         return None;
     };
 
-    let own = kind.keys();
+    let pattern_keys = kind.keys();
     let context = format!("for `pattern = \"{}\"`", kind.name());
     for key in PatternKeys::SECTION.keys {
         let name = key.name;
-        if !own.contains(&name) {
+        if !pattern_keys.contains(&name) {
             let owners = PatternKind::ALL
                 .iter()
                 .filter(|owner| owner.keys().contains(&name));
@@ -244,5 +244,9 @@ fn named_pattern(table: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Opti
             table.lacks(format!("`{name}` is missing {context}"), help, diagnostics);
         }
     }
-    Some((kind.build(&table.keys.parameters.0)?, own[own.len().min(2) - 1]))
+    // Diagnostics about the rate point at the pattern's second key, such as `to` or `peak`, or at its only key.
+    Some((
+        kind.build(&table.keys.parameters.0)?,
+        pattern_keys[pattern_keys.len().min(2) - 1],
+    ))
 }

@@ -90,7 +90,7 @@ pub(crate) fn imply_target(document: &mut Document) {
 }
 
 /// The path that `target.command.N` stands for if the service is a `[[program]]`. `--against` replaces a binary in this way.
-fn in_program(document: &Document, key: &str) -> Option<String> {
+fn program_command_path(document: &Document, key: &str) -> Option<String> {
     let word = key.strip_prefix("target.command.")?;
     let value = |key| Some(&entry(&document.entries, key)?.node.value);
     let (Value::Table(target), Value::Array(programs)) = (value("target")?, value("program")?) else {
@@ -111,7 +111,7 @@ pub(crate) fn apply(
     value: &str,
     diagnostics: &mut Diagnostics,
 ) {
-    let path = in_program(document, key).unwrap_or_else(|| key.to_owned());
+    let path = program_command_path(document, key).unwrap_or_else(|| key.to_owned());
     let parts: Vec<&str> = path.split('.').map(str::trim).collect();
     let place = Place {
         span: None,
@@ -174,6 +174,7 @@ pub(crate) fn leaves(entries: &[Entry]) -> Vec<(Vec<&str>, &Entry)> {
     found
 }
 
+/// Puts `node` at the path `parts` below `entries`, and creates the tables that are missing on the way.
 fn set(
     entries: &mut Vec<Entry>,
     scope: &Scope<'_>,
@@ -232,15 +233,15 @@ fn set_in_list(
     place: &Place,
     diagnostics: &mut Diagnostics,
 ) {
-    let Some((which, rest)) = parts.split_first() else {
+    let Some((index_or_name, rest)) = parts.split_first() else {
         return;
     };
     let names: Vec<String> = items
         .iter()
         .map(|item| name_of(item).unwrap_or_default().to_owned())
         .collect();
-    let index = which.parse().ok().filter(|index| *index < items.len());
-    let found = index.or_else(|| names.iter().position(|name| name == which));
+    let index = index_or_name.parse().ok().filter(|index| *index < items.len());
+    let found = index.or_else(|| names.iter().position(|name| name == index_or_name));
 
     match found.map(|index| &mut items[index].value) {
         Some(Value::Table(inner)) if !rest.is_empty() => set(inner, scope, rest, node, place, diagnostics),
@@ -252,19 +253,23 @@ fn set_in_list(
                 .at(
                     place,
                     "F0211",
-                    format!("only values inside `{list}.{which}` can be set"),
+                    format!("only values inside `{list}.{index_or_name}` can be set"),
                 )
-                .help(format!("write `--set {list}.{which}.KEY=VALUE`"));
+                .help(format!("write `--set {list}.{index_or_name}.KEY=VALUE`"));
         }
         None => {
             let known = names.iter().map(String::as_str).filter(|name| !name.is_empty());
             let help = if names.iter().all(String::is_empty) {
                 format!("the list has {} elements, numbered from 0", names.len())
             } else {
-                one_of(which, known.collect::<Vec<_>>())
+                one_of(index_or_name, known.collect::<Vec<_>>())
             };
             diagnostics
-                .at(place, "F0211", format!("there is no `{list}` called `{which}`"))
+                .at(
+                    place,
+                    "F0211",
+                    format!("there is no `{list}` called `{index_or_name}`"),
+                )
                 .help(help);
         }
     }

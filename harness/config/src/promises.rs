@@ -54,7 +54,8 @@ impl Experiment {
         }
     }
 
-    /// The longest limit on `time_to_recover`. The default applies too unless a limit covers all loads and faults.
+    /// The time allowed for a recovery, in nanoseconds: the longest limit on `time_to_recover`. Unless a limit covers
+    /// all loads and faults, it is at least the default deadline.
     fn deadline(&self, plan: &Plan) -> Option<u64> {
         let mut longest = 0;
         let mut covers_all = false;
@@ -76,7 +77,8 @@ impl Experiment {
     }
 }
 
-/// Allows what `expectation` allows. A stricter expectation fails by itself.
+/// Raises the load's error budget and latency limit to those of `expectation`. The loosest limits are kept, because a
+/// stricter expectation is still checked separately.
 fn loosen(promises: &mut LoadPromises, expectation: &Expectation) {
     let covers_recovery =
         !matches!(expectation.when, When::Before | When::During(_)) && expectation.selection.status.is_none();

@@ -13,7 +13,8 @@ use serde::{Serialize, Serializer};
 
 pub use generated::{Arrival, Generated};
 
-/// The most generated requests that `plan.json` lists. Of more it lists none, since they follow from its loads and its seed.
+/// The most generated requests that `plan.json` lists. A larger plan lists none; they follow from its loads and its
+/// seed.
 const MAX_LISTED: u64 = 100_000;
 
 /// One request and its due time.
@@ -72,7 +73,7 @@ struct Stored {
     work_key: u64,
 }
 
-/// The numbers of a request, and where its payload is.
+/// A stored request. Its payload is the `length` bytes at `start` in the schedule's `text`.
 #[derive(Clone, Copy, Debug)]
 struct Row {
     due: u64,
@@ -140,7 +141,7 @@ impl Schedule {
         self.stored().chain(self.generated.all().map(Into::into))
     }
 
-    /// Those that may have a payload.
+    /// The requests that are stored as rows and not generated. Only these can have a payload.
     pub(crate) fn stored(&self) -> impl Iterator<Item = PlannedRequest<'_>> {
         (0..self.rows.len() as u64).filter_map(|n| self.get(n))
     }

@@ -52,15 +52,17 @@ impl Scheme {
     }
 
     pub(crate) fn parse(&self, text: &str) -> Result<Request, ParseError> {
-        // Among commands in upper case, a word such as `type` is an argument.
-        let is_lower = text
+        // A word in lower case can begin a command only if the first command has lower case too, and the word has no
+        // dot. Among commands in upper case, a word such as `type` is an argument.
+        let starts_in_lower_case = text
             .trim_start()
             .chars()
             .take_while(char::is_ascii_alphabetic)
             .any(char::is_lowercase);
         let text = &match self.is_command {
             Some(is_command) => separate_lines(text, &|word| {
-                is_command(word) || is_lower && !word.contains('.') && is_command(&word.to_ascii_uppercase())
+                is_command(word)
+                    || starts_in_lower_case && !word.contains('.') && is_command(&word.to_ascii_uppercase())
             })?,
             None => text.to_owned(),
         };

@@ -61,7 +61,8 @@ pub const COPIES: &str = "files";
 pub struct Service {
     /// The base URL, or that of the first node; none if it is the port of the last program.
     pub url: Option<Url>,
-    /// Its path as written, if that names variables. They may hold a token, and are masked like all that an experiment names.
+    /// The path of `url` as written, if it names variables. Their values may be tokens, so they are masked like those
+    /// of every variable that an experiment names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url_path: Option<String>,
     /// The workload on Kubernetes, if the service is one; then `url` is given only if requests do not go through its
@@ -112,7 +113,8 @@ pub struct Service {
     /// The directory of the experiment file; paths in the file are relative to it.
     #[serde(skip)]
     pub folder: PathBuf,
-    /// A request that does not get the path of `url`, because another one repeats that.
+    /// The first request that was not prefixed with the path of `url`, because a request of a load already begins with
+    /// that path.
     #[serde(skip)]
     pub outside_base_path: Option<String>,
     /// Hosts other than this machine that may receive load, and those that responses may lead to.
@@ -269,11 +271,14 @@ impl Service {
     /// The ports of its programs that a redirect or a captured URL may lead to: all but those of the nodes under load.
     pub fn side_ports(&self) -> Vec<String> {
         let targets = self.targets();
-        let is_beside = |owner: &str| {
+        let is_side_program = |owner: &str| {
             self.programs.iter().any(|program| program.name == owner)
                 && targets.iter().all(|target| target.name != owner)
         };
-        let ports = self.ports().into_iter().filter(|(owner, _)| is_beside(owner));
+        let ports = self
+            .ports()
+            .into_iter()
+            .filter(|(owner, _)| is_side_program(owner));
         ports.map(|(_, port)| port.key).collect()
     }
 

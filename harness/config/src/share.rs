@@ -2,7 +2,7 @@
 //!
 //! Requests are numbered by due time, so all agents have the same load at every moment.
 
-/// Every [`Share::of`]-th number from [`Share::index`] on.
+/// One of `of` interleaved parts of the request numbers. Part 1 of 3 has the numbers 1, 4, 7 and so on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Share {
     index: u32,
@@ -38,15 +38,15 @@ impl Share {
         total.saturating_sub(self.index as u64).div_ceil(self.of as u64)
     }
 
-    /// Number `place` (from 0) of this part.
+    /// The request number at `position` (from 0) within this part.
     #[inline]
-    pub const fn nth(self, place: u64) -> u64 {
-        place
+    pub const fn nth(self, position: u64) -> u64 {
+        position
             .saturating_mul(self.of as u64)
             .saturating_add(self.index as u64)
     }
 
-    /// Which of `of` parts (at least 1) number `n` is in.
+    /// The index of the part that has request `n`, if there are `of` parts (at least 1).
     pub const fn holder(n: u64, of: u32) -> u32 {
         (n % of as u64) as u32
     }

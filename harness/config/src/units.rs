@@ -10,13 +10,13 @@ use tally_workloads::Rate;
 /// `400/s`, `30/m`, `0.5/s`.
 pub fn rate(text: &str) -> Option<Rate> {
     let (number, rest) = Decimal::split(text)?;
-    let period = match rest.strip_prefix('/')? {
+    let period_seconds = match rest.strip_prefix('/')? {
         "s" => 1,
         "m" => 60,
         "h" => 3_600,
         _ => return None,
     };
-    Some(Rate::from_micro(number.times(1_000_000, period)))
+    Some(Rate::from_micro(number.times(1_000_000, period_seconds)))
 }
 
 /// Formats a duration to three digits: `212 ms`, `1.5 s`, `2 min`.
@@ -44,10 +44,11 @@ pub(crate) fn format_percent(value: f64) -> String {
         let text = format!("{value:.digits$}");
         text.trim_end_matches('0').trim_end_matches('.').to_owned()
     };
-    let is_plain = |text: &String| (text == "100") == (value >= 100.0) && (text == "0") == (value <= 0.0);
+    let rounds_faithfully =
+        |text: &String| (text == "100") == (value >= 100.0) && (text == "0") == (value <= 0.0);
     (2..=5)
         .map(with_digits)
-        .find(is_plain)
+        .find(rounds_faithfully)
         .unwrap_or_else(|| with_digits(6))
 }
 

@@ -131,28 +131,28 @@ fn check_stages(experiment: &Experiment, places: &Places, diagnostics: &mut Diag
 
 fn check_amount(experiment: &Experiment, places: &Places, diagnostics: &mut Diagnostics) {
     let phases = experiment.phases;
-    let of = |pattern: &Pattern| pattern.expected_requests(phases.warmup, phases.measure);
+    let requests_of = |pattern: &Pattern| pattern.expected_requests(phases.warmup, phases.measure);
     let total = experiment
         .loads
         .iter()
-        .fold(0_u64, |sum, load| sum.saturating_add(of(&load.pattern)));
-    let most = if experiment.service().is_some() {
+        .fold(0_u64, |sum, load| sum.saturating_add(requests_of(&load.pattern)));
+    let limit = if experiment.service().is_some() {
         MAX_OPEN_SERVICE
     } else {
         MAX_REQUESTS
     };
 
-    if total > most {
+    if total > limit {
         let largest = experiment
             .loads
             .iter()
             .zip(&places.loads)
-            .max_by_key(|(load, _)| of(&load.pattern));
+            .max_by_key(|(load, _)| requests_of(&load.pattern));
         let place = largest.map_or_else(Place::top, |(_, place)| place.place_of("name"));
         diagnostics
             .at(&place, "F0605", format!("a trial would have {total} requests"))
             .label("most of them come from this load")
-            .help(format!("at most {most}: lower the rate or shorten `measure`"));
+            .help(format!("at most {limit}: lower the rate or shorten `measure`"));
     }
 }
 
@@ -204,6 +204,7 @@ fn check_statistics(experiment: &Experiment, places: &Places, diagnostics: &mut 
             let Function::Percentile(hundredths) = metric.function else {
                 continue;
             };
+            // The fewest requests of which one lies above the percentile: 100 for p99. `hundredths` is 9,900 for p99.
             let needed = 10_000_u64.div_ceil(10_000 - u64::from(hundredths).min(9_999));
             if metric.is_per_request() && requests < needed {
                 diagnostics

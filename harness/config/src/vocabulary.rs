@@ -34,7 +34,7 @@ const TOPICS: &[(&str, &str)] = &[
 ];
 
 /// Parts of a trial that an expectation can be about.
-const TIMES: &[Word] = &[
+const TRIAL_PARTS: &[Word] = &[
     ("measure", "The measure phase."),
     (
         "before",
@@ -132,7 +132,7 @@ impl Meaning {
 
     /// True for a key of the file, false for what is written as a value, for metrics and codes.
     pub fn is_key(&self) -> bool {
-        self.topic.starts_with(KEYS)
+        self.topic.starts_with(KEY_TOPIC_PREFIX)
     }
 
     /// The first sentence of the explanation, for lists.
@@ -143,7 +143,7 @@ impl Meaning {
 }
 
 /// How topics of keys begin.
-const KEYS: &str = "Keys of ";
+const KEY_TOPIC_PREFIX: &str = "Keys of ";
 
 fn all_meanings(format: &Format) -> Vec<Meaning> {
     let mut values = Vec::new();
@@ -159,7 +159,7 @@ fn all_meanings(format: &Format) -> Vec<Meaning> {
         .metrics()
         .into_iter()
         .map(|metric| (metric.name(), metric.help()));
-    let of = |topic, place, words: &[Word]| -> Vec<Meaning> {
+    let meanings_of = |topic, place, words: &[Word]| -> Vec<Meaning> {
         words
             .iter()
             .map(|word| Meaning::of(topic, place, *word))
@@ -167,9 +167,9 @@ fn all_meanings(format: &Format) -> Vec<Meaning> {
     };
     let metrics: Vec<Word> = metrics.collect();
     let rest = [
-        of("Metrics", "expect.that", &metrics),
-        of("Functions of metrics", "expect.that", FUNCTIONS),
-        of("Parts of a trial", "expect.when", TIMES),
+        meanings_of("Metrics", "expect.that", &metrics),
+        meanings_of("Functions of metrics", "expect.that", FUNCTIONS),
+        meanings_of("Parts of a trial", "expect.when", TRIAL_PARTS),
     ];
     let mut codes = CODES.to_vec();
     codes.extend(format.plugin.iter().flat_map(|plugin| plugin.codes()));
@@ -178,7 +178,7 @@ fn all_meanings(format: &Format) -> Vec<Meaning> {
         .into_iter()
         .chain(rest.into_iter().flatten())
         .chain(keys)
-        .chain(of("Error codes", "", &codes))
+        .chain(meanings_of("Error codes", "", &codes))
         .collect()
 }
 
@@ -217,7 +217,11 @@ fn collect_meanings(
         keys.push(Meaning {
             values: key.kind.words(),
             aliases: key.aliases(),
-            ..Meaning::of(&format!("{KEYS}{}", section.title), &place, (key.name, key.help))
+            ..Meaning::of(
+                &format!("{KEY_TOPIC_PREFIX}{}", section.title),
+                &place,
+                (key.name, key.help),
+            )
         });
     }
 

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// A power loss of a program. The default strikes at once, and discards all unsynced data but no name.
+/// A power loss of a program. The default strikes at once and discards all unsynced data, but keeps all directory
+/// entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PowerLoss {
-    /// What it leaves.
+    /// The state in which it leaves the disk.
     pub state: CrashState,
     /// The call at which it strikes.
     pub trigger: Option<Trigger>,
@@ -21,7 +22,7 @@ pub struct CrashState {
     pub data: DataState,
     /// What happens to unsynced directory operations.
     pub names: NameState,
-    /// How many of the latest of those are undone; none if the seed decides.
+    /// How many of the latest unsynced directory operations are undone; none if the seed decides.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_names: Option<u32>,
     /// The number, from 1, of the place at which the file of the trigger's call is damaged; none if the seed decides.
@@ -81,7 +82,7 @@ pub struct CallError {
     pub call: DiskCall,
     /// As in a [`Trigger`].
     pub file: Option<String>,
-    /// The number of the only one that fails, from 1; none if all do.
+    /// The number of the only call that fails, from 1; none if all matching calls fail.
     pub nth: Option<u32>,
     /// Unless it is [`Moment::Load`], only the calls at this moment count.
     pub during: Moment,

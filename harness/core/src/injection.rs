@@ -30,7 +30,9 @@ pub struct Injection<'a> {
     pub seed: u64,
     /// The trial's clock and cancellation.
     pub cx: &'a dyn Context,
+    /// When the fault was requested, in nanoseconds since the start of the trial.
     requested: u64,
+    /// When the fault's duration is over.
     end: Instant,
 }
 
@@ -107,24 +109,26 @@ impl<'a> Injection<'a> {
         Effect { at, evidence }
     }
 
-    /// Polls `seen` until it returns evidence, and dates that to the moment it was seen.
+    /// Polls `observe` until it returns evidence, and dates that to the moment it was seen.
     ///
     /// # Errors
-    /// The last error of `seen`, if it returned no evidence within `limit`.
+    /// The last error of `observe`, if it returned no evidence within `limit`.
     pub fn poll(
         self,
         limit: Duration,
-        mut seen: impl FnMut() -> Result<Option<String>, FaultError>,
+        mut observe: impl FnMut() -> Result<Option<String>, FaultError>,
     ) -> Result<Effect, FaultError> {
-        let until = Instant::now() + limit;
+        let deadline = Instant::now() + limit;
         loop {
-            let last = match seen() {
+            let last_error = match observe() {
                 Ok(Some(evidence)) => return Ok(self.recovery(evidence)),
                 Ok(None) => FaultError::from("nothing was seen"),
                 Err(error) => error,
             };
-            if Instant::now() >= until {
-                return Err(FaultError(format!("not confirmed within {limit:?}: {last}")));
+            if Instant::now() >= deadline {
+                return Err(FaultError(format!(
+                    "not confirmed within {limit:?}: {last_error}"
+                )));
             }
             std::thread::sleep(POLL_INTERVAL);
         }
@@ -165,12 +169,12 @@ impl<'a> Injection<'a> {
             tracing::info!("fault `{}` has ended: {}", self.name, healed.evidence);
             Ok(())
         };
-        let failed = steps().err().map(|FaultError(why)| why);
-        let left = fault.clean_up().err().map(|error| format!("clean-up: {error}"));
+        let step_error = steps().err().map(|FaultError(why)| why);
+        let clean_up_error = fault.clean_up().err().map(|error| format!("clean-up: {error}"));
         record.aftermath = fault.aftermath();
-        record.problem = failed
+        record.problem = step_error
             .into_iter()
-            .chain(left)
+            .chain(clean_up_error)
             .reduce(|first, then| format!("{first}; {then}"));
         record
     }

@@ -35,7 +35,8 @@ fn partition_by_role<'a>(
     selector.among.iter().map(String::as_str).partition(has_role)
 }
 
-/// Narrows a selector with a role to its victims. A minority or majority is one of all candidates, with the holders first.
+/// Narrows a selector with a role to its victims. The size of a minority or majority is computed from all candidates;
+/// the holders of the role are chosen first.
 pub(crate) fn resolve(selector: &Selector, nodes: &[Victim], seed: u64) -> Result<Selector, FaultError> {
     let Some(role) = &selector.node_role else {
         return Ok(selector.clone());

@@ -97,7 +97,7 @@ impl Drop for Rendezvous {
 /// `on_record` gets each as soon as its fault is over. A cancelled trial begins no further faults.
 pub fn run_faults(
     faults: &[FaultSpec],
-    on: &Capabilities<'_>,
+    capabilities: &Capabilities<'_>,
     start: Instant,
     cx: &dyn Context,
     on_record: &(dyn Fn(&FaultRecord) + Sync),
@@ -107,19 +107,19 @@ pub fn run_faults(
     let is_over: &Vec<_> = &faults.iter().map(|_| AtomicBool::new(false)).collect();
 
     std::thread::scope(|scope| {
-        let mut begun: Vec<(usize, ScopedJoinHandle<'_, FaultRecord>)> = Vec::new();
-        for moment in by_time.chunk_by(|(_, one), (_, other)| one.start == other.start) {
-            let due = start + Duration::from_nanos(moment[0].1.start);
+        let mut threads: Vec<(usize, ScopedJoinHandle<'_, FaultRecord>)> = Vec::new();
+        for simultaneous in by_time.chunk_by(|(_, one), (_, other)| one.start == other.start) {
+            let due = start + Duration::from_nanos(simultaneous[0].1.start);
             if !sleep_until(due, &|| cx.is_cancelled()) || cx.is_cancelled() {
                 break;
             }
-            let barrier = Arc::new(Barrier::new(moment.len()));
-            for &(index, spec) in moment {
-                let active = begun.iter().filter(|(_, thread)| !thread.is_finished());
+            let barrier = Arc::new(Barrier::new(simultaneous.len()));
+            for &(index, spec) in simultaneous {
+                let active = threads.iter().filter(|(_, thread)| !thread.is_finished());
                 let allowed = spec.may_begin(active.map(|(index, _)| &faults[*index]));
                 let rendezvous = Rendezvous(Arc::clone(&barrier));
                 let run = move || {
-                    let record = run_one(spec, on, cx, allowed, rendezvous, &|| {
+                    let record = run_one(spec, capabilities, cx, allowed, rendezvous, &|| {
                         let mut all = faults.iter().zip(is_over);
                         all.all(|(other, is_over)| {
                             other.start >= spec.start || is_over.load(Ordering::Acquire)
@@ -129,11 +129,11 @@ pub fn run_faults(
                     on_record(&record);
                     record
                 };
-                begun.push((index, scope.spawn(run)));
+                threads.push((index, scope.spawn(run)));
             }
         }
-        begun.sort_by_key(|(index, _)| *index);
-        let joined = begun.into_iter().map(|(_, thread)| thread.join());
+        threads.sort_by_key(|(index, _)| *index);
+        let joined = threads.into_iter().map(|(_, thread)| thread.join());
         joined.filter_map(Result::ok).collect()
     })
 }
@@ -141,7 +141,7 @@ pub fn run_faults(
 /// Chooses the victims of one fault and runs it. A fault that cannot begin still gets a record, which says why.
 fn run_one(
     spec: &FaultSpec,
-    on: &Capabilities<'_>,
+    capabilities: &Capabilities<'_>,
     cx: &dyn Context,
     mut allowed: Result<(), FaultError>,
     rendezvous: Rendezvous,
@@ -150,7 +150,7 @@ fn run_one(
     let mut injection = spec.injection(cx);
     let mut rendezvous = Some(rendezvous);
     let mut nodes = Vec::new();
-    match &on.nodes {
+    match &capabilities.nodes {
         Some(source) if spec.selector.successor_within.is_some() => {
             // Passes the barrier now, so that simultaneous faults do not wait for the successor too.
             drop(rendezvous.take());
@@ -169,7 +169,7 @@ fn run_one(
         injection.selector = victims.as_ref().map_err(Clone::clone)?;
         Ok(())
     });
-    let mut record = match allowed.and_then(|()| spec.kind.build(on, injection)) {
+    let mut record = match allowed.and_then(|()| spec.kind.build(capabilities, injection)) {
         Ok(mut fault) => injection.run_after(&mut *fault, || drop(rendezvous)),
         Err(FaultError(why)) => FaultRecord {
             problem: Some(why),
@@ -178,7 +178,7 @@ fn run_one(
     };
     record.aftermath.one_way = spec.kind.is_one_way();
     roles::annotate(&mut record, &spec.selector, &nodes);
-    if let Some(role) = on.role {
+    if let Some(role) = capabilities.role {
         record.role = role(&spec.selector);
     }
     if let Some(problem) = &record.problem {

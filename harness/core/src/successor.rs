@@ -10,13 +10,14 @@ use crate::selector::Selector;
 /// Follows the holders of a role from one reading to the next.
 #[derive(Default)]
 struct Succession {
-    /// Those that have held it since the first reading; none before that.
+    /// The nodes that have held the role without a break since the first reading; `None` before that reading.
     incumbents: Option<Vec<String>>,
     /// The other holders, the earliest first: a deposed leader that wakes up comes after the one that replaced it.
     successors: Vec<String>,
 }
 
 impl Succession {
+    /// Records the current holders of the role, and returns the earliest successor that still holds it.
     fn observe(&mut self, holders: Vec<String>) -> Option<&String> {
         let incumbents = self.incumbents.get_or_insert_with(|| holders.clone());
         incumbents.retain(|node| holders.contains(node));
@@ -31,12 +32,12 @@ impl Succession {
     }
 }
 
-/// Waits until a candidate has taken up the role of the fault, and the earlier faults `are_over`. Returns all nodes, of which only
-/// that one has the role.
+/// Waits until a new node has taken up the fault's role and the earlier faults are over. Returns all nodes, with the
+/// role removed from all but that successor.
 pub(crate) fn wait(
     injection: Injection<'_>,
     source: &dyn RoleSource,
-    are_over: &dyn Fn() -> bool,
+    are_earlier_over: &dyn Fn() -> bool,
 ) -> Result<Vec<Victim>, FaultError> {
     let selector = injection.selector;
     let role = selector.node_role.as_ref().ok_or("it names no role")?;
@@ -44,15 +45,16 @@ pub(crate) fn wait(
     let mut nodes = Vec::new();
 
     let found = injection.poll(selector.successor_within.unwrap_or_default(), || {
-        // The last known roles: a probe of its own would hang at a paused node.
+        // A selector without a role gets the last known roles. A fresh probe would hang at a paused node.
         nodes = source.roles(&Selector::default());
         let holders = nodes
             .iter()
             .filter(|node| node.roles.contains(role) && selector.among.contains(&node.node));
 
         match succession.observe(holders.map(|node| node.node.clone()).collect()) {
+            // Any evidence ends the polling; the cancellation is reported below.
             _ if injection.cx.is_cancelled() => Ok(Some(String::new())),
-            Some(successor) if are_over() => Ok(Some(successor.clone())),
+            Some(successor) if are_earlier_over() => Ok(Some(successor.clone())),
             Some(_) => Err("an earlier fault was not over".into()),
             None => Err(FaultError(format!("no node took up the role `{role}`"))),
         }

@@ -109,9 +109,9 @@ keys! {
 }
 
 /// The keys that only `slow` takes.
-const OF_SLOW: &[&str] = &["delay", "jitter", "bandwidth", "loss", "duplicate", "reorder"];
+const SLOW_KEYS: &[&str] = &["delay", "jitter", "bandwidth", "loss", "duplicate", "reorder"];
 /// The keys that only `http` takes. It also takes `delay`.
-const OF_HTTP: &[&str] = &["status", "share", "method", "path"];
+const HTTP_KEYS: &[&str] = &["status", "share", "method", "path"];
 
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Network(NetworkFault);
@@ -141,10 +141,10 @@ impl FaultFamily for Network {
         };
         fault.refuse(unusable, help, diagnostics);
 
-        let before = diagnostics.count();
+        let earlier_diagnostics = diagnostics.count();
         let keys = Keys::read(fault, diagnostics)?;
         let failure = match fault.kind {
-            SLOW | HTTP if diagnostics.count() > before => return None,
+            SLOW | HTTP if diagnostics.count() > earlier_diagnostics => return None,
             HTTP => NetworkFailure::Http(http::read(&keys, fault, diagnostics)?),
             SLOW => read_slowdown(&keys, fault, diagnostics)?,
             BLACKHOLE => NetworkFailure::Blackhole,
@@ -155,7 +155,7 @@ impl FaultFamily for Network {
         };
 
         if fault.kind != SLOW {
-            let mut foreign = OF_SLOW.to_vec();
+            let mut foreign = SLOW_KEYS.to_vec();
             foreign.retain(|key| fault.kind != HTTP || *key != "delay");
             fault.refuse(
                 &foreign,
@@ -166,8 +166,13 @@ impl FaultFamily for Network {
         if fault.kind == HTTP {
             fault.refuse_for_kind(&["topology", "sets"], diagnostics);
         } else {
-            fault.refuse(OF_HTTP, "it belongs to `kind = \"http\"`: remove it", diagnostics);
+            fault.refuse(
+                HTTP_KEYS,
+                "it belongs to `kind = \"http\"`: remove it",
+                diagnostics,
+            );
         }
+        // Only `slow`, `blackhole` and a partition of a service's nodes have a direction.
         if fault.kind.needs != Capability::Traffic && (fault.kind != PARTITION || fault.service.is_none()) {
             fault.refuse(
                 &["direction"],
@@ -214,7 +219,7 @@ fn read_slowdown(
     fault: &FaultTable<'_>,
     diagnostics: &mut Diagnostics,
 ) -> Option<NetworkFailure> {
-    if !OF_SLOW.iter().any(|key| fault.has(key)) {
+    if !SLOW_KEYS.iter().any(|key| fault.has(key)) {
         fault.lacks(
             "nothing is slow here",
             "add `delay = \"50ms\"` or `loss = 0.01`",
@@ -280,6 +285,7 @@ impl FaultAction for Network {
                     .map(|(time, what)| format!("{} {what}", format_duration(time))),
             );
             parts.extend(bandwidth.map(|bytes| format!("{bytes} bytes per second")));
+            // Shares are in parts per million, so 10,000 is one percent.
             let shares = [
                 (loss, "lost"),
                 (duplicate, "duplicated"),

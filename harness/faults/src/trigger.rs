@@ -95,6 +95,7 @@ pub(crate) fn check(
     }
 }
 
+/// Whether `file` is the data directory itself (`.`), or a relative pattern without placeholders, `..` or `**`.
 fn is_in_data_directory(file: &str) -> bool {
     let mut names = file.strip_prefix("./").unwrap_or(file).split('/');
     file == "." || !file.contains("{{") && names.all(|name| !["", ".", "..", "**"].contains(&name))

@@ -48,21 +48,22 @@ fn plain_number(field: &[u8]) -> Option<f64> {
     }
 }
 
-/// The lines of such rows in one table.
+/// The line numbers of a table's row of units and row of totals, if it has them.
 #[derive(Debug, Default)]
 pub(crate) struct Annotations {
-    units: Option<u64>,
-    /// Set while only notes have followed it.
-    totals: Option<u64>,
+    units_line: Option<u64>,
+    /// The line of the latest row of totals. A later row with two or more filled cells clears it; a one-cell note does
+    /// not.
+    totals_line: Option<u64>,
     /// By column: the sum so far, while all its cells are plain numbers.
     sums: Vec<Option<f64>>,
 }
 
 impl Annotations {
-    pub(crate) const fn with_units(units: Option<u64>) -> Self {
+    pub(crate) const fn with_units(units_line: Option<u64>) -> Self {
         Self {
             units,
-            totals: None,
+            totals_line: None,
             sums: Vec::new(),
         }
     }
@@ -77,7 +78,8 @@ impl Annotations {
         }
     }
 
-    /// Whether a number of `record` may be the sum of its column. The cells above it may have been rounded.
+    /// Whether a number of `record` may be the sum of its column: it is within 1%, since the cells may have been
+    /// rounded, or the sum cannot be checked.
     fn may_have_sum(&self, record: &ByteRecord) -> bool {
         let filled = self
             .sums
@@ -107,20 +109,24 @@ impl Annotations {
             && is_number(second)
             && filled.all(is_number)
             && self.may_have_sum(record);
-        self.totals = is_totals.then_some(line);
+        self.totals_line = is_totals.then_some(line);
     }
 
-    /// The first of them as an error, once. Called after the last row.
+    /// Takes the error for the row of units, or else for the row of totals. Called after the last row.
     pub(crate) fn take_error(&mut self) -> Option<TableError> {
-        let Self { units, totals, .. } = std::mem::take(self);
-        let (line, message, help) = match units {
+        let Self {
+            units_line,
+            totals_line,
+            ..
+        } = std::mem::take(self);
+        let (line, message, help) = match units_line {
             Some(line) => (
                 line,
                 "this row seems to give the units of the columns",
                 "remove it; if it is data, move it further down",
             ),
             None => (
-                totals?,
+                totals_line?,
                 "the last row seems to give the totals of the columns",
                 "remove it; if it is data, move it further up",
             ),

@@ -23,16 +23,16 @@ pub(crate) fn decoded(
         .read_to_end(&mut start)
         .map_err(unreadable)?;
     let coding = detect(&start)?;
-    let from = |start: Vec<u8>, mark: usize| {
+    let after_mark = |start: Vec<u8>, mark: usize| {
         let mut start = Cursor::new(start);
         start.set_position(mark as u64);
         BufReader::with_capacity(CHUNK, start.chain(file))
     };
     Ok(match coding {
-        Coding::Bytes { mark, declared } => (Box::new(from(start, mark)), declared),
+        Coding::Bytes { mark, declared } => (Box::new(after_mark(start, mark)), declared),
         Coding::Wide { mark, encoding } => {
             let utf_8 = Utf8 {
-                source: from(start, mark),
+                source: after_mark(start, mark),
                 decoder: encoding.new_decoder_without_bom_handling(),
                 line: 1,
                 ended: false,

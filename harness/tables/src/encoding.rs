@@ -201,8 +201,8 @@ pub(crate) fn narrow<'b>(
     let read = |encoding: &'static Encoding| {
         let text = encoding.decode_without_bom_handling_and_without_replacement(bytes)?;
         // A control character stands for a byte that the code page does not have.
-        let odd = |c: char| c.is_control() && !c.is_ascii();
-        (!text.contains(odd)).then(|| (encoding.name(), text))
+        let is_unmapped = |c: char| c.is_control() && !c.is_ascii();
+        (!text.contains(is_unmapped)).then(|| (encoding.name(), text))
     };
     if let Some(encoding) = declared {
         let unreadable = || {
@@ -251,11 +251,14 @@ fn first_invalid_offset(bytes: &[u8]) -> usize {
 /// The letters around the first byte that is not UTF-8.
 fn first_invalid_word(bytes: &[u8]) -> &[u8] {
     let at = first_invalid_offset(bytes);
-    let ends = |byte: &u8| byte.is_ascii() && !byte.is_ascii_alphanumeric();
-    let start = bytes[..at].iter().rposition(ends).map_or(0, |before| before + 1);
+    let is_boundary = |byte: &u8| byte.is_ascii() && !byte.is_ascii_alphanumeric();
+    let start = bytes[..at]
+        .iter()
+        .rposition(is_boundary)
+        .map_or(0, |before| before + 1);
     let end = bytes[at..]
         .iter()
-        .position(ends)
+        .position(is_boundary)
         .map_or(bytes.len(), |length| at + length);
     &bytes[start..end]
 }

@@ -30,13 +30,13 @@ pub fn too_large(limit: u64) -> TableError {
 pub fn read_rest(mut source: impl Read, bytes: &mut Vec<u8>, limit: u64) -> Result<(), TableError> {
     while (bytes.len() as u64) < limit {
         let length = bytes.len() as u64;
-        let more = length.max(FIRST_READ_BYTES).min(limit - length);
-        if bytes.try_reserve_exact(more as usize).is_err() {
+        let chunk_bytes = length.max(FIRST_READ_BYTES).min(limit - length);
+        if bytes.try_reserve_exact(chunk_bytes as usize).is_err() {
             let message = format!("does not fit into memory after {} MiB", length >> 20);
             return Err(TableError::new(message, ""));
         }
-        let read = source.by_ref().take(more).read_to_end(bytes);
-        if (read.map_err(unreadable)? as u64) < more {
+        let read = source.by_ref().take(chunk_bytes).read_to_end(bytes);
+        if (read.map_err(unreadable)? as u64) < chunk_bytes {
             bytes.shrink_to_fit();
             return Ok(());
         }
@@ -61,7 +61,7 @@ pub fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, TableError> {
 /// Reads a file as [`read_bytes`] does, and decodes it as [`crate::text`] does. What does not begin as text is not read further.
 ///
 /// # Errors
-/// Those of both.
+/// If the file cannot be read, is too large, or cannot be decoded.
 pub fn read_text(path: &Path, limit: u64) -> Result<String, TableError> {
     let read = || {
         let (mut file, mut bytes) = (open(path, limit)?, Vec::new());

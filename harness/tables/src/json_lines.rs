@@ -35,7 +35,7 @@ impl<'de> Deserialize<'de> for Object {
             fn visit_map<M: MapAccess<'de>>(self, mut map: M) -> Result<Object, M::Error> {
                 let mut entries = Vec::new();
                 while let Some((key, value)) = map.next_entry::<String, Box<RawValue>>()? {
-                    entries.push((key, plain(value.get())));
+                    entries.push((key, to_field(value.get())));
                 }
                 Ok(Object(entries))
             }
@@ -45,7 +45,7 @@ impl<'de> Deserialize<'de> for Object {
 }
 
 /// A text without its quotes, nothing for `null`, and everything else as it is written.
-fn plain(value: &str) -> Field {
+fn to_field(value: &str) -> Field {
     match serde_json::from_str(value) {
         Ok(Some(text)) => (text, JsonType::String),
         Ok(None) => Field::default(),
@@ -61,7 +61,7 @@ fn is_filler(line: &[u8]) -> bool {
     )
 }
 
-/// Whether a file that begins so is JSON.
+/// Whether a file whose first bytes are `start` is JSON or JSON Lines.
 pub(crate) fn is_json(start: &[u8]) -> bool {
     let lines = start.split_inclusive(|byte| *byte == b'\n');
     let skipped: usize = lines.take_while(|line| is_filler(line)).map(<[u8]>::len).sum();
@@ -170,8 +170,9 @@ impl<R: BufRead> Objects<R> {
 pub(crate) struct Columns(HashMap<String, usize>);
 
 impl Columns {
-    /// The keys of the objects in `start`, in order of first appearance, and their columns.
-    pub(crate) fn of(start: &[u8], more: bool) -> Result<(Vec<String>, Self), TableError> {
+    /// The keys of the objects in `start`, in order of first appearance, and their columns. `is_truncated` says that
+    /// the file is longer than `start`.
+    pub(crate) fn of(start: &[u8], is_truncated: bool) -> Result<(Vec<String>, Self), TableError> {
         let (mut objects, mut names, mut columns) = (Objects::new(start), Vec::new(), Self::default());
         loop {
             match objects.next() {
@@ -185,7 +186,7 @@ impl Columns {
                 }
                 Ok(None) => return Ok((names, columns)),
                 // The rows before the problem are still read.
-                Err(_) if more && !names.is_empty() => return Ok((names, columns)),
+                Err(_) if is_truncated && !names.is_empty() => return Ok((names, columns)),
                 Err(problem) => return Err(problem),
             }
         }

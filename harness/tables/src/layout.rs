@@ -56,16 +56,16 @@ impl SampledRow {
     }
 }
 
-/// The layout of a file from its `start`; `more` says that the file is longer than that.
+/// The layout of a file from its `start`; `is_truncated` says that the file is longer than that.
 /// `width` is the number of its columns, if no row names them.
-pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<Layout, TableError> {
+pub(crate) fn layout(start: &[u8], is_truncated: bool, width: Option<usize>) -> Result<Layout, TableError> {
     let (separator, rows) = match declared_separator(start) {
         Some(separator) => {
-            let mut rows = sample_rows(start, separator, more)?;
+            let mut rows = sample_rows(start, separator, is_truncated)?;
             rows.retain(|row| row.line > 1);
             (separator, rows)
         }
-        None => detect_separator(start, more)?,
+        None => detect_separator(start, is_truncated)?,
     };
 
     if let Some(width) = width {
@@ -103,19 +103,20 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
         row.cells[0].starts_with("```")
             || (width > 1 && row.filled() * 2 <= width && !row.cells[0].is_empty())
     };
-    let Some(at) = rows.iter().position(|row| !is_title(&row)) else {
+    let Some(header_at) = rows.iter().position(|row| !is_title(&row)) else {
         return Err(TableError::new(
             "the file is empty",
             "its first row names the columns",
         ));
     };
 
-    // A short header above values with unquoted separators looks like a title. The values then give it away.
-    let doubtful_title = doubtful_title(&rows[..=at]);
+    // A short header above values with unquoted separators looks like a title. Rows of JSON or numbers show that it is
+    // a header.
+    let doubtful_title = doubtful_title(&rows[..=header_at]);
     let is_word = |title: &String| !title.contains(' ');
-    let first_value = match rows[1..=at].iter().position(SampledRow::has_json) {
+    let first_value = match rows[1..=header_at].iter().position(SampledRow::has_json) {
         Some(index) => Some(index + 1),
-        None if rows[at].has_only_numbers() && doubtful_title.as_ref().is_some_and(is_word) => Some(1),
+        None if rows[header_at].has_only_numbers() && doubtful_title.as_ref().is_some_and(is_word) => Some(1),
         None => None,
     };
     if let Some(first_value) = first_value {
@@ -133,7 +134,7 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
         });
     }
 
-    let header = &rows[at];
+    let header = &rows[header_at];
     if header.has_only_numbers() {
         return Err(TableError::new(
             "the first row has numbers where the names of the columns are expected",
@@ -143,14 +144,14 @@ pub(crate) fn layout(start: &[u8], more: bool, width: Option<usize>) -> Result<L
     }
 
     let mut units_line = None;
-    if let [first, below @ ..] = &rows[at + 1..] {
+    if let [first, below @ ..] = &rows[header_at + 1..] {
         let below: Vec<&[String]> = below.iter().map(|row| &row.cells[..]).collect();
         if header.cells.len() > 1 && is_row_of_units(&first.cells, &below) {
             units_line = Some(first.line);
         }
     }
 
-    let cells = rows[at + 1..]
+    let cells = rows[header_at + 1..]
         .iter()
         .flat_map(|row| row.cells.iter().map(String::as_str));
     Ok(Layout {
@@ -178,30 +179,31 @@ fn declared_separator(start: &[u8]) -> Option<u8> {
     let (name, value) = line.split_at_checked(4)?;
     let (separator, rest) = value.split_first()?;
     // Programs that save this line as a row add quotes and separators.
-    let ends = rest.iter().all(|byte| b"\" ,;\t|".contains(byte));
+    let is_rest_padding = rest.iter().all(|byte| b"\" ,;\t|".contains(byte));
     let is_mark = separator.is_ascii_punctuation() || *separator == b'\t';
-    (name.eq_ignore_ascii_case(b"sep=") && ends && is_mark && *separator != b'"').then_some(*separator)
+    (name.eq_ignore_ascii_case(b"sep=") && is_rest_padding && is_mark && *separator != b'"')
+        .then_some(*separator)
 }
 
 /// The separator by which most rows have equally many fields, and those rows.
-fn detect_separator(start: &[u8], more: bool) -> Result<(u8, Vec<SampledRow>), TableError> {
+fn detect_separator(start: &[u8], is_truncated: bool) -> Result<(u8, Vec<SampledRow>), TableError> {
     let mut best: Option<((bool, usize), u8, Vec<SampledRow>)> = None;
     for separator in SEPARATORS {
         // A quote can be open for one separator and not for another.
-        let Ok(rows) = sample_rows(start, separator, more) else {
+        let Ok(rows) = sample_rows(start, separator, is_truncated) else {
             continue;
         };
-        // One that is not in the first row, and leaves stray quotes, probably occurs inside quoted text.
+        // A separator that is not in the first row and leaves stray quotes probably occurs inside quoted text.
         let is_plausible = rows.first().is_some_and(|row| row.cells.len() > 1)
             || !rows.iter().any(|row| row.has_stray_quote);
         let score = (is_plausible, separator_score(&rows));
-        if score.1 > 0 && best.as_ref().is_none_or(|(most, ..)| score > *most) {
+        if score.1 > 0 && best.as_ref().is_none_or(|(best_score, ..)| score > *best_score) {
             best = Some((score, separator, rows));
         }
     }
     match best {
         Some((_, separator, rows)) => Ok((separator, rows)),
-        None => Ok((NO_SEPARATOR, sample_rows(start, NO_SEPARATOR, more)?)),
+        None => Ok((NO_SEPARATOR, sample_rows(start, NO_SEPARATOR, is_truncated)?)),
     }
 }
 
@@ -212,17 +214,21 @@ fn separator_score(rows: &[SampledRow]) -> usize {
     for width in rows.iter().map(|row| row.cells.len()).filter(|width| *width > 1) {
         *counts.entry(width).or_default() += 1;
     }
-    let Some((alike, width)) = counts.into_iter().map(|(width, count)| (count, width)).max() else {
+    let Some((matching_rows, width)) = counts.into_iter().map(|(width, count)| (count, width)).max() else {
         return 0;
     };
-    let since = rows.iter().skip_while(|row| row.cells.len() != width).count();
+    let rows_since_first_match = rows.iter().skip_while(|row| row.cells.len() != width).count();
     // On a tie, prefer the separator that fits from the first row on; the other probably occurs inside text.
-    let first = usize::from(since == rows.len());
-    if alike * 2 > since { alike * 2 + first } else { 0 }
+    let tie_breaker = usize::from(rows_since_first_match == rows.len());
+    if matching_rows * 2 > rows_since_first_match {
+        matching_rows * 2 + tie_breaker
+    } else {
+        0
+    }
 }
 
 /// The rows of the beginning that are not empty; the last is left out if it may be cut.
-fn sample_rows(start: &[u8], separator: u8, more: bool) -> Result<Vec<SampledRow>, TableError> {
+fn sample_rows(start: &[u8], separator: u8, is_truncated: bool) -> Result<Vec<SampledRow>, TableError> {
     let mut records = Records::new(start, separator);
     let mut record = ByteRecord::new();
     let (mut rows, mut quoted) = (Vec::new(), Vec::new());
@@ -249,7 +255,7 @@ fn sample_rows(start: &[u8], separator: u8, more: bool) -> Result<Vec<SampledRow
             Err(_) => return Ok(without_empty_rows(rows)),
         }
     }
-    if more && rows.len() > 1 {
+    if is_truncated && rows.len() > 1 {
         rows.pop();
     }
     Ok(without_empty_rows(rows))

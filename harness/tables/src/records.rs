@@ -7,7 +7,7 @@ use csv::ByteRecord;
 use crate::decoded::unreadable;
 use crate::error::TableError;
 
-/// The longest record, in bytes: a day of minutes is 10 KB, and an unclosed quote has no end.
+/// The longest record, in bytes. Without a limit, an unclosed quote would read the rest of the file into memory.
 const MAX_RECORD: usize = 16 << 20;
 
 /// A sentinel appended to the input. It becomes a record of its own unless a quote is still open.
@@ -20,14 +20,14 @@ pub(crate) struct Records<R> {
 }
 
 impl<R: BufRead> Records<R> {
-    /// Reads `source`, whose next line is `line`.
+    /// Reads the records of `source`, counting lines from 1.
     pub(crate) fn new(source: R, separator: u8) -> Self {
         let lines = Lines {
             source,
             line: 0,
-            fresh: true,
+            is_at_line_start: true,
             after_return: false,
-            begun: None,
+            record_line: None,
             raw: Vec::new(),
             end: [b"\n", END_SENTINEL, b"\n"].concat(),
         };
@@ -42,10 +42,14 @@ impl<R: BufRead> Records<R> {
     /// Reads the next record and returns its line; none after the last.
     pub(crate) fn next(&mut self, record: &mut ByteRecord) -> Result<Option<u64>, TableError> {
         let lines = self.reader.get_mut();
-        lines.begun = None;
+        lines.record_line = None;
         lines.raw.clear();
         let read = self.reader.read_byte_record(record);
-        let line = self.reader.get_ref().begun.unwrap_or(self.reader.get_ref().line);
+        let line = self
+            .reader
+            .get_ref()
+            .record_line
+            .unwrap_or(self.reader.get_ref().line);
         match read {
             Ok(true) if record.len() == 1 && &record[0] == END_SENTINEL => Ok(None),
             Ok(true)
@@ -123,14 +127,14 @@ struct Lines<R> {
     /// The line that was handed on last.
     line: u64,
     /// Whether the next byte begins a line.
-    fresh: bool,
+    is_at_line_start: bool,
     /// Whether the last byte was a carriage return, which a line feed may follow.
     after_return: bool,
     /// The first line since the record began that is not empty.
-    begun: Option<u64>,
+    record_line: Option<u64>,
     /// What was handed on since the record began.
     raw: Vec<u8>,
-    /// What is still to come after the last line.
+    /// The bytes of the end sentinel that have not been passed on yet.
     end: Vec<u8>,
 }
 
@@ -147,18 +151,18 @@ impl<R: BufRead> Read for Lines<R> {
         if room == 0 {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        let pair = std::mem::take(&mut self.after_return) && input[0] == b'\n';
-        if self.fresh && !pair {
+        let completes_crlf = std::mem::take(&mut self.after_return) && input[0] == b'\n';
+        if self.is_at_line_start && !completes_crlf {
             self.line += 1;
             if !matches!(input[0], b'\n' | b'\r') {
-                self.begun = self.begun.or(Some(self.line));
+                self.record_line = self.record_line.or(Some(self.line));
             }
         }
         let input = &input[..input.len().min(out.len()).min(room)];
         let end = input.iter().position(|byte| matches!(byte, b'\n' | b'\r'));
         let length = end.map_or(input.len(), |end| end + 1);
         out[..length].copy_from_slice(&input[..length]);
-        self.fresh = end.is_some();
+        self.is_at_line_start = end.is_some();
         self.after_return = end.is_some_and(|end| input[end] == b'\r');
         self.raw.extend_from_slice(&input[..length]);
         self.source.consume(length);

@@ -90,10 +90,10 @@ impl<'t> Record<'t> {
     pub fn number(&self, column: usize) -> Result<f64, TableError> {
         let text = self.decode(column, self.bytes(column))?;
         let Some(reading) = reading(&text) else {
-            return Err(self.not(column, &text, "a number"));
+            return Err(self.type_error(column, &text, "a number"));
         };
         self.decimals.value(&text, reading).ok_or_else(|| {
-            let message = format!("{} can be {}", quoted(&text), both(reading));
+            let message = format!("{} can be {}", quoted(&text), describe_readings(reading));
             self.problem(
                 column,
                 message,
@@ -122,11 +122,11 @@ impl<'t> Record<'t> {
         });
         match value.filter(is_count) {
             Some(value) => Ok(value as u64),
-            None => Err(self.not(column, &text, "a whole number from 0")),
+            None => Err(self.type_error(column, &text, "a whole number from 0")),
         }
     }
 
-    fn not(&self, column: usize, text: &str, what: &str) -> TableError {
+    fn type_error(&self, column: usize, text: &str, what: &str) -> TableError {
         if text.is_empty() {
             return self.problem(
                 column,
@@ -142,7 +142,7 @@ impl<'t> Record<'t> {
     }
 }
 
-fn both(reading: Reading) -> String {
+fn describe_readings(reading: Reading) -> String {
     match reading {
         Reading::One(value) => value.to_string(),
         Reading::Either { decimal, thousands } => format!("{thousands} or {decimal}"),

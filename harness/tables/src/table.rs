@@ -35,10 +35,12 @@ const MAX_LISTED: usize = 20;
 pub struct Table {
     file: Option<String>,
     headers: Vec<String>,
+    /// The code page that the file declares.
     declared: Option<&'static Encoding>,
     decimals: Decimals,
     rows: Rows,
     record: ByteRecord,
+    /// For each field of `record`, how many bytes at its start were quoted.
     quoted: Vec<usize>,
     types: Vec<JsonType>,
     doubtful_title: Option<String>,
@@ -112,7 +114,7 @@ impl Table {
             .take(LAYOUT_SAMPLE_BYTES)
             .read_to_end(&mut start)
             .map_err(unreadable)?;
-        let more = start.len() as u64 == LAYOUT_SAMPLE_BYTES;
+        let is_truncated = start.len() as u64 == LAYOUT_SAMPLE_BYTES;
 
         let table = |headers, decimals, rows| Self {
             file: name.map(str::to_owned),
@@ -137,17 +139,22 @@ impl Table {
             }
             let mut last_line = source.by_ref().take(MAX_LINE);
             last_line.read_until(b'\n', &mut start).map_err(unreadable)?;
-            let (headers, columns) = Columns::of(&start, more)?;
+            let (headers, columns) = Columns::of(&start, is_truncated)?;
             let rows = Rows::Objects(Objects::new(Box::new(Cursor::new(start).chain(source))), columns);
             return Ok(table(headers, Decimals::Point, rows));
         }
 
-        let layout = layout(&start, more, (!columns.is_empty()).then_some(columns.len()))?;
+        let layout = layout(
+            &start,
+            is_truncated,
+            (!columns.is_empty()).then_some(columns.len()),
+        )?;
         let mut records = Records::new(
             Box::new(Cursor::new(start).chain(source)) as Source,
             layout.separator,
         );
         let mut header = ByteRecord::new();
+        // Skips any title rows; the last record that is read is the header.
         while layout.line > 0 && records.next(&mut header)?.is_some_and(|line| line < layout.line) {}
         if !columns.is_empty() {
             return Ok(table(columns.to_vec(), layout.decimals, Rows::Separated(records)));
@@ -217,13 +224,13 @@ impl Table {
     /// If the column is missing (the error lists the existing ones), or several match the name.
     pub fn column(&self, name: &str) -> Result<usize, TableError> {
         self.optional(name)?.ok_or_else(|| {
-            let there = self.headers.iter().filter(|header| !header.is_empty());
-            let mut listed: Vec<String> = there
+            let named_headers = self.headers.iter().filter(|header| !header.is_empty());
+            let mut listed: Vec<String> = named_headers
                 .clone()
                 .take(MAX_LISTED)
                 .map(|header| quoted(header))
                 .collect();
-            match there.count() - listed.len() {
+            match named_headers.count() - listed.len() {
                 0 => {}
                 more => listed.push(format!("{more} more")),
             }

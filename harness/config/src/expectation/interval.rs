@@ -14,7 +14,7 @@ pub struct Interval {
 }
 
 impl Interval {
-    /// A value without doubt.
+    /// The interval of a value that is known exactly.
     pub const fn exactly(value: f64) -> Self {
         Self {
             low: value,
@@ -30,6 +30,7 @@ impl Interval {
         }
     }
 
+    /// Every pair of one bound of this interval and one bound of `other`.
     const fn corners(self, other: Self) -> [(f64, f64); 4] {
         [
             (self.low, other.low),
@@ -43,7 +44,8 @@ impl Interval {
 type Lookup<'a> = &'a dyn Fn(&MetricRef) -> Option<Interval>;
 
 impl Condition {
-    /// True if it holds for all values within the intervals, and false if for none.
+    /// True if the condition holds for all values within the intervals, and false if it holds for none of them. `None`
+    /// if the intervals do not decide it, or data is missing.
     pub fn decide(&self, lookup: Lookup<'_>) -> Option<bool> {
         let clauses = self.clauses.iter().map(|clause| match clause {
             Clause::Compare(comparison) => comparison.decide(lookup),
@@ -53,7 +55,8 @@ impl Condition {
     }
 }
 
-/// Three-valued logic: one result that is `deciding` decides, whatever data the others lack.
+/// Combines results in three-valued logic, where `None` is unknown: OR if `deciding` is true, AND if it is false. One
+/// result that equals `deciding` settles the outcome, even if others are unknown.
 pub(super) fn join(results: impl Iterator<Item = Option<bool>>, deciding: bool) -> Option<bool> {
     results.reduce(|a, b| {
         if [a, b].contains(&Some(deciding)) {
@@ -68,6 +71,7 @@ impl Comparison {
     fn decide(&self, lookup: Lookup<'_>) -> Option<bool> {
         let left = self.left.interval(lookup)?;
         let right = self.right.interval(lookup)?;
+        // The comparison is decided only if all four pairs of bounds give the same result.
         let [first, others @ ..] = left
             .corners(right)
             .map(|(left, right)| self.comparator.holds(left, right));

@@ -17,12 +17,13 @@ pub enum Limit {
         /// The share of the requests that may take longer.
         beyond: f64,
     },
-    /// No recovery may take more nanoseconds.
+    /// The longest time that a recovery may take, in nanoseconds.
     Recovery(u64),
 }
 
 impl Condition {
-    /// Its limits. One among alternatives is none, because the condition can hold without it.
+    /// The limits that the condition sets. Comparisons joined by `||` are left out, because no single one of them has
+    /// to hold.
     pub fn limits(&self) -> impl Iterator<Item = Limit> {
         self.clauses.iter().filter_map(|clause| match clause {
             Clause::Compare(comparison) => comparison.limit(),
@@ -33,23 +34,23 @@ impl Condition {
 
 impl Comparison {
     fn limit(&self) -> Option<Limit> {
-        let (metric, value, is_turned) = match (&self.left, &self.right) {
+        let (metric, value, is_constant_first) = match (&self.left, &self.right) {
             (Term::Metric(metric), Term::Constant { value, .. }) => (metric, *value, false),
             (Term::Constant { value, .. }, Term::Metric(metric)) => (metric, *value, true),
             _ => return None,
         };
         let (at_most, at_least) = match self.comparator {
-            Comparator::Less | Comparator::AtMost => (!is_turned, is_turned),
-            Comparator::Greater | Comparator::AtLeast => (is_turned, !is_turned),
+            Comparator::Less | Comparator::AtMost => (!is_constant_first, is_constant_first),
+            Comparator::Greater | Comparator::AtLeast => (is_constant_first, !is_constant_first),
             Comparator::Equal => (true, true),
             Comparator::NotEqual => return None,
         };
 
         let nanos = (value * 1e9) as u64;
-        let Sample::One(what) = metric.sample else {
+        let Sample::One(measured) = metric.sample else {
             return None;
         };
-        Some(match (what, metric.function) {
+        Some(match (measured, metric.function) {
             (Metric::SuccessRate, _) if at_least => Limit::Errors(1.0 - value),
             _ if !at_most => return None,
             (Metric::ErrorRate, _) => Limit::Errors(value),

@@ -45,7 +45,7 @@ impl MetricRef {
     pub fn metrics(&self) -> Vec<Metric> {
         match self.sample {
             Sample::One(metric) => vec![metric],
-            Sample::Ratio(over, under) => vec![over, under],
+            Sample::Ratio(numerator, denominator) => vec![numerator, denominator],
         }
     }
 

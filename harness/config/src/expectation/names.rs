@@ -12,7 +12,8 @@ const FUNCTIONS: [&str; 11] = [
     "p50", "p90", "p95", "p99", "avg", "min", "max", "median", "rate", "count", "sum",
 ];
 
-/// A name without parentheses: one value, or the slowest of the faults or scale-ups.
+/// Reads a metric that is written without a function, such as `lost`. A metric with one value per fault or scale-up
+/// stands for its maximum; other metrics with many values are refused.
 pub(crate) fn bare(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Term> {
     let metric = metric(name, span, metrics)?;
     let function = match metric.form() {
@@ -38,14 +39,14 @@ pub(crate) fn metric(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Metri
         return Ok(*metric);
     }
 
-    if let Some(own) = metrics
+    if let Some(custom) = metrics
         .iter()
-        .find(|metric| metric.as_custom().is_some_and(|(own, _)| own == name))
+        .find(|metric| metric.as_custom().is_some_and(|(custom, _)| custom == name))
     {
         return Err(Diagnostic::new("F0503", format!("unknown metric `{name}`"))
             .at(span)
             .label("no such metric")
-            .help(format!("write `{}`", own.name())));
+            .help(format!("write `{}`", custom.name())));
     }
     if let Some((_, instead)) = other_names(metrics).find(|(other, _)| *other == name) {
         return Err(Diagnostic::new("F0506", format!("`{name}` is not a metric"))
@@ -54,14 +55,14 @@ pub(crate) fn metric(name: &str, span: Span, metrics: &[Metric]) -> Parsed<Metri
             .help(instead));
     }
     if let Ok(function) = function(name, span) {
-        let of = match function {
+        let example_metric = match function {
             Function::Rate | Function::Count => "refused",
             _ => "latency",
         };
         return Err(Diagnostic::new("F0506", format!("`{name}` is a function"))
             .at(span)
             .label("of what?")
-            .help(format!("write `{name}({of})`")));
+            .help(format!("write `{name}({example_metric})`")));
     }
 
     let names = metrics.iter().map(|metric| metric.name());
@@ -117,7 +118,7 @@ fn percentile(name: &str, span: Span) -> Parsed<Function> {
 }
 
 /// True for a metric with a single value.
-fn is_one(metric: Metric) -> bool {
+fn has_single_value(metric: Metric) -> bool {
     matches!(
         metric.form(),
         Form::Share | Form::Counter | Form::Number | Form::Time
@@ -148,7 +149,7 @@ pub(crate) fn fits(metric: MetricRef, span: Span) -> Parsed<()> {
             "write `rate(a) / rate(b)`".to_owned(),
         ),
         (Function::Rate | Function::Count | Function::Value, _) => Ok(()),
-        (_, Sample::One(inner)) if is_one(inner) => {
+        (_, Sample::One(inner)) if has_single_value(inner) => {
             let name = inner.name();
             wrong(
                 format!("`{name}` is one number"),

@@ -48,6 +48,7 @@ fn condition(
             let parts = items
                 .iter()
                 .map(|item| condition(item, negated, metrics, diagnostics));
+            // Both `a || b` and `!(a && b)` are lists of alternatives.
             if matches!(expr.kind, Kind::All(_)) == negated {
                 vec![Clause::Any { any: parts.collect() }]
             } else {
@@ -122,9 +123,10 @@ fn constant(text: &str, span: Span) -> Parsed<Term> {
 /// `function(metric)` or `function(metric / metric)`.
 fn call(name: &str, span: Span, argument: &Expr<'_>, metrics: &[Metric]) -> Parsed<Term> {
     let sample = match &argument.kind {
-        Kind::Arithmetic(over, '/', under) => {
-            Sample::Ratio(named_metric(over, metrics)?, named_metric(under, metrics)?)
-        }
+        Kind::Arithmetic(numerator, '/', denominator) => Sample::Ratio(
+            named_metric(numerator, metrics)?,
+            named_metric(denominator, metrics)?,
+        ),
         Kind::Compare(..) => {
             return Err(
                 Diagnostic::new("F0506", "a function takes a metric, not a condition")
@@ -213,10 +215,10 @@ fn refuse_foregone_comparison(comparison: &Comparison, whole: Span, sign: Span) 
             .label("no run can change it")
             .help("compare a metric with a constant"));
     }
-    let share = |term: &Term| matches!(term, Term::Metric(metric) if metric.unit() == Unit::Share);
-    let beyond = |term: &Term| matches!(term, Term::Constant { value, .. } if *value > 1.0);
-    if (share(&comparison.left) && beyond(&comparison.right))
-        || (share(&comparison.right) && beyond(&comparison.left))
+    let is_share = |term: &Term| matches!(term, Term::Metric(metric) if metric.unit() == Unit::Share);
+    let is_above_one = |term: &Term| matches!(term, Term::Constant { value, .. } if *value > 1.0);
+    if (is_share(&comparison.left) && is_above_one(&comparison.right))
+        || (is_share(&comparison.right) && is_above_one(&comparison.left))
     {
         return Err(Diagnostic::new("F0508", "a share is at most 1")
             .at(sign)

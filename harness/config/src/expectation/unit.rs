@@ -44,6 +44,7 @@ impl Unit {
         }
     }
 
+    /// The unit of a product, if the product has a meaning.
     pub(crate) const fn times(self, other: Self) -> Option<Self> {
         match (self, other) {
             (Self::Number | Self::Share, unit) | (unit, Self::Number | Self::Share) => Some(unit),
@@ -51,6 +52,7 @@ impl Unit {
         }
     }
 
+    /// The unit of a quotient, if the quotient has a meaning.
     pub(crate) fn over(self, other: Self) -> Option<Self> {
         match (self, other) {
             (unit, Self::Number | Self::Share) => Some(unit),

@@ -26,7 +26,7 @@ const ROW_SCRATCH: f64 = 56.0;
 const LEDGER_SCRATCH: f64 = 24.0;
 const ITEM_SCRATCH: f64 = 400.0;
 
-/// Bytes.
+/// The bytes that a trial needs in memory, in the run directory (`record`) and in temporary files (`scratch`).
 #[derive(Clone, Copy, Default)]
 struct Needs {
     memory: f64,
@@ -35,6 +35,7 @@ struct Needs {
 }
 
 impl Needs {
+    /// Adds what this many iterations of a load need.
     fn add(&mut self, iterations: f64, load: &Load, spec: &RequestSpec, service: &Service) {
         let scenario = spec.scenario.as_ref();
         let requests = iterations * scenario.map_or(1.0, crate::Scenario::requests_per_iteration);
@@ -50,16 +51,16 @@ impl Needs {
             self.record += requests * record;
         }
 
-        let checks = service.checks_of(&load.name, true).count() as f64;
-        if checks > 0.0 {
+        let read_backs = service.checks_of(&load.name, true).count() as f64;
+        if read_backs > 0.0 {
             let effects = scenario.map_or(1, |own| {
                 own.steps.iter().filter(|step| step.effect.is_some()).count()
             });
             let writes = iterations * effects as f64;
             self.memory += (writes * READ_MEMORY).min(MAX_READ_MEMORY);
-            self.record += writes * checks * READ_RECORD;
+            self.record += writes * read_backs * READ_RECORD;
             self.scratch +=
-                writes * ((1.0 + checks) * LEDGER_SCRATCH + scenario.map_or(0.0, |_| ITEM_SCRATCH));
+                writes * ((1.0 + read_backs) * LEDGER_SCRATCH + scenario.map_or(0.0, |_| ITEM_SCRATCH));
         }
     }
 
@@ -73,26 +74,26 @@ impl Needs {
 /// One line for the trial, and one for each load whose size depends on the responses.
 pub(super) fn estimate(loads: &[Load], service: &Service, plan: &Plan) -> String {
     let seconds = plan.measure_end() as f64 / 1e9;
-    let mut known = Needs {
+    let mut fixed_needs = Needs {
         memory: BASE_MEMORY + seconds * SECOND_MEMORY,
         record: seconds * SECOND_RECORD,
         scratch: 0.0,
     };
 
-    let mut others = String::new();
+    let mut closed_loop_lines = String::new();
     for ((load, spec), planned) in loads.iter().zip(&service.loads).zip(&plan.loads) {
         let count = spec.iterations.count(&load.pattern);
         if count.is_some() || load.pattern.users().is_none() {
-            known.add(count.unwrap_or(planned.requests) as f64, load, spec, service);
+            fixed_needs.add(count.unwrap_or(planned.requests) as f64, load, spec, service);
         } else {
-            let mut million = Needs::default();
-            million.add(1e6, load, spec, service);
-            others += &format!(
+            let mut per_million = Needs::default();
+            per_million.add(1e6, load, spec, service);
+            closed_loop_lines += &format!(
                 "\n  plus, per million iterations of {}: {}",
                 load.name,
-                million.describe()
+                per_million.describe()
             );
         }
     }
-    known.describe() + &others
+    fixed_needs.describe() + &closed_loop_lines
 }

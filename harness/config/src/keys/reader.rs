@@ -156,7 +156,7 @@ impl Reader {
         reader
     }
 
-    /// A copy with the entries that `keep` accepts, as it has changed them.
+    /// A copy of the table with only the entries for which `keep` returns true. `keep` may also modify an entry.
     pub(crate) fn map_entries(&self, keep: impl FnMut(&mut Entry) -> bool) -> Self {
         let mut entries = self.entries.to_vec();
         entries.retain_mut(keep);
@@ -277,12 +277,13 @@ impl Reader {
                 diagnostics,
             )
         };
-        let given = match self.entries.iter().find(|entry| key.is_called(&entry.key)) {
+        let written_value = match self.entries.iter().find(|entry| key.is_called(&entry.key)) {
             _ if matches!(key.kind, Kind::Flat(_)) => {
                 read(key.name, &override_value(key.name, "{}"), diagnostics)
             }
             Some(entry) => read(&entry.key, &entry.node, diagnostics),
             None => {
+                // `Reader::new` has already reported the keys that the table itself requires.
                 if key.required && !self.key(key.name).is_some_and(|own| own.required) {
                     self.report_missing(key, diagnostics);
                 }
@@ -290,7 +291,7 @@ impl Reader {
             }
         };
         let default = || read(key.name, &override_value(key.name, key.default?), diagnostics);
-        given.or_else(default).or_else(T::absent)
+        written_value.or_else(default).or_else(T::absent)
     }
 
     /// Starts a diagnostic about the value of a key.

@@ -25,12 +25,12 @@ keys! {
 pub(super) fn read(load: &Table<LoadKeys>, diagnostics: &mut Diagnostics) -> Option<Pattern> {
     let tables = &load.keys.stages;
     let has_users = tables.first().is_some_and(|first| first.has("users"));
-    if let Some(odd) = tables
+    if let Some(mismatched) = tables
         .iter()
         .find(|table| table.has("users") != has_users || table.has("rate") == has_users)
     {
         let help = "write `{ for = \"30s\", users = 50 }` or `{ for = \"30s\", rate = \"50/s\" }`";
-        odd.lacks(
+        mismatched.lacks(
             "either all stages have `users`, or all have `rate`",
             help,
             diagnostics,

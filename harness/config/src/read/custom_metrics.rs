@@ -11,7 +11,7 @@ use crate::{Capture, Service};
 /// The most custom metrics of a file.
 const MAX_METRICS: usize = 200;
 
-/// `tables` are those of the service's loads.
+/// The custom metrics that the service's loads record, sorted by name. `tables` has the `[[load]]` table of each load.
 pub(super) fn of(service: Option<&Service>, tables: &[Reader], diagnostics: &mut Diagnostics) -> Vec<Metric> {
     let mut kinds = BTreeMap::new();
     for (spec, table) in service.iter().flat_map(|service| &service.loads).zip(tables) {

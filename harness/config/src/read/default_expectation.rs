@@ -21,6 +21,7 @@ pub(super) fn defaults(experiment: &Experiment) -> Vec<Expectation> {
     let loads = experiment.loads.iter().zip(&service.loads);
     let plain = loads.filter(|(_, spec)| spec.model.is_none() && spec.register.is_none());
     let mut names: Vec<_> = plain.map(|(load, _)| Some(load.name.clone())).collect();
+    // If every load qualifies, one expectation without a load's name covers them together.
     if names.len() == experiment.loads.len() {
         names = vec![None];
     }

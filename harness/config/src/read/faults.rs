@@ -60,16 +60,16 @@ pub(super) fn read(
         service: service.filter(|service| service.has_named_victims()),
     };
 
-    let mut foreign: Vec<&str> = format
+    let mut foreign_keys: Vec<&str> = format
         .faults
         .iter()
         .flat_map(|other| other.keys)
         .map(|key| key.name)
         .collect();
-    foreign.retain(|name| family.keys.iter().all(|own| own.name != *name));
-    foreign.sort_unstable();
-    foreign.dedup();
-    fault.refuse_for_kind(&foreign, diagnostics);
+    foreign_keys.retain(|name| family.keys.iter().all(|own| own.name != *name));
+    foreign_keys.sort_unstable();
+    foreign_keys.dedup();
+    fault.refuse_for_kind(&foreign_keys, diagnostics);
 
     let kind = (family.parse)(&fault, diagnostics)?;
     if !kind.is_one_way() && !table.has("for") {
@@ -147,21 +147,21 @@ fn read_victims(
     format: &Format,
     diagnostics: &mut Diagnostics,
 ) -> Option<Selector> {
-    let mut foreign: Vec<&str> = SelectorKeys::SECTION.keys.iter().map(|key| key.name).collect();
-    foreign.extend(
+    let mut foreign_keys: Vec<&str> = SelectorKeys::SECTION.keys.iter().map(|key| key.name).collect();
+    foreign_keys.extend(
         format
             .fault_target(None)
             .iter()
             .flat_map(|plugin| plugin.selector_keys().0),
     );
-    foreign.sort_unstable();
-    foreign.dedup();
+    foreign_keys.sort_unstable();
+    foreign_keys.dedup();
     if kind.is_some_and(|kind| kind.needs == Capability::Host) {
-        table.refuse(&foreign, "it hits the whole host: remove it", diagnostics);
+        table.refuse(&foreign_keys, "it hits the whole host: remove it", diagnostics);
         return Some(Selector::among(vec![HOST.to_owned()], Pick::One));
     }
     let (own, hint) = target.selector_keys();
-    foreign.retain(|name| !own.contains(name));
-    table.refuse(&foreign, hint, diagnostics);
+    foreign_keys.retain(|name| !own.contains(name));
+    table.refuse(&foreign_keys, hint, diagnostics);
     target.select(keys, kind, table, diagnostics)
 }

@@ -207,7 +207,8 @@ pub(super) fn read(
     Some(experiment)
 }
 
-/// None if its containers could not be listed: every reference to a node would be reported too.
+/// Reads the service and its checks. Returns `None` if its containers could not be listed, because every reference to a
+/// node would then be reported as a further error.
 fn read_service(
     file: &Reader,
     target: &Table<TargetKeys>,
@@ -332,6 +333,8 @@ fn read_safety(
         table.no_effect(&["recreate_autoscaler"], "with `pods`", "remove it", diagnostics);
     }
 
+    // Without a workload, `contexts` applies to the load agents, so it is removed before the workload's keys are
+    // checked.
     let mut table = table;
     if let Some(service) = service.as_mut().filter(|service| service.workload.is_none()) {
         service.agent_contexts.clone_from(&keys.workload.0.contexts);

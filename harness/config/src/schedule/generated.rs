@@ -33,10 +33,11 @@ pub(super) struct Merge {
     loads: Vec<Generator>,
 }
 
+/// The remaining due times of one load, and how many arrivals it has produced.
 #[derive(Clone, Debug)]
 struct Generator {
     times: Peekable<Take<Arrivals>>,
-    made: u32,
+    arrival_count: u32,
 }
 
 impl Iterator for Merge {
@@ -52,17 +53,17 @@ impl Iterator for Merge {
         let arrival = Arrival {
             n: self.n,
             load: load as u16,
-            ordinal: generator.made,
+            ordinal: generator.arrival_count,
             due,
         };
         generator.times.next();
-        generator.made += 1;
+        generator.arrival_count += 1;
         self.n += 1;
         Some(arrival)
     }
 }
 
-/// The arrivals of some loads, in order. Access is fastest near an earlier one.
+/// The arrivals of some loads, in order of due time. Blocks are cached, so a lookup near a recent one is fast.
 #[derive(Debug, Default)]
 pub struct Generated {
     /// The state before each block, and after the last.
@@ -70,7 +71,7 @@ pub struct Generated {
     loads: Vec<u16>,
     /// For each state, how many arrivals these loads have before it.
     starts: Vec<u32>,
-    /// Blocks with their start, the newest first.
+    /// The most recently generated blocks, newest first, each with the index of its first arrival.
     cache: Mutex<VecDeque<(u32, Vec<Arrival>)>>,
 }
 
@@ -80,7 +81,7 @@ impl Generated {
         let all: Vec<u16> = (0..loads.len() as u16).collect();
         let loads = loads.into_iter().map(|times| Generator {
             times: times.peekable(),
-            made: 0,
+            arrival_count: 0,
         });
         let mut merge = Merge {
             n: 0,
@@ -100,16 +101,16 @@ impl Generated {
 
     /// The arrivals of these loads of the plan.
     pub fn of_loads(&self, loads: &[u16]) -> Self {
-        let made = |state: &Merge| {
+        let arrivals_before = |state: &Merge| {
             loads
                 .iter()
-                .map(|load| state.loads[usize::from(*load)].made)
+                .map(|load| state.loads[usize::from(*load)].arrival_count)
                 .sum()
         };
         Self {
             states: Arc::clone(&self.states),
             loads: loads.to_vec(),
-            starts: self.states.iter().map(made).collect(),
+            starts: self.states.iter().map(arrivals_before).collect(),
             cache: Mutex::default(),
         }
     }
@@ -134,9 +135,9 @@ impl Generated {
             return Some(*arrival);
         }
 
-        let number = self.starts.partition_point(|start| *start <= index) - 1;
-        let start = self.starts[number];
-        let block = self.states[number].clone().take(REQUESTS_PER_BLOCK);
+        let block_index = self.starts.partition_point(|start| *start <= index) - 1;
+        let start = self.starts[block_index];
+        let block = self.states[block_index].clone().take(REQUESTS_PER_BLOCK);
         let block: Vec<Arrival> = block
             .filter(|arrival| self.loads.contains(&arrival.load))
             .collect();

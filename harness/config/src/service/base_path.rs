@@ -23,7 +23,8 @@ impl Service {
             .trim_end_matches('/')
     }
 
-    /// `ready` with the base path before its own, if that is another request. Health checks are served on either side of it.
+    /// The readiness probe prefixed with the base path, if that makes it a different request. A service at `/api` may
+    /// serve its health check at `/health` or at `/api/health`.
     pub fn ready_below_base_path(&self) -> Option<Request> {
         let (ready, base) = (self.ready.as_ref()?, self.base_path());
         if !is_relative(ready) || begins_with(ready, base) {
@@ -34,7 +35,8 @@ impl Service {
         Some(below)
     }
 
-    /// If a load repeats the base path, the file spells its paths out, and they stay as they are.
+    /// Prefixes the relative paths of loads and read-backs with the base path. If a request of a load already begins
+    /// with the base path, all paths are taken to be complete and none is changed.
     pub(crate) fn apply_base_path(&mut self) {
         let base = self.base_path().to_owned();
         let mut requests = self.loads.iter().flat_map(|spec| &spec.requests);

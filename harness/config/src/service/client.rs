@@ -69,6 +69,7 @@ impl Service {
     /// How long after `timeout` a completion of `model` is still awaited. A driver is not told of a timeout, so the element of a
     /// late dequeue would otherwise never be seen or acknowledged.
     pub fn late_grace(&self, model: &crate::ModelSpec, drain: std::time::Duration) -> std::time::Duration {
+        // The grace is the whole drain phase if all of these hold, and otherwise zero.
         drain * u32::from(model.consumes() && self.has_driver() && self.connection.attempts == 1)
     }
 
@@ -104,7 +105,8 @@ impl Client {
         database_url::password(self.written_url.as_deref()?, scope)
     }
 
-    /// Takes from the URL what it says about TLS and has to stay secret.
+    /// Takes the TLS mode from the URL. A URL with a password or variables is also kept as written, to be expanded when
+    /// needed.
     fn apply(&mut self, url: &DatabaseUrl, target: &Reader) {
         let mode = url.get("sslmode").filter(|mode| *mode != "disable");
         self.is_secure |= mode.is_some();
@@ -259,11 +261,12 @@ impl ClientKeys {
         url: Option<&Url>,
         diagnostics: &mut Diagnostics,
     ) {
-        let is_of_http = |name: &str| {
+        let is_http_family = |name: &str| {
             matches!(name, "http" | "grpc")
                 || matches!(name, "https" | "grpcs") && url.is_some_and(|url| url.secure)
         };
-        let fits = |name: &str| scheme.map_or(is_of_http(name), |scheme| scheme.names.contains(&name));
+        let matches_scheme =
+            |name: &str| scheme.map_or(is_http_family(name), |scheme| scheme.names.contains(&name));
         let is_http_url = url.is_some_and(|url| url.scheme.is_none());
 
         if target.has("driver") {
@@ -276,7 +279,7 @@ impl ClientKeys {
         } else if self
             .protocol
             .as_deref()
-            .is_some_and(|name| !fits(name) || scheme.is_some() && is_http_url)
+            .is_some_and(|name| !matches_scheme(name) || scheme.is_some() && is_http_url)
         {
             let message = if url.is_some() {
                 "`url` has another protocol"

@@ -144,11 +144,12 @@ impl Service {
 /// The ports of every node. The first receives the load.
 fn ports(
     keys: &ContainerKeys,
-    loaded: Option<&str>,
+    load_port: Option<&str>,
     target: &Reader,
     diagnostics: &mut Diagnostics,
 ) -> Vec<Port> {
     let mut ports = keys.ports.0.clone();
+    // Every named port needs a number, and without named ports the key `port` must give one.
     if ports.iter().any(|port| port.fixed.is_none()) || ports.is_empty() && !target.has("port") {
         let help = "add the port inside the containers, `port = 5432`, or several: `ports = { sql = 5432, api = 8008 }`";
         target.lacks(
@@ -158,16 +159,16 @@ fn ports(
         );
     }
 
-    let Some(loaded) = loaded else { return ports };
+    let Some(load_port) = load_port else { return ports };
     match (
-        ports.iter().position(|port| port.is_called(loaded)),
-        loaded.parse(),
+        ports.iter().position(|port| port.is_called(load_port)),
+        load_port.parse(),
     ) {
         (Some(index), _) => ports[..=index].rotate_right(1),
         (None, Ok(number)) => ports.insert(
             0,
             Port {
-                name: loaded.to_owned(),
+                name: load_port.to_owned(),
                 key: String::new(),
                 fixed: Some(number),
             },
@@ -177,7 +178,7 @@ fn ports(
                 .invalid(
                     "port",
                     "F0507",
-                    format!("no port is named `{}`", loaded.escape_debug()),
+                    format!("no port is named `{}`", load_port.escape_debug()),
                     diagnostics,
                 )
                 .label("refers to nothing")
@@ -201,17 +202,18 @@ pub fn node_name(name: &str) -> String {
         .replace(|c: char| !c.is_ascii_alphanumeric(), "-")
 }
 
+/// Whether `name` matches `pattern`, in which `*` stands for any text.
 fn matches(pattern: &str, name: &str) -> bool {
-    let mut parts = pattern.split('*');
-    let rest = parts.next().and_then(|first| name.strip_prefix(first));
-    let Some(last) = parts.next_back() else {
+    let mut literals = pattern.split('*');
+    let rest = literals.next().and_then(|first| name.strip_prefix(first));
+    let Some(last) = literals.next_back() else {
         return pattern == name;
     };
-    rest.and_then(|rest| parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1)))
+    rest.and_then(|rest| literals.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1)))
         .is_some_and(|rest| rest.ends_with(last))
 }
 
-/// Each node with its service; empty after a mistake.
+/// Each node with the name of its Compose service. The list is empty if the file or `services` was reported as invalid.
 fn compose_nodes(
     path: &Path,
     keys: &ContainerKeys,
@@ -226,17 +228,21 @@ fn compose_nodes(
             "use `tally run`".to_owned(),
         )),
     };
-    let read = read.and_then(
-        |all| match all.iter().map(|service| service.replicas).sum::<usize>() {
-            1..=MAX_NODES => Ok(all),
+    let read = read.and_then(|compose_services| {
+        match compose_services
+            .iter()
+            .map(|service| service.replicas)
+            .sum::<usize>()
+        {
+            1..=MAX_NODES => Ok(compose_services),
             count => Err((
                 format!("it has {count} containers"),
                 format!("Tally takes 1 to {MAX_NODES}; COMPOSE_PROFILES enables profiles"),
             )),
-        },
-    );
-    let all = match read {
-        Ok(all) => all,
+        }
+    });
+    let compose_services = match read {
+        Ok(compose_services) => compose_services,
         Err((message, help)) => {
             target
                 .invalid("compose", "F0507", message, diagnostics)
@@ -246,8 +252,11 @@ fn compose_nodes(
         }
     };
 
-    let names: Vec<&str> = all.iter().map(|service| service.name.as_str()).collect();
-    if keys.services.is_empty() && all.len() > 1 {
+    let names: Vec<&str> = compose_services
+        .iter()
+        .map(|service| service.name.as_str())
+        .collect();
+    if keys.services.is_empty() && compose_services.len() > 1 {
         let help = format!(
             "add `services = [\"{}\"]`; there are {}",
             names[0],
@@ -269,22 +278,22 @@ fn compose_nodes(
         return Vec::new();
     }
 
-    let is_loaded = |service: &&ComposeService| {
-        all.len() == 1
+    let receives_load = |service: &&ComposeService| {
+        compose_services.len() == 1
             || keys
                 .services
                 .iter()
                 .any(|pattern| matches(pattern, &service.name))
     };
-    let (loaded, others): (Vec<_>, Vec<_>) = all.iter().partition(is_loaded);
-    let cluster = (loaded.len() > 1).then(|| cluster_name(&loaded, &names));
+    let (targets, others): (Vec<_>, Vec<_>) = compose_services.iter().partition(receives_load);
+    let cluster = (targets.len() > 1).then(|| cluster_name(&targets, &names));
 
     let mut nodes: Vec<(String, Program)> = Vec::new();
-    for service in others.into_iter().chain(loaded) {
+    for service in others.into_iter().chain(targets) {
         let name = node_name(&service.name);
         let is_scaled = service.replicas > 1;
         let cluster = match cluster.as_deref() {
-            Some(cluster) if is_loaded(&service) => Some(cluster),
+            Some(cluster) if receives_load(&service) => Some(cluster),
             _ if is_scaled => Some(name.as_str()),
             _ => None,
         };

@@ -66,22 +66,26 @@ fn decode(text: &str) -> Result<String, Problem> {
 
 /// Fills in the variables of `written`. Those in the login and in parameters are percent-encoded, so they may hold any text.
 pub(crate) fn expand(written: &str, environment: &dyn Fn(&str) -> Option<String>) -> Result<String, Problem> {
-    // The default of a variable may be a URL itself.
+    // The default of a variable may be a URL itself. So the delimiters are searched for in `outline`, a copy of the
+    // same length whose placeholders are replaced by spaces.
     let pieces = written.split_inclusive("}}").map(|piece| {
         let literal = piece.split("{{").next().unwrap_or_default();
         literal.to_owned() + &" ".repeat(piece.len() - literal.len())
     });
     let outline: String = pieces.collect();
-    let (before, query) = written.split_at(outline.find('?').unwrap_or(written.len()));
-    let outline = &outline[..before.len()];
-    let login = outline.find("://").map_or(0, |scheme| scheme + 3);
-    let host = outline.rfind('@').filter(|host| *host >= login).unwrap_or(login);
+    let (before_query, query) = written.split_at(outline.find('?').unwrap_or(written.len()));
+    let outline = &outline[..before_query.len()];
+    let login_start = outline.find("://").map_or(0, |scheme| scheme + 3);
+    let login_end = outline
+        .rfind('@')
+        .filter(|login_end| *login_end >= login_start)
+        .unwrap_or(login_start);
 
     let mut text = String::new();
     for (part, within) in [
-        (&before[..login], Within::Text),
-        (&before[login..host], Within::Form),
-        (&before[host..], Within::Text),
+        (&before_query[..login_start], Within::Text),
+        (&before_query[login_start..login_end], Within::Form),
+        (&before_query[login_end..], Within::Text),
         (query, Within::Form),
     ] {
         let template = Template::parse(part).map_err(|error| (error.message, error.help))?;

@@ -72,7 +72,7 @@ impl ModelSpec {
             .filter_map(|operation| self.model.kind().function(&operation.function))
     }
 
-    /// Whether its reads take what they return.
+    /// Whether an operation removes the element that it returns, as `dequeue` does.
     pub fn consumes(&self) -> bool {
         self.functions().any(Function::consumes)
     }
@@ -225,6 +225,8 @@ impl Operation {
                 .help(help.to_owned());
         };
 
+        // A declared variable that ends in `?` is optional. The request must send the others, except that a captured
+        // version can replace `expected`, and that a `body_file` is not inspected here.
         for &variable in variables() {
             let declared = function
                 .variables
@@ -284,40 +286,41 @@ impl Operation {
 }
 
 impl ModelKeys {
-    /// The model and the requests of its operations; none if `load` has no valid model. It excludes the other keys of `outer`.
+    /// The model and the requests of its operations; none if `load` has no valid model. `outer` declares all request
+    /// keys of a load; those that cannot be combined with `model` are reported.
     pub(super) fn to_spec(
         &self,
         load: &Reader,
         outer: &Section,
         diagnostics: &mut Diagnostics,
     ) -> Option<(ModelSpec, Vec<Request>)> {
-        let mut foreign: Vec<_> = Self::SECTION.all_keys(&[]).iter().map(|key| key.name).collect();
-        load.only_with(&foreign, "model", diagnostics);
+        let mut model_keys: Vec<_> = Self::SECTION.all_keys(&[]).iter().map(|key| key.name).collect();
+        load.only_with(&model_keys, "model", diagnostics);
         let model = self.model?.with(&self.promises(load));
         let kind = model.kind();
 
-        let others: Vec<_> = outer
+        let non_model_keys: Vec<_> = outer
             .all_keys(&[])
             .iter()
             .map(|key| key.name)
-            .filter(|key| !foreign.contains(key) && *key != "connect")
+            .filter(|key| !model_keys.contains(key) && *key != "connect")
             .collect();
         load.no_effect(
-            &others,
+            &non_model_keys,
             "with `model`",
             "each operation has its own request; common headers go into [target]",
             diagnostics,
         );
 
-        let chosen = kind.forms.iter().rfind(|(required, _)| load.has(required[0]));
-        let (required, optional) = *chosen.or(kind.forms.first())?;
+        let chosen_form = kind.forms.iter().rfind(|(required, _)| load.has(required[0]));
+        let (required, optional) = *chosen_form.or(kind.forms.first())?;
         let context = format!("for `model = \"{}\"`", kind.name);
-        let own = [required, optional, &["keys"]].concat();
-        foreign.retain(|key| *key != "model" && !own.contains(key));
+        let allowed_keys = [required, optional, &["keys"]].concat();
+        model_keys.retain(|key| *key != "model" && !allowed_keys.contains(key));
         load.no_effect(
-            &foreign,
+            &model_keys,
             &context,
-            &format!("remove it; this load can have `{}`", own.join("`, `")),
+            &format!("remove it; this load can have `{}`", allowed_keys.join("`, `")),
             diagnostics,
         );
         for key in required.iter().filter(|key| !load.has(key)) {
@@ -335,6 +338,7 @@ impl ModelKeys {
             let Some(operation) = self.functions.0.get(function.name) else {
                 continue;
             };
+            // What a `read` captures is available only to `cas`; other captures are available to all later operations.
             let mut capturing = operations.iter().filter(|earlier| earlier.capture.is_some());
             let has_capture = capturing.any(|earlier| earlier.function != "read" || function.name == "cas");
             operations.push(operation.to_spec(function, has_capture, load, diagnostics));

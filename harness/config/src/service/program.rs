@@ -240,11 +240,12 @@ impl ProcessKeys {
     }
 }
 
-/// Reads the programs in the order in which they start: the service's own, in the key `own` of `target`, is the last.
+/// Reads the programs in the order in which they start. The last is the service itself, if `target` has the key
+/// `command_key` (`command` or `driver`).
 pub(super) fn read_programs(
     target: &Reader,
     dependencies: &[Port],
-    own: &str,
+    command_key: &str,
     tables: &[Reader],
     diagnostics: &mut Diagnostics,
 ) -> Vec<Program> {
@@ -272,12 +273,12 @@ pub(super) fn read_programs(
         }
 
         layout.check(table, &layouts, diagnostics);
-        let before = diagnostics.count();
+        let earlier_diagnostics = diagnostics.count();
         for index in 0..layout.count {
             // The other nodes would repeat the diagnostics of the first that has any.
-            let repeated = &mut Diagnostics::default();
-            let diagnostics = if diagnostics.count() > before {
-                repeated
+            let discarded = &mut Diagnostics::default();
+            let diagnostics = if diagnostics.count() > earlier_diagnostics {
+                discarded
             } else {
                 &mut *diagnostics
             };
@@ -286,6 +287,7 @@ pub(super) fn read_programs(
                 continue;
             };
 
+            // Where a cluster is involved, the name of a node must differ from those of all other nodes and clusters.
             let clashes = |other: &Program| {
                 (node.cluster.is_some() || other.cluster.is_some())
                     && ([&other.name, other.group()].contains(&node.name.as_str())
@@ -298,14 +300,15 @@ pub(super) fn read_programs(
         }
     }
 
-    target.only_with(&["user", "files", "init"], own, diagnostics);
-    if target.has(own) {
-        // Its keys have been reported on already.
-        let repeated = &mut Diagnostics::default();
+    target.only_with(&["user", "files", "init"], command_key, diagnostics);
+    if target.has(command_key) {
+        // Mistakes in these keys were reported when `[target]` was read.
+        let discarded = &mut Diagnostics::default();
         let table = expand::resolve_ports(target, &layouts);
-        if let (Some(command), Some(process)) =
-            (table.get(own, repeated), ProcessKeys::read(&table, repeated))
-        {
+        if let (Some(command), Some(process)) = (
+            table.get(command_key, discarded),
+            ProcessKeys::read(&table, discarded),
+        ) {
             programs.push((target, process.into_program("service".to_owned(), command)));
         }
     }
@@ -313,11 +316,11 @@ pub(super) fn read_programs(
     let (tables, programs): (Vec<&Reader>, Vec<Program>) = programs.into_iter().unzip();
     let mut reported = Vec::new();
     for (table, program) in tables.into_iter().zip(&programs) {
-        let before = diagnostics.count();
+        let earlier_diagnostics = diagnostics.count();
         if !reported.contains(&program.group()) {
             port::check_references(table, program, &programs, dependencies, diagnostics);
         }
-        if diagnostics.count() > before {
+        if diagnostics.count() > earlier_diagnostics {
             reported.push(program.group());
         }
     }

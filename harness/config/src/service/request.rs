@@ -50,7 +50,7 @@ pub struct RequestSpec {
     /// How many of a million checked responses may fail their checks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerate: Option<u32>,
-    /// Whose its connections are.
+    /// Whether its connections are shared, or belong to one user or iteration.
     #[serde(default, skip_serializing_if = "Connect::is_shared")]
     pub connect: Connect,
     /// Whether every exchange is kept in full, for `--once`.
@@ -114,7 +114,8 @@ impl RequestSpec {
         self.contents = Some(hash.finish());
     }
 
-    /// What the fingerprint covers of it.
+    /// The JSON that stands for these requests in the fingerprint. Paths are left out once the contents of the files
+    /// are hashed.
     pub(super) fn fingerprinted(&self) -> String {
         let mut spec = self.clone();
         // Groups change nothing that is sent.
@@ -185,7 +186,7 @@ choices! {
 }
 
 choices! {
-    /// Whose the connections of a load are.
+    /// Whether the connections of a load are shared, or belong to one user or iteration.
     #[derive(Serialize, Deserialize)]
     #[serde(rename_all = "kebab-case")]
     pub enum Connect {
@@ -331,6 +332,7 @@ impl RequestKeys {
             order: self.rows,
             columns: self.columns.clone(),
         });
+        // A single request also runs as a scenario if it uses a counter such as `vu`, or goes to another server.
         let is_scenario = scenario::KEYS.iter().any(|key| load.has(key))
             || !counters(load).is_empty()
             || self

@@ -73,6 +73,7 @@ impl Link {
 impl Service {
     /// Whether the load goes to `node` itself, and not to a `url` in front of it.
     pub(super) const fn is_addressed(&self, node: &Program) -> bool {
+        // Either nothing is in front of the nodes, or this node has its own URL.
         self.url.is_none() && !self.is_balanced() || node.url.is_some()
     }
 
@@ -148,19 +149,19 @@ impl Service {
             can_redirect,
         };
 
-        let listed = self.nodes().filter(|node| node.url.is_some());
-        let mut links: Vec<Link> = listed
+        let nodes_with_url = self.nodes().filter(|node| node.url.is_some());
+        let mut links: Vec<Link> = nodes_with_url
             .map(|node| link(LOAD, &node.name, &Port::default(), true))
             .collect();
         for (to, port) in ports.iter().filter(|(to, _)| !self.nodes_of(to).is_empty()) {
-            let is_loaded = targets
+            let receives_load = targets
                 .iter()
                 .any(|node| node.port_key(self.topology.port.as_deref()) == port.key);
             links.push(link(
                 LOAD,
                 to,
                 port,
-                is_loaded && self.url.is_none() && !self.is_balanced(),
+                receives_load && self.url.is_none() && !self.is_balanced(),
             ));
         }
         if !links.iter().any(|link| link.can_redirect) {
@@ -196,9 +197,12 @@ impl Service {
             .into_iter()
             .filter(|link| link.may_be_hit(fault, among));
         let (proxied, direct): (Vec<Link>, Vec<Link>) = hit.partition(|link| link.can_redirect);
-        let is_member = |name: &str| self.nodes_of(name).iter().any(|node| node.cluster.is_some());
+        let is_in_cluster = |name: &str| self.nodes_of(name).iter().any(|node| node.cluster.is_some());
+        // A direct link from a node is assumed to carry traffic if it leads to a fixed port or connects nodes of
+        // clusters.
         let is_used = |link: &Link| {
-            link.from != LOAD && (link.port.fixed.is_some() || is_member(&link.from) && is_member(&link.to))
+            link.from != LOAD
+                && (link.port.fixed.is_some() || is_in_cluster(&link.from) && is_in_cluster(&link.to))
         };
         let used = direct.iter().find(|link| is_used(link));
         if proxied.is_empty() {

@@ -27,7 +27,8 @@ impl FromValue for Structured {
     }
 }
 
-/// The TOML parser limits the depth to 80 levels.
+/// Writes `node` as JSON and keeps its placeholders. The recursion is bounded, since the TOML parser allows only 80
+/// levels.
 fn json(field: &Field<'_>, node: &Node, diagnostics: &mut Diagnostics) -> Option<String> {
     Some(match &node.value {
         Value::Array(items) => {

@@ -243,14 +243,14 @@ fn default_ready_timeout(target: &Reader, has_programs: bool) -> Duration {
 /// Whether the file makes gRPC calls. Reports HTTP requests mixed with them, and keys of the other protocol.
 fn is_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diagnostics) -> bool {
     let loads = file.node("load").map_or(&[][..], Node::elements);
-    let is_file = |node: &Node| {
+    let is_targets_file = |node: &Node| {
         loads
             .iter()
             .filter_map(|load| load.get("targets"))
             .any(|own| std::ptr::eq(own, node))
     };
     let is_call = |node: &&Node| {
-        file.scheme.is_none() && !is_file(node) && node.text().is_some_and(Request::names_call)
+        file.scheme.is_none() && !is_targets_file(node) && node.text().is_some_and(Request::names_call)
     };
     let (calls, others): (Vec<&Node>, Vec<&Node>) = requests(file).into_iter().partition(is_call);
     if calls.is_empty() {
@@ -288,24 +288,33 @@ fn is_grpc(file: &Reader, target: &Table<TargetKeys>, diagnostics: &mut Diagnost
 /// The `request` of every load and check, valid or not, and `targets`, which are HTTP requests.
 fn requests(file: &Reader) -> Vec<&Node> {
     let mut found = Vec::new();
-    let mut open: Vec<&Node> = ["load", "check"]
+    let mut pending: Vec<&Node> = ["load", "check"]
         .into_iter()
         .filter_map(|key| file.node(key))
         .collect();
-    while let Some(node) = open.pop() {
+    while let Some(node) = pending.pop() {
         match &node.value {
-            Value::Array(items) => open.extend(items),
+            Value::Array(items) => pending.extend(items),
             Value::Table(entries) => {
-                let of = |name: &'static str| entries.iter().filter(move |entry| entry.key == name);
-                found.extend(of("request").chain(of("targets")).map(|entry| &entry.node));
+                let entries_named =
+                    |name: &'static str| entries.iter().filter(move |entry| entry.key == name);
+                found.extend(
+                    entries_named("request")
+                        .chain(entries_named("targets"))
+                        .map(|entry| &entry.node),
+                );
                 let lists = [
                     "requests", "steps", "one_of", "else", "login", "setup", "teardown",
                 ];
-                open.extend(lists.into_iter().flat_map(of).map(|entry| &entry.node));
-                for operation in FunctionKeys::SECTION.keys.iter().flat_map(|key| of(key.name)) {
+                pending.extend(lists.into_iter().flat_map(entries_named).map(|entry| &entry.node));
+                for operation in FunctionKeys::SECTION
+                    .keys
+                    .iter()
+                    .flat_map(|key| entries_named(key.name))
+                {
                     match operation.node.text() {
                         Some(_) => found.push(&operation.node),
-                        None => open.push(&operation.node),
+                        None => pending.push(&operation.node),
                     }
                 }
             }

@@ -32,8 +32,8 @@ impl Url {
         } else {
             self.host.clone()
         };
-        let usual = if self.secure { 443 } else { 80 };
-        if self.port == usual && self.scheme.is_none() {
+        let standard_port = if self.secure { 443 } else { 80 };
+        if self.port == standard_port && self.scheme.is_none() {
             host
         } else {
             format!("{host}:{}", self.port)
@@ -48,8 +48,8 @@ impl Url {
         Self::parse_with(text, None)
     }
 
-    /// `other` is the name and default port of a scheme that is allowed beside those of HTTP and gRPC.
-    fn parse_with(text: &str, other: Option<(&str, u16)>) -> Result<Self, (String, String)> {
+    /// `other_scheme` is the name and default port of a scheme that is allowed beside those of HTTP and gRPC.
+    fn parse_with(text: &str, other_scheme: Option<(&str, u16)>) -> Result<Self, (String, String)> {
         let wrong = |what: &str, help: &str| Err((what.to_owned(), help.to_owned()));
         let example = "write `http://127.0.0.1:8080`";
         let whole = if text.contains("://") {
@@ -61,9 +61,9 @@ impl Url {
             return wrong("this is not a valid URL", example);
         };
 
-        let other = other.filter(|(name, _)| uri.scheme_str() == Some(name));
+        let other_scheme = other_scheme.filter(|(name, _)| uri.scheme_str() == Some(name));
         let secure = match uri.scheme_str() {
-            _ if other.is_some() => false,
+            _ if other_scheme.is_some() => false,
             Some("http" | "grpc") => false,
             Some("https" | "grpcs") => true,
             _ => {
@@ -80,7 +80,7 @@ impl Url {
         if authority.as_str().contains('@') {
             return wrong(
                 "a URL must not contain credentials",
-                if other.is_some() {
+                if other_scheme.is_some() {
                     "remove them; a driver can read them from its `environment`"
                 } else {
                     "use a header: `authorization = \"Basic {{ env.LOGIN }}\"`"
@@ -92,7 +92,7 @@ impl Url {
             return wrong("this URL has no host", example);
         }
 
-        let default_port = other.map_or(if secure { 443 } else { 80 }, |(_, port)| port);
+        let default_port = other_scheme.map_or(if secure { 443 } else { 80 }, |(_, port)| port);
         let after_brackets = authority
             .as_str()
             .rsplit_once(']')
@@ -108,7 +108,7 @@ impl Url {
 
         let path = uri.path_and_query().map_or("/", http::uri::PathAndQuery::as_str);
         Ok(Self {
-            scheme: other.map(|(name, _)| name.to_owned()),
+            scheme: other_scheme.map(|(name, _)| name.to_owned()),
             secure,
             host: host.to_owned(),
             port,
@@ -131,12 +131,12 @@ impl FromValue for Url {
             None => Ok(text.to_owned()),
         };
         let url = text.and_then(|text| {
-            let other = field.parent.scheme.and_then(|scheme| {
+            let other_scheme = field.parent.scheme.and_then(|scheme| {
                 let (name, _) = text.split_once("://")?;
                 // A driver may speak any protocol.
                 (scheme.is_called(name) || field.parent.has("driver")).then_some((name, scheme.port))
             });
-            Self::parse_with(&text, other)
+            Self::parse_with(&text, other_scheme)
         });
         url.map_err(|(message, help)| {
             diagnostics
@@ -162,10 +162,10 @@ impl TryFrom<String> for Url {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        // A stored URL was valid when it was written, and names its port if its scheme is another.
-        let other = text.split_once("://").map(|(name, _)| (name, 0));
+        // A stored URL was valid when it was written. Outside HTTP it always has a port, so it needs no default (0).
+        let other_scheme = text.split_once("://").map(|(name, _)| (name, 0));
         Self::parse(&text)
-            .or_else(|_| Self::parse_with(&text, other))
+            .or_else(|_| Self::parse_with(&text, other_scheme))
             .map_err(|(problem, _)| problem)
     }
 }

@@ -55,14 +55,14 @@ pub(super) fn built_in(load: &Reader) -> Vec<String> {
 }
 
 /// The variables that these keys declare, and the counters that they use.
-fn names_in<'a>(mut open: Vec<(&'a str, &'a Node)>) -> (Vec<String>, Vec<String>) {
+fn names_in<'a>(mut pending: Vec<(&'a str, &'a Node)>) -> (Vec<String>, Vec<String>) {
     let mut declared = Vec::new();
     let mut used = Vec::new();
-    while let Some((key, node)) = open.pop() {
+    while let Some((key, node)) = pending.pop() {
         match &node.value {
-            Value::Array(items) => open.extend(items.iter().map(|item| (key, item))),
+            Value::Array(items) => pending.extend(items.iter().map(|item| (key, item))),
             Value::Table(entries) => {
-                // The keys within these are the user's own.
+                // The user chooses the keys within these tables, so they are not keys of the file format.
                 let is_data = matches!(
                     key,
                     "capture" | "set" | "each" | "metric" | "body" | "form" | "headers" | ""
@@ -76,7 +76,9 @@ fn names_in<'a>(mut open: Vec<(&'a str, &'a Node)>) -> (Vec<String>, Vec<String>
                         ("model", _) => declared.extend(of_models()),
                         _ => {}
                     }
-                    let inner = match key {
+                    // The key decides how the value is read: `check` as a condition, and the empty key as the user's
+                    // data.
+                    let child_key = match key {
                         "metric" | "capture" => "check",
                         _ if is_data => "",
                         _ => &entry.key,
@@ -84,7 +86,7 @@ fn names_in<'a>(mut open: Vec<(&'a str, &'a Node)>) -> (Vec<String>, Vec<String>
                     if key == "set" {
                         declared.push(entry.key.clone());
                     }
-                    open.push((inner, &entry.node));
+                    pending.push((child_key, &entry.node));
                 }
             }
             Value::Text { text, .. } if COUNTERS.iter().any(|name| text.contains(name)) => {
@@ -165,7 +167,7 @@ pub(crate) fn require_in_request(table: &Reader, known: &[String], diagnostics: 
     }
 }
 
-/// The same for all templates in `node`.
+/// Reports the variables that the templates in `node` use, and that are not among `known`.
 pub(super) fn require_in_templates(
     node: Option<&Node>,
     table: &Reader,
@@ -181,7 +183,7 @@ pub(super) fn require_in_templates(
     report_unset(Vec::from_iter(node), table, known, &names, diagnostics);
 }
 
-/// The same for the conditions under `keys`.
+/// Reports the variables that the conditions under `keys` use, and that are not among `known`.
 pub(crate) fn require_in_conditions(
     keys: &[&str],
     table: &Reader,
@@ -198,9 +200,10 @@ pub(crate) fn require_in_conditions(
     );
 }
 
-/// Syntax errors, and names that the file does not declare at all, were reported when the strings were read.
+/// Reports each use of a declared variable that is not among `known`. `names` lists the names in a string with their
+/// offsets. Syntax errors and undeclared names were already reported when the strings were read.
 fn report_unset(
-    mut open: Vec<&Node>,
+    mut pending: Vec<&Node>,
     table: &Reader,
     known: &[String],
     names: &dyn Fn(&str) -> Result<Vec<(Name, usize)>, ParseError>,
@@ -209,10 +212,10 @@ fn report_unset(
     if table.variables.is_empty() {
         return;
     }
-    while let Some(node) = open.pop() {
+    while let Some(node) = pending.pop() {
         match &node.value {
-            Value::Array(items) => open.extend(items),
-            Value::Table(entries) => open.extend(entries.iter().map(|entry| &entry.node)),
+            Value::Array(items) => pending.extend(items),
+            Value::Table(entries) => pending.extend(entries.iter().map(|entry| &entry.node)),
             Value::Text { text, .. } => {
                 let names = names(text).unwrap_or_default();
                 let variables = names

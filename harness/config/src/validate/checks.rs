@@ -15,7 +15,8 @@ pub(super) fn check(
     diagnostics: &mut Diagnostics,
 ) {
     let loads = || experiment.loads.iter().map(|load| &load.name).zip(&service.loads);
-    // An invalid step or check is missing here, and one mistake is reported once.
+    // Invalid steps and checks were dropped. After any diagnostic, the rules that need them all are skipped, so that
+    // one mistake is reported once.
     let is_complete = diagnostics.count() == 0;
     for check in &service.checks {
         let is_own = |table: &&Reader| table.node("name").and_then(|name| name.text()) == Some(&check.name);
@@ -145,6 +146,8 @@ fn item_names(request: &Request) -> impl Iterator<Item = &Name> {
         .flat_map(Template::names)
 }
 
+/// Checks a read-back of a scenario: a step must write, the variables must be set by then, and the item must belong to
+/// a single iteration.
 fn read_back(
     check: &ServiceCheck,
     after: &ReadBack,
@@ -166,22 +169,22 @@ fn read_back(
         return;
     }
 
-    let before = diagnostics.count();
+    let earlier_diagnostics = diagnostics.count();
     require_in_request(table, &scenario.at_effects, diagnostics);
     require_in_conditions(&["that", "count"], table, &scenario.at_effects, diagnostics);
     let unique = unique_variables(scenario);
-    let in_request = after
+    let request_is_unique = after
         .request
         .templates()
         .flat_map(Template::names)
         .any(|name| !matches!(name, Name::Generated(_)) && is_unique(name, scenario, &unique));
-    let in_list = !check.that.singles_out_a_request()
+    let condition_is_unique = !check.that.singles_out_a_request()
         && check
             .that
             .names()
             .iter()
             .any(|name| is_unique(name, scenario, &unique));
-    if !in_request && !in_list && diagnostics.count() == before {
+    if !request_is_unique && !condition_is_unique && diagnostics.count() == earlier_diagnostics {
         table.invalid("request", "F0462", "several iterations may write the item that this reads back", diagnostics)
             .label("one would overwrite another")
             .help("name the item by `{{ id }}`, by a variable that is set to `{{ uuid }}`, or by one that a step with an `effect` captures");
@@ -204,6 +207,8 @@ fn unique_variables(scenario: &Scenario) -> Vec<&String> {
     unique
 }
 
+/// Whether `name` differs between iterations. `variables` are the variables known to do so. Random text counts from 12
+/// characters.
 fn is_unique(name: &Name, scenario: &Scenario, variables: &[&String]) -> bool {
     match scenario.variable(name) {
         Some(name) => variables.iter().any(|unique| *unique == name),

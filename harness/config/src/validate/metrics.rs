@@ -18,8 +18,11 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
 
     for (expectation, place) in experiment.expectations.iter().zip(&places.expectations) {
         let mut metrics = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
-        let early = expectation.abort || expectation.when == When::Before;
-        if let Some(late) = metrics.clone().find(|metric| early && metric.is_of_scaling()) {
+        let can_stop_trial = expectation.abort || expectation.when == When::Before;
+        if let Some(late) = metrics
+            .clone()
+            .find(|metric| can_stop_trial && metric.is_of_scaling())
+        {
             diagnostics
                 .at(
                     place,
@@ -34,10 +37,10 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
             .faults
             .iter()
             .any(|fault| fault.kind.info().needs == Capability::Shutdown);
-        let is_seen = experiment
+        let sees_in_flight = experiment
             .service()
             .is_none_or(|service| service.kind().has(Feature::InFlight));
-        if !(has_stop && is_seen) && metrics.clone().any(|metric| metric == Metric::DroppedInFlight) {
+        if !(has_stop && sees_in_flight) && metrics.clone().any(|metric| metric == Metric::DroppedInFlight) {
             diagnostics
                 .at(
                     place,
@@ -83,12 +86,12 @@ pub(super) fn check(experiment: &Experiment, places: &Places, diagnostics: &mut 
                 .help(help);
         }
 
-        let Some(foreign) = metrics.find(|metric| !metric.is_available_for(subject)) else {
+        let Some(unavailable) = metrics.find(|metric| !metric.is_available_for(subject)) else {
             continue;
         };
-        let name = foreign.name();
+        let name = unavailable.name();
         let (message, help) = match subject {
-            Subject::Service if foreign.is_available_for(Subject::Workload) => (
+            Subject::Service if unavailable.is_available_for(Subject::Workload) => (
                 format!("`{name}` is only measured for Tally's platform and for workloads on Kubernetes"),
                 "Tally cannot see how a plain service scales: name its `workload` in [target], or remove this",
             ),

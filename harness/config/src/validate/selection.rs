@@ -212,7 +212,8 @@ fn is_status(text: &str, service: &Service) -> bool {
     }
 }
 
-/// Correctness counters and `time_to_new_leader` are the same for every load, as they are for every window.
+/// Whether an expectation on `metric` may be narrowed by `key`, which is `load`, `node` or `status`. Correctness
+/// counters and `time_to_new_leader` accept `load`, although they are the same for every load.
 fn is_measured_by(key: &str, metric: Metric) -> bool {
     use Metric as M;
     match metric {

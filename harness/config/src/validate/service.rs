@@ -6,7 +6,7 @@ use super::{Places, as_requests};
 use crate::diagnose::{Diagnostics, Place};
 use crate::{Connect, Experiment, Service};
 
-/// Checks what was read.
+/// Checks the loads against the limits on connections and on the request rate.
 pub(super) fn check(
     experiment: &Experiment,
     service: &Service,
@@ -42,19 +42,19 @@ fn check_own_connections(
     places: &Places,
     diagnostics: &mut Diagnostics,
 ) {
-    let most = service.connection.max_connections;
+    let limit = service.connection.max_connections;
     let mut users = 0;
     for ((load, spec), place) in experiment.loads.iter().zip(&service.loads).zip(&places.loads) {
         if spec.connect == Connect::PerUser {
             users += load.pattern.users().unwrap_or(0);
         }
-        if users > most {
+        if users > limit {
             let message = format!("{users} users would each hold a connection");
             diagnostics
                 .at(&place.place_of("connect"), "F0901", message)
                 .label("here")
                 .help(format!(
-                    "at most {most} may be open: raise `connections` in [target]"
+                    "at most {limit} may be open: raise `connections` in [target]"
                 ));
             return;
         }

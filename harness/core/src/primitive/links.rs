@@ -12,9 +12,11 @@ pub struct LinkFilter {
     pub peers: Vec<String>,
     /// Only links to ports with these names.
     pub ports: Vec<String>,
-    /// Also the connections that a victim opens: in a cluster, either end may have opened the one that carries the data.
+    /// Whether the connections that a victim opens are affected too. In a cluster, either node may have opened the
+    /// connection that carries the data.
     pub outgoing: bool,
-    /// Instead of a victim's links, those between listed nodes that share no set.
+    /// Sets of nodes. If there are any, the fault affects the links between listed nodes that share no set, instead of
+    /// a victim's links.
     pub sets: Vec<Vec<String>>,
     /// These nodes are split into two sets that share only the victims.
     pub bridged: Vec<String>,
@@ -42,6 +44,7 @@ impl LinkFilter {
     /// Whether its sets or its bridge separate two nodes; none if it has neither.
     fn separates(&self, ends: [&str; 2], is_victim: impl Fn(&str) -> bool) -> Option<bool> {
         if !self.bridged.is_empty() {
+            // The nodes other than the victims alternate between the two halves: even positions and odd positions.
             let side = |end: &str| {
                 self.bridged
                     .iter()
@@ -64,6 +67,8 @@ impl NetworkFault {
             return separates.then_some(Direction::Both);
         }
         let is_partition = self.failure == NetworkFailure::Partition;
+        // `self.from` limits the fault to connections that this program opens; a partition also cuts those that it
+        // accepts.
         let is_chosen = self
             .from
             .as_ref()
@@ -76,6 +81,7 @@ impl NetworkFault {
             |name: &str| self.links.peers.is_empty() || self.links.peers.iter().any(|peer| peer == name);
         let incoming = is_victim(to) && is_peer(from);
         let outgoing = (is_partition || self.links.outgoing) && is_victim(from) && is_peer(to);
+        // `self.direction` is relative to the victim, so it is reversed where the victim is the client.
         match (incoming, outgoing, self.direction) {
             (false, false, _) => None,
             (true, false, direction) => Some(direction),

@@ -6,7 +6,8 @@ use tally_core::{HttpFault, NetworkFault};
 use super::Keys;
 use super::links::{check_links, nodes_named, read_ports};
 
-const ALL_REQUESTS: u32 = 1_000_000;
+/// A share of 100%, in parts per million.
+const ALL_REQUESTS_PPM: u32 = 1_000_000;
 
 pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagnostics) -> Option<HttpFault> {
     if keys.status.is_none() && keys.delay.is_none() {
@@ -18,7 +19,7 @@ pub(super) fn read(keys: &Keys, fault: &FaultTable<'_>, diagnostics: &mut Diagno
         return None;
     }
 
-    let share = keys.share.map_or(ALL_REQUESTS, |share| share.0);
+    let share = keys.share.map_or(ALL_REQUESTS_PPM, |share| share.0);
     let is_path = |path: &String| {
         path.starts_with(['/', '*'])
             && path
@@ -71,8 +72,8 @@ fn checks_for_losses(service: &Service) -> bool {
             .any(|load| load.register.is_some() || load.model.is_some())
 }
 
-/// Completes `network` with its links. Those of the load are never among them: the service would be blamed for errors that
-/// Tally gave itself.
+/// Completes `network` with its links. The links of the load are never included, because the service would be blamed
+/// for errors that Tally itself returned.
 pub(super) fn read_links(
     network: &mut NetworkFault,
     keys: &Keys,
@@ -82,7 +83,7 @@ pub(super) fn read_links(
 ) {
     let victims = fault.candidates();
     let Some(first) = victims.first() else { return };
-    let before = diagnostics.count();
+    let earlier_diagnostics = diagnostics.count();
 
     network.links.peers = nodes_named(&keys.from, "from", service, fault, diagnostics);
     if keys.from.is_empty() {
@@ -90,16 +91,18 @@ pub(super) fn read_links(
         network.links.peers = others.map(|node| node.name.clone()).collect();
     }
     let has_undeclared_port = read_ports(network, keys, service, fault, diagnostics);
-    if diagnostics.count() > before {
+    if diagnostics.count() > earlier_diagnostics {
         return;
     }
 
     let mut links = service.links();
     links.retain(|link| link.may_be_hit(network, victims));
     let peers = &network.links.peers;
-    let is_loaded = |name: &String| service.targets().iter().any(|node| node.name == *name);
+    let receives_load = |name: &String| service.targets().iter().any(|node| node.name == *name);
+    // Only the load calls the victims if there is no other peer, or if they receive the load and no peer has a link to
+    // them.
     let has_only_clients = peers.iter().all(|peer| *victims == [peer.clone()])
-        || links.is_empty() && !has_undeclared_port && victims.iter().all(is_loaded);
+        || links.is_empty() && !has_undeclared_port && victims.iter().all(receives_load);
 
     let (key, message, help) = if has_only_clients || peers.iter().any(|peer| peer == LOAD) {
         (
@@ -107,7 +110,10 @@ pub(super) fn read_links(
             "`http` spares Tally's own clients: an error that Tally gives itself says nothing about the service".to_owned(),
             "aim it at a server that your service calls, with `program`; `dependencies` in [target] names one that already runs",
         )
-    } else if service.kind().has(Feature::AnyPort) && keys.ports.is_none() && !victims.iter().all(is_loaded) {
+    } else if service.kind().has(Feature::AnyPort)
+        && keys.ports.is_none()
+        && !victims.iter().all(receives_load)
+    {
         (
             "kind",
             format!("the port on which `{first}` serves HTTP is not known"),

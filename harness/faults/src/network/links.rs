@@ -56,7 +56,7 @@ pub(super) fn read(
     diagnostics: &mut Diagnostics,
 ) {
     let candidates = fault.candidates();
-    let before = diagnostics.count();
+    let earlier_diagnostics = diagnostics.count();
     let Some(first) = candidates.first() else { return };
 
     let mut nodes = candidates.iter().flat_map(|name| service.nodes_of(name));
@@ -78,7 +78,7 @@ pub(super) fn read(
         several => network.links.peers = several.to_vec(),
     }
 
-    let has_undeclared = read_ports(network, keys, service, fault, diagnostics);
+    let has_undeclared_port = read_ports(network, keys, service, fault, diagnostics);
 
     if let Some(Sets(sets)) = &keys.sets {
         let others = ["program", "role", "pick", "from", "direction", "topology"];
@@ -118,7 +118,7 @@ pub(super) fn read(
         }
     }
 
-    if diagnostics.count() == before && !has_undeclared {
+    if diagnostics.count() == earlier_diagnostics && !has_undeclared_port {
         check_links(network, first, service, fault, diagnostics);
     }
 }
@@ -136,7 +136,7 @@ pub(super) fn read_ports(
     ports.sort_unstable();
     ports.dedup();
 
-    let mut has_undeclared = false;
+    let mut has_undeclared_port = false;
     for port in keys.ports.iter().flat_map(|ports| &ports.0) {
         let declared = service
             .nodes()
@@ -145,13 +145,13 @@ pub(super) fn read_ports(
         if declared.is_none() && !(service.kind().has(Feature::AnyPort) && port.parse::<u16>().is_ok()) {
             unknown_name(fault, "ports", ("port", port), &ports, diagnostics);
         }
-        has_undeclared |= declared.is_none();
+        has_undeclared_port |= declared.is_none();
         network
             .links
             .ports
             .push(declared.map_or(&**port, |port| &port.name).to_owned());
     }
-    has_undeclared
+    has_undeclared_port
 }
 
 /// The nodes that `names` stand for.
@@ -185,6 +185,8 @@ pub(super) fn nodes_named(
     found.into_iter().collect()
 }
 
+/// Reports a fault that would affect no link, or whose links would bypass the proxy. `to` is the victim that messages
+/// name.
 pub(super) fn check_links(
     network: &NetworkFault,
     to: &str,

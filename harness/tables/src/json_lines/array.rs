@@ -6,6 +6,8 @@ use super::MAX_LINE;
 use crate::decoded::unreadable;
 use crate::error::TableError;
 
+/// Where the reader is: before the opening bracket, among the elements (objects, or strings and numbers), or after the
+/// closing bracket.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Place {
     Start,
@@ -16,7 +18,8 @@ pub(super) enum Place {
     End,
 }
 
-/// The next object, and the line in which it begins. `line` is that of the reader.
+/// The JSON of the next element, and the line in which it begins. A string or number is wrapped as `{"value": ...}`.
+/// `line` is the reader's current line, and is advanced.
 pub(super) fn next(
     source: &mut impl BufRead,
     place: &mut Place,
@@ -31,25 +34,29 @@ pub(super) fn next(
     };
 
     let mut text = Vec::new();
-    let mut first = *line;
+    let mut start_line = *line;
     let mut depth = 0_u64;
     let mut is_quoted = false;
     let mut is_escaped = false;
-    for (count, byte) in (1..).zip(source.bytes()) {
+    for (bytes_read, byte) in (1..).zip(source.bytes()) {
         let byte = byte.map_err(unreadable)?;
         *line += u64::from(byte == b'\n');
+        // `depth` is 0 between elements. It counts the open braces within an object, and is 1 within a string or
+        // number.
         match (depth, byte, *place) {
-            _ if count == MAX_LINE => return Err(invalid("this object is larger than 16 MiB", first)),
+            _ if bytes_read == MAX_LINE => {
+                return Err(invalid("this object is larger than 16 MiB", start_line));
+            }
             (0, b'[', Place::Start) => *place = Place::First,
             (0, b']', Place::First | Place::Objects | Place::Values) => *place = Place::End,
             (0, b'{', Place::First | Place::Objects) => {
                 depth = 1;
-                first = *line;
+                start_line = *line;
                 *place = Place::Objects;
             }
             (0, b'"' | b'-' | b'0'..=b'9', Place::First | Place::Values) => {
                 depth = 1;
-                first = *line;
+                start_line = *line;
                 *place = Place::Values;
                 is_quoted = byte == b'"';
             }
@@ -57,7 +64,7 @@ pub(super) fn next(
                 if byte == b']' {
                     *place = Place::End;
                 }
-                return Ok(Some((first, [&b"{\"value\":"[..], &text, b"}"].concat())));
+                return Ok(Some((start_line, [&b"{\"value\":"[..], &text, b"}"].concat())));
             }
             (0, b',', Place::Objects) | (0, b' ' | b'\t' | b'\r' | b'\n', _) => {}
             (0, _, Place::Values) => return Err(invalid("this is not a string or a number", *line)),
@@ -73,7 +80,7 @@ pub(super) fn next(
         if depth > 0 || !text.is_empty() {
             text.push(byte);
             if depth == 0 {
-                return Ok(Some((first, text)));
+                return Ok(Some((start_line, text)));
             }
         }
     }

@@ -8,17 +8,19 @@ use super::Operation;
 use crate::diagnose::Diagnostics;
 use crate::keys::{Field, FromValue, Key, Kind, Section, optional};
 
+/// The name and the help text of each model.
 const MODELS: [(&str, &str); KINDS.len()] = {
     let mut all = [("", ""); KINDS.len()];
-    let mut at = 0;
-    while at < all.len() {
-        all[at] = (KINDS[at].name, KINDS[at].help);
-        at += 1;
+    let mut index = 0;
+    while index < all.len() {
+        all[index] = (KINDS[index].name, KINDS[index].help);
+        index += 1;
     }
     all
 };
 
-/// The keys and their number. More operations than fit do not compile.
+/// One key for each distinct operation name of all models, and how many slots of the array they fill. A constant cannot
+/// build a `Vec`, so the array has a fixed size; more operations than fit are a compile error.
 const OPERATIONS: &([Key; 64], usize) = &{
     let mut keys = [optional("", Operation::KIND, ""); 64];
     let mut count = 0;
@@ -26,12 +28,12 @@ const OPERATIONS: &([Key; 64], usize) = &{
     while let [kind, other_kinds @ ..] = kinds {
         let mut functions = kind.functions;
         while let [function, others @ ..] = functions {
-            let mut at = 0;
-            while at < count && !keys[at].name.eq_ignore_ascii_case(function.name) {
-                at += 1;
+            let mut index = 0;
+            while index < count && !keys[index].name.eq_ignore_ascii_case(function.name) {
+                index += 1;
             }
-            if at == count {
-                keys[at] = optional(function.name, Operation::KIND, function.help);
+            if index == count {
+                keys[index] = optional(function.name, Operation::KIND, function.help);
                 count += 1;
             }
             functions = others;
@@ -73,10 +75,10 @@ impl FromValue for FunctionKeys {
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
         let table = field.table(Self::SECTION, diagnostics)?;
-        let given = Self::SECTION
+        let operations = Self::SECTION
             .keys
             .iter()
             .filter_map(|key| Some((key.name, table.field(key, diagnostics)?)));
-        Some(Self(given.collect()))
+        Some(Self(operations.collect()))
     }
 }

@@ -163,6 +163,7 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
             .label("here")
             .help("write `label = \"role=primary\"`");
     }
+    // Exactly one call is needed, except that a label alone is a probe too.
     if calls > 1 || calls == 0 && keys.label.is_none() {
         let message = "a probe or setup step needs exactly one of `request`, `http` and `command`";
         table.lacks(message, "write `request = \"GET /health\"`", diagnostics);
@@ -216,7 +217,8 @@ fn from_table(table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeActio
     })
 }
 
-/// Makes two roles of each that has both a probe and a label, so that reports show where the server and its operator disagree.
+/// Splits each role that has both a probe and a label into `NAME` and `NAME-label`, so that reports show where the
+/// server and its operator disagree.
 pub(crate) fn split_labels(roles: &mut Vec<(String, NodeAction)>) {
     let claims = roles.iter_mut().filter_map(|(name, probe)| {
         let call = NodeCall::Label(probe.label.take()?);
@@ -279,6 +281,7 @@ pub(crate) struct List<T>(pub(crate) Vec<T>);
 
 impl<T: FromValue> FromValue for List<T> {
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
+        // In a list of commands, each element must be a list itself.
         let fits = |item: &Node| !matches!(T::KIND, Kind::Texts) || matches!(item.value, Value::Array(_));
         match &field.node.value {
             Value::Array(items) if items.iter().all(fits) => {

@@ -55,6 +55,7 @@ keys! {
     }
 }
 
+/// An entry of `vars`: a value for each node, or a list that is built from the nodes of a program.
 pub(crate) enum Variable {
     PerNode(Vec<String>),
     Nodes(NodeList),
@@ -102,6 +103,8 @@ impl Layout {
             .collect()
     }
 
+    /// The key of a port of node `index`: `NODE` for its first port, `NODE.NAME` for the others, and none for an
+    /// unknown name.
     fn port_key(&self, index: usize, name: Option<&str>) -> Option<String> {
         let node = self.node(index);
         match name {
@@ -112,8 +115,8 @@ impl Layout {
         }
     }
 
-    pub(super) fn check(&self, table: &Reader, all: &[Self], diagnostics: &mut Diagnostics) {
-        let programs: Vec<&str> = all.iter().map(Self::name).collect();
+    pub(super) fn check(&self, table: &Reader, layouts: &[Self], diagnostics: &mut Diagnostics) {
+        let programs: Vec<&str> = layouts.iter().map(Self::name).collect();
         for (name, variable) in self.vars() {
             if BUILT_IN.contains(&name.as_str()) {
                 table
@@ -139,31 +142,31 @@ impl Layout {
         &self,
         table: &Reader,
         index: usize,
-        all: &[Self],
+        layouts: &[Self],
         diagnostics: &mut Diagnostics,
     ) -> (Reader, bool) {
-        let added = Cell::new(0);
+        let added_bytes = Cell::new(0);
         let uses_host = Cell::new(false);
         let value = |name: &str| match self.vars().iter().find(|(known, _)| known == name) {
-            Some(_) if added.get() > MAX_EXPANSION => Some(String::new()),
-            Some((_, variable)) => Some(self.value_of(variable, index, all, &uses_host))
-                .inspect(|text| added.set(added.get() + text.len())),
+            Some(_) if added_bytes.get() > MAX_EXPANSION => Some(String::new()),
+            Some((_, variable)) => Some(self.value_of(variable, index, layouts, &uses_host))
+                .inspect(|text| added_bytes.set(added_bytes.get() + text.len())),
             None if name == "port" => None,
-            None => self.built_in(name, index, all, &uses_host),
+            None => self.built_in(name, index, layouts, &uses_host),
         };
 
         let expanded = table.map_entries(|entry| {
-            let is_own = Self::SECTION.keys.iter().any(|key| key.is_called(&entry.key));
-            if !is_own {
+            let is_layout_key = Self::SECTION.keys.iter().any(|key| key.is_called(&entry.key));
+            if !is_layout_key {
                 rewrite(&mut entry.node, &value);
             }
             if ["ready", "setup", "roles"].contains(&entry.key.as_str()) {
                 rewrite_conditions(&mut entry.node, &value);
             }
-            !is_own
+            !is_layout_key
         });
 
-        if added.get() > MAX_EXPANSION {
+        if added_bytes.get() > MAX_EXPANSION {
             table
                 .invalid(
                     "vars",
@@ -177,25 +180,34 @@ impl Layout {
         (expanded, uses_host.get())
     }
 
-    fn value_of(&self, variable: &Variable, index: usize, all: &[Self], uses_host: &Cell<bool>) -> String {
+    fn value_of(
+        &self,
+        variable: &Variable,
+        index: usize,
+        layouts: &[Self],
+        uses_host: &Cell<bool>,
+    ) -> String {
         match variable {
             Variable::PerNode(values) => {
                 let text = values.get(index).or(values.last()).map_or("", String::as_str);
-                substitute(text, &|name| self.built_in(name, index, all, uses_host))
+                substitute(text, &|name| self.built_in(name, index, layouts, uses_host))
             }
             Variable::Nodes(list) => {
-                let of = all.iter().find(|other| other.name == list.of).unwrap_or(self);
+                let of = layouts.iter().find(|other| other.name == list.of).unwrap_or(self);
                 let listed =
                     (0..of.count).filter(|other| !list.others || of.node(*other) != self.node(index));
-                let items = listed
-                    .map(|other| substitute(&list.each, &|name| of.built_in(name, other, all, uses_host)));
+                let items = listed.map(|other| {
+                    substitute(&list.each, &|name| of.built_in(name, other, layouts, uses_host))
+                });
                 items.collect::<Vec<_>>().join(&list.join)
             }
         }
     }
 
-    fn built_in(&self, name: &str, index: usize, all: &[Self], uses_host: &Cell<bool>) -> Option<String> {
-        let host = |node: &str| address_of(node, all).inspect(|_| uses_host.set(true));
+    /// The value of a built-in placeholder for node `index`. A port becomes `{{ port.KEY }}`, which the trial fills in.
+    /// Sets `uses_host` if the value is the address of a node.
+    fn built_in(&self, name: &str, index: usize, layouts: &[Self], uses_host: &Cell<bool>) -> Option<String> {
+        let host = |node: &str| address_of(node, layouts).inspect(|_| uses_host.set(true));
         if let Some(node) = name.strip_prefix("host.") {
             return host(node);
         }
@@ -207,7 +219,7 @@ impl Layout {
             _ => self
                 .port_key(index, Some(name.strip_prefix("port.")?))
                 .map(placeholder)
-                .or_else(|| other_port(name, all)),
+                .or_else(|| other_port(name, layouts)),
         }
     }
 }
@@ -218,8 +230,8 @@ pub const fn node_address(index: usize) -> [u8; 4] {
 }
 
 /// The address of the node with this name. A cluster stands for its first node.
-fn address_of(name: &str, all: &[Layout]) -> Option<String> {
-    let nodes = all
+fn address_of(name: &str, layouts: &[Layout]) -> Option<String> {
+    let nodes = layouts
         .iter()
         .flat_map(|layout| (0..layout.count).map(move |index| (layout, index)));
     let index = nodes
@@ -233,12 +245,12 @@ fn placeholder(key: String) -> String {
 }
 
 /// Rewrites `port.PROGRAM`, `port.PROGRAM.NAME` and `port.NODE.NAME` to the port's key. A cluster stands for its first node.
-fn other_port(name: &str, all: &[Layout]) -> Option<String> {
+fn other_port(name: &str, layouts: &[Layout]) -> Option<String> {
     let path = name.strip_prefix("port.")?;
     let (owner, port) = path
         .split_once('.')
         .map_or((path, None), |(owner, port)| (owner, Some(port)));
-    let key = all
+    let key = layouts
         .iter()
         .filter(|layout| owner.starts_with(layout.name()))
         .find_map(|layout| {
@@ -256,8 +268,9 @@ pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &
         // Only a service with one container has a name that is known beforehand.
         None if service.has_containers() => {
             let services = &service.compose.as_ref()?.services;
-            let own = services.get(service.nodes().position(|other| other.name == node.name)?)?;
-            (services.iter().filter(|other| *other == own).count() == 1).then(|| own.clone())
+            let compose_service = services.get(service.nodes().position(|other| other.name == node.name)?)?;
+            (services.iter().filter(|other| *other == compose_service).count() == 1)
+                .then(|| compose_service.clone())
         }
         None if service.separate_host().is_none() => Some("127.0.0.1".to_owned()),
         None => {
@@ -265,20 +278,20 @@ pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &
             Some(node_address(index).map(|octet| octet.to_string()).join("."))
         }
     };
-    let inside = |port: &Port| match port.fixed {
+    let container_port = |port: &Port| match port.fixed {
         Some(number) if service.has_containers() => Some(number.to_string()),
         _ => None,
     };
     let port = |node: &Program| match &node.url {
         Some(url) => Some(url.port.to_string()),
-        None => inside(node.ports.first()?),
+        None => container_port(node.ports.first()?),
     };
     let named_port = |node: &Program, name: &str| {
         let port = node.ports.iter().find(|port| port.name == name)?;
-        inside(port).or_else(|| Some(placeholder(port.key.clone())))
+        container_port(port).or_else(|| Some(placeholder(port.key.clone())))
     };
 
-    let other = |name: &str| service.nodes_of(name).first().copied();
+    let other_node = |name: &str| service.nodes_of(name).first().copied();
     let value = |name: &str| match name.split('.').collect::<Vec<_>>()[..] {
         ["node"] => Some(node.name.clone()),
         ["index"] => {
@@ -289,10 +302,10 @@ pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &
             index.map(|index| index.to_string())
         }
         ["host"] => host(node),
-        ["host", owner] => host(other(owner)?),
+        ["host", owner] => host(other_node(owner)?),
         ["port"] => port(node),
-        ["port", name] => other(name).map_or_else(|| named_port(node, name), port),
-        ["port", owner, name] => named_port(other(owner)?, name),
+        ["port", name] => other_node(name).map_or_else(|| named_port(node, name), port),
+        ["port", owner, name] => named_port(other_node(owner)?, name),
         _ => None,
     };
 
@@ -306,9 +319,9 @@ pub(crate) fn for_node(table: &Reader, keys: &[&str], node: &Program, service: &
 }
 
 /// `[target]`, with its references to the ports of programs resolved.
-pub(super) fn resolve_ports(table: &Reader, all: &[Layout]) -> Reader {
+pub(super) fn resolve_ports(table: &Reader, layouts: &[Layout]) -> Reader {
     table.map_entries(|entry| {
-        rewrite(&mut entry.node, &|name| other_port(name, all));
+        rewrite(&mut entry.node, &|name| other_port(name, layouts));
         true
     })
 }

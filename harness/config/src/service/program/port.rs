@@ -182,7 +182,7 @@ pub(super) fn check_references(
             if known.contains(&name.as_str()) || !reported.insert(name) {
                 continue;
             }
-            let is_of = |node: &Program| {
+            let is_likely_owner = |node: &Program| {
                 (node.cluster.is_some() || !node.ports.is_empty()) && name.starts_with(node.group())
             };
             if let Some(meant) = all.iter().find(|node| is_typo(name, node.group())) {
@@ -198,7 +198,7 @@ pub(super) fn check_references(
                         "did you mean `port.{}`? For a spare port, choose a more distinct name",
                         meant.group()
                     ));
-            } else if !program.ports.is_empty() || all.iter().any(is_of) {
+            } else if !program.ports.is_empty() || all.iter().any(is_likely_owner) {
                 unknown_name(table, key, ("port", name), &known, diagnostics);
             } else if program.cluster.is_some() {
                 unknown_name(table, key, ("port", name), &[], diagnostics);

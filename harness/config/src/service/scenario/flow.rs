@@ -1,4 +1,6 @@
 //! The order of a scenario's steps: choices, conditions and loops.
+//!
+//! Steps are referred to by their indices in the scenario. A pass is one execution of a loop's body.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -21,7 +23,7 @@ pub struct Branch {
     pub weight: u32,
     /// Its steps; may be none.
     pub steps: Range<usize>,
-    /// How they are taken, unless that is each once, in order.
+    /// The condition or loop around the steps; none if each step is taken once, in order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub block: Option<Box<Block>>,
 }
@@ -29,11 +31,11 @@ pub struct Branch {
 /// Steps under a condition or in a loop, with what precedes and follows them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Block {
-    /// Tested once, first.
+    /// The `if` condition. It is tested once, before any pass.
     pub condition: Option<Check>,
-    /// Taken instead if that is false.
+    /// The steps that are taken instead if `condition` is false.
     pub otherwise: Flow,
-    /// How often the rest is taken at most.
+    /// The limit on the number of passes, or on their time.
     pub repeat: Option<Repeat>,
     /// A variable, and the list or range that gives it a value for each pass.
     pub each: Option<(String, Template)>,
@@ -113,31 +115,36 @@ pub(super) fn blocks(flow: &[Vec<Branch>]) -> Vec<&Block> {
         .collect()
 }
 
-/// The mean cost of a way through `flow` on which every condition holds, from the cost of a step and of a second's pause.
-pub(super) fn mean(flow: &[Vec<Branch>], step: &dyn Fn(usize) -> f64, second: f64) -> f64 {
+/// The mean cost of one run through `flow`, assuming that every condition holds. The caller chooses the unit:
+/// `step_cost` gives the cost of a step by its index, and `cost_per_second` that of a pause. With costs of 1 and 0, the
+/// result counts requests.
+pub(super) fn mean(flow: &[Vec<Branch>], step_cost: &dyn Fn(usize) -> f64, cost_per_second: f64) -> f64 {
     let cost = |branch: &Branch| match &branch.block {
-        None => branch.steps.clone().map(step).sum(),
+        None => branch.steps.clone().map(step_cost).sum(),
         Some(block) => {
-            let pass = mean(&block.body, step, second)
-                + block.think.map_or(0.0, |think| think.max.as_secs_f64()) * second;
+            let pass = mean(&block.body, step_cost, cost_per_second)
+                + block.think.map_or(0.0, |think| think.max.as_secs_f64()) * cost_per_second;
             match block.repeat {
-                Some(Repeat::For(time)) if block.until.is_none() => pass.max(time.as_secs_f64() * second),
+                Some(Repeat::For(time)) if block.until.is_none() => {
+                    pass.max(time.as_secs_f64() * cost_per_second)
+                }
                 _ => pass * block.passes(),
             }
         }
     };
-    let of_choice = |choice: &Vec<Branch>| {
+    let choice_cost = |choice: &Vec<Branch>| {
         let weighted: f64 = choice
             .iter()
             .map(|branch| f64::from(branch.weight) * cost(branch))
             .sum();
         weighted / choice.iter().map(|branch| f64::from(branch.weight)).sum::<f64>()
     };
-    flow.iter().map(of_choice).sum()
+    flow.iter().map(choice_cost).sum()
 }
 
-/// The mean number of requests on a way through `flow`, and the mean sum of its pauses, each of which lasts `seconds`. A condition
-/// is taken to hold if it guards a request, and a loop without a count to make one pass.
+/// The mean number of requests in one run through `flow`, and the mean sum of its pauses in seconds. `seconds` chooses
+/// the length of a pause from its range. A condition that guards a request is assumed to hold, and a loop without a
+/// count to make one pass.
 pub(super) fn pacing(flow: &[Vec<Branch>], steps: &[super::Step], seconds: fn(Think) -> f64) -> (f64, f64) {
     let of_branch = |branch: &Branch| match &branch.block {
         None => {

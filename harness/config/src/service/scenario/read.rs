@@ -81,9 +81,9 @@ pub(crate) fn read(
         requests: Vec::new(),
         known: built_in(load),
         assigned: BTreeSet::new(),
-        usable: BTreeSet::new(),
+        header_variables: BTreeSet::new(),
         has_sent: false,
-        around: Around::default(),
+        inherited: Inherited::default(),
         target,
         load,
         diagnostics,
@@ -104,38 +104,41 @@ pub(crate) fn read(
         Some([setup, login, teardown]).filter(|all| !all.iter().all(|one| flow::is_plain(one)));
 
     if load.has("steps") {
-        builder.usable.extend(builder.scenario.at_effects.iter().cloned());
-        let usable = Vec::from_iter(builder.usable);
-        require_in_templates(load.node("headers"), load, &usable, builder.diagnostics);
+        builder
+            .header_variables
+            .extend(builder.scenario.at_effects.iter().cloned());
+        let header_variables = Vec::from_iter(builder.header_variables);
+        require_in_templates(load.node("headers"), load, &header_variables, builder.diagnostics);
     }
     (builder.scenario, builder.requests)
 }
 
 /// What a step inherits from the groups around it.
 #[derive(Clone, Default)]
-struct Around {
+struct Inherited {
     /// `setup`, `login` or `teardown`; none in an iteration.
     part: Option<&'static str>,
     name: Option<String>,
     depth: usize,
     continues: bool,
     is_optional: bool,
-    /// In a loop, or beside other requests.
+    /// Whether the step is in a loop, or is sent in parallel with others.
     is_unordered: bool,
 }
 
+/// Collects the steps and requests of a scenario in the order of the file, and tracks which variables are set.
 struct Builder<'a> {
     scenario: Scenario,
     requests: Vec<Request>,
     /// The variables that are certainly set at this point.
     known: Vec<String>,
-    /// Those that some entry up to this point sets.
+    /// The variables that some entry up to this point sets, even if that entry may be skipped.
     assigned: BTreeSet<String>,
     /// The variables of the load's headers that at least one request knows. A header with any other would never be sent.
-    usable: BTreeSet<String>,
+    header_variables: BTreeSet<String>,
     /// Whether a request has certainly been sent by this point.
     has_sent: bool,
-    around: Around,
+    inherited: Inherited,
     target: Option<&'a Url>,
     load: &'a Reader,
     diagnostics: &'a mut Diagnostics,
@@ -153,10 +156,10 @@ impl Builder<'_> {
             } else {
                 format!("{key}-{number}")
             };
-            self.around = Around {
+            self.inherited = Inherited {
                 part: Some(key),
                 name: Some(name),
-                ..Around::default()
+                ..Inherited::default()
             };
             self.entry(table)
         });
@@ -168,9 +171,9 @@ impl Builder<'_> {
         let keys = own.scenario;
         let load = self.load;
         let start = self.requests.len();
-        self.around = Around {
+        self.inherited = Inherited {
             continues: keys.on_failure == Some(OnFailure::Continue),
-            ..Around::default()
+            ..Inherited::default()
         };
         self.has_sent = false;
         if !load.has("steps") {
@@ -178,7 +181,7 @@ impl Builder<'_> {
                 name: "request".to_owned(),
                 effect: Some(Effect::Write),
                 tolerate: None,
-                ..self.judged(own.response, own.request, load)
+                ..self.step_with_checks(own.response, own.request, load)
             };
             self.add(step, own.request, own.content, load);
             return self
@@ -194,7 +197,7 @@ impl Builder<'_> {
             self.diagnostics,
         );
         require_in_conditions(&["check", "metric"], load, &self.known, self.diagnostics);
-        let before = self.diagnostics.count();
+        let earlier_diagnostics = self.diagnostics.count();
         self.scenario.flow = keys.steps.iter().map(|entry| self.entry(entry)).collect();
         let metrics = self.metrics(own.response, self.is_grpc(), load);
         for step in &mut self.scenario.steps[start..] {
@@ -208,7 +211,7 @@ impl Builder<'_> {
             && !load.has("iterations")
             && !load.has("iterations_per_user")
             && self.requests.len() > start;
-        if !self.has_sent && !may_idle && self.diagnostics.count() == before {
+        if !self.has_sent && !may_idle && self.diagnostics.count() == earlier_diagnostics {
             load.invalid(
                 "steps",
                 "F0205",
@@ -285,7 +288,7 @@ impl Builder<'_> {
     }
 
     /// A step with the checks and metrics of `keys`.
-    fn judged(&mut self, keys: &ResponseKeys, request: Option<&Addressed>, table: &Reader) -> Step {
+    fn step_with_checks(&mut self, keys: &ResponseKeys, request: Option<&Addressed>, table: &Reader) -> Step {
         let is_grpc = request.is_some_and(|own| own.request.is_call());
         require_in_conditions(&["check", "capture"], table, &self.known, self.diagnostics);
         if is_grpc || table.scheme.is_some() {
@@ -320,19 +323,19 @@ impl Builder<'_> {
             from: capture.value.clone(),
         });
         let step = Step {
-            name: self.around.name.clone().unwrap_or_else(numbered),
+            name: self.inherited.name.clone().unwrap_or_else(numbered),
             set: self.set(&table.keys.set),
             captures: captures.collect(),
             think: table.keys.think,
             effect: keys.effect,
             redirects: keys.redirects,
-            continues: self.around.continues,
-            is_optional: self.around.is_optional,
-            ..self.judged(&keys.response.0, keys.request.as_ref(), table)
+            continues: self.inherited.continues,
+            is_optional: self.inherited.is_optional,
+            ..self.step_with_checks(&keys.response.0, keys.request.as_ref(), table)
         };
         self.assigned
             .extend(keys.capture.iter().map(|capture| capture.name.clone()));
-        if self.around.is_unordered {
+        if self.inherited.is_unordered {
             let help = "an iteration has one item, which its steps change one after another";
             table.no_effect(
                 &["effect"],
@@ -345,6 +348,7 @@ impl Builder<'_> {
         require_in_conditions(&["metric"], table, &self.known, self.diagnostics);
     }
 
+    /// Appends a step and its request, and marks the variables that it captures as set.
     fn add(&mut self, mut step: Step, request: Option<&Addressed>, content: &Content, table: &Reader) {
         let scenario = &mut self.scenario;
         let diagnostics = &mut *self.diagnostics;
@@ -384,7 +388,7 @@ impl Builder<'_> {
                 .iter()
                 .find(|known| name.as_variable() == Some(known.as_str()))
             {
-                self.usable.insert(name.clone());
+                self.header_variables.insert(name.clone());
             }
         }
         let request = content.complete(request.map(|own| &own.request), table, diagnostics);
@@ -395,6 +399,7 @@ impl Builder<'_> {
         });
         self.known
             .extend(step.captures.iter().map(|capture| capture.name.clone()));
+        // A read-back may use only the variables that are set after every step with an effect.
         if step.effect.is_some() {
             if scenario.steps.iter().all(|step| step.effect.is_none()) {
                 scenario.at_effects = self.known.clone();

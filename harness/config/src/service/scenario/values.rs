@@ -11,7 +11,7 @@ use crate::keys::{CustomKind, DAY, Field, FromValue, Kind, Reader};
 use crate::service::Url;
 use crate::service::variables::{condition, located};
 
-/// A share of one, in millionths.
+/// A probability of 100%, in millionths.
 pub(super) const CERTAIN: u32 = 1_000_000;
 
 /// A share, written `0.05` or `"5%"`.
@@ -130,7 +130,7 @@ impl FromValue for Addressed {
                 .help(help);
         }
 
-        // Blanks in place of the origin keep the positions of mistakes in the path.
+        // The origin is replaced by spaces, so that a diagnostic about the path still points at the right column.
         let path = text[end..].strip_prefix('/').unwrap_or(&text[end..]);
         let line = format!(
             "{}{}/{path}",

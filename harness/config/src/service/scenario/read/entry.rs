@@ -1,10 +1,13 @@
 //! Reads one entry of `steps`: its chance, its condition and its loop, around a request, a group or a choice.
+//!
+//! The layers are read from the outside in: `with_chance` reads `chance`, `choice` reads `if` and `else`, and `passes`
+//! reads the loop and its body. After a part that may be skipped, `rewind` forgets the variables that the part has set.
 
 use std::ops::Range;
 
 use tally_request::Check;
 
-use super::{Around, Builder};
+use super::{Builder, Inherited};
 use crate::document::Node;
 use crate::keys::{Field, FromValue as _, Table};
 use crate::service::scenario::keys::{EntryKeys, OnFailure, StepKeys, Steps};
@@ -25,9 +28,9 @@ impl Builder<'_> {
     }
 
     /// Goes back to an earlier point, and returns what was certain here.
-    fn rewind(&mut self, to: &Certain) -> Certain {
+    fn rewind(&mut self, earlier: &Certain) -> Certain {
         let here = self.certain();
-        (self.known, self.has_sent) = to.clone();
+        (self.known, self.has_sent) = earlier.clone();
         here
     }
 
@@ -35,11 +38,12 @@ impl Builder<'_> {
     pub(super) fn entry(&mut self, entry: &Entry) -> Vec<Branch> {
         let help = "list the alternatives in `one_of = [{ weight = 3, request = \"...\" }, ...]`";
         entry.refuse(&["weight"], help, self.diagnostics);
-        self.drawn(entry)
+        self.with_chance(entry)
     }
 
-    /// An entry without its `weight`.
-    fn drawn(&mut self, entry: &Entry) -> Vec<Branch> {
+    /// Reads an entry. A `chance` makes two weighted branches of it: one that takes the entry, and one that skips it or
+    /// takes `else`.
+    fn with_chance(&mut self, entry: &Entry) -> Vec<Branch> {
         let before = self.certain();
         let start = self.requests.len();
         let choice = self.choice(entry);
@@ -63,7 +67,7 @@ impl Builder<'_> {
                 .help("write at least 0.000001");
         }
 
-        let middle = self.requests.len();
+        let else_start = self.requests.len();
         let skipped = if has_else {
             let body = self.otherwise(entry, &before);
             Branch {
@@ -71,14 +75,14 @@ impl Builder<'_> {
                     body,
                     ..Block::default()
                 })),
-                ..Branch::plain(middle..self.requests.len())
+                ..Branch::plain(else_start..self.requests.len())
             }
         } else {
             self.rewind(&before);
             Branch::plain(0..0)
         };
         vec![
-            branch(weight, choice, start..middle),
+            branch(weight, choice, start..else_start),
             Branch {
                 weight: CERTAIN - weight,
                 ..skipped
@@ -86,30 +90,32 @@ impl Builder<'_> {
         ]
     }
 
-    /// Goes into an entry, and returns what applied around it.
-    fn enter(&mut self, entry: &Entry) -> Around {
+    /// Applies the settings that the steps inside `entry` inherit. Returns the previous settings, for the caller to
+    /// restore.
+    fn enter(&mut self, entry: &Entry) -> Inherited {
         let keys = &entry.keys;
-        let outer = self.around.clone();
-        self.around.depth += 1;
-        self.around.continues = keys
+        let outer = self.inherited.clone();
+        self.inherited.depth += 1;
+        self.inherited.continues = keys
             .on_failure
             .map_or(outer.continues, |then| then == OnFailure::Continue);
-        self.around.is_optional |= keys.optional;
+        self.inherited.is_optional |= keys.optional;
         outer
     }
 
-    /// The `else` of an entry that began at `before`. Afterwards only what both ways do is certain.
+    /// Reads the `else` of an entry, starting from the state `before` that entry. Afterwards, a variable is certainly
+    /// set only if both branches set it.
     fn otherwise(&mut self, entry: &Entry, before: &Certain) -> Flow {
         let ((known, has_sent), outer) = (self.rewind(before), self.enter(entry));
         let entries = self.nested("else", entry.keys.otherwise.as_ref(), entry);
         let flow = entries.iter().map(|entry| self.entry(entry)).collect();
         self.known.retain(|name| known.contains(name));
         self.has_sent &= has_sent;
-        self.around = outer;
+        self.inherited = outer;
         flow
     }
 
-    /// An entry without its `chance` and `weight`.
+    /// Reads an entry with its `if` and `else`. The callers handle `chance` and `weight`.
     fn choice(&mut self, entry: &Entry) -> Vec<Branch> {
         let keys = &entry.keys;
         let outer = self.enter(entry);
@@ -124,7 +130,7 @@ impl Builder<'_> {
         }
         entry.only_with(&["parallel"], "steps", self.diagnostics);
 
-        self.around.name = keys.name.clone().or_else(|| outer.name.clone());
+        self.inherited.name = keys.name.clone().or_else(|| outer.name.clone());
         let before = self.certain();
         let condition = if self.refuse_loop_variable(entry) {
             None
@@ -135,13 +141,14 @@ impl Builder<'_> {
             condition,
             ..self.passes(entry)
         };
-        self.around = outer;
+        self.inherited = outer;
         if entry.has("if") {
             block.otherwise = self.otherwise(entry, &before);
         }
 
         let steps = start..self.requests.len();
         let mut body = std::mem::take(&mut block.body);
+        // A block that has nothing but its body is unwrapped where possible.
         match block == Block::default() {
             true if flow::is_plain(&body) => vec![Branch::plain(steps)],
             true if body.len() == 1 => body.remove(0),
@@ -153,7 +160,7 @@ impl Builder<'_> {
     }
 
     /// Reads a condition of the flow.
-    fn test(&mut self, written: Option<&(String, Node)>, entry: &Entry) -> Option<Check> {
+    fn read_condition(&mut self, written: Option<&(String, Node)>, entry: &Entry) -> Option<Check> {
         let (check, place) = (
             self.expression(written?, self.is_grpc(), entry)?,
             &written?.1.place,
@@ -171,7 +178,7 @@ impl Builder<'_> {
     /// Refuses a condition that never holds, because it needs a variable that nothing before it sets.
     fn refuse_unassigned(&mut self, check: &Check, node: &Node) {
         // A later pass or a second login also sees what later entries have set.
-        if self.around.is_unordered || self.around.part == Some("login") {
+        if self.inherited.is_unordered || self.inherited.part == Some("login") {
             return;
         }
 
@@ -215,9 +222,9 @@ impl Builder<'_> {
         is_tested
     }
 
-    /// Like [`Self::test`], for a condition that holds for the steps that follow.
+    /// Like [`Self::read_condition`], for a condition that holds for the steps that follow.
     fn guard(&mut self, written: Option<&(String, Node)>, entry: &Entry) -> Option<Check> {
-        let check = self.test(written, entry)?;
+        let check = self.read_condition(written, entry)?;
         let required = check.required_variables().into_iter();
         self.known
             .extend(required.filter(|name| self.load.variables.contains(name)));
@@ -246,6 +253,7 @@ impl Builder<'_> {
             .each
             .as_ref()
             .is_some_and(|(_, list)| list.names().next().is_none());
+        // `each` has one variable. A list without placeholders is known now, so its length is checked too.
         if keys.each.len() > 1 || is_fixed && !matches!(block.listed(), Some(1..=MAX_PASSES)) {
             let help =
                 r#"write `each.page = "1..5"`, `each.size = ["S", "M"]` or `each.item = "{{ items }}"`"#;
@@ -259,10 +267,10 @@ impl Builder<'_> {
                 .help(help);
         }
 
-        let was_unordered = self.around.is_unordered;
-        self.around.is_unordered |= block.is_loop() || entry.has("until") || keys.parallel;
+        let was_unordered = self.inherited.is_unordered;
+        self.inherited.is_unordered |= block.is_loop() || entry.has("until") || keys.parallel;
         let is_group = entry.has("steps") || entry.has("one_of");
-        let is_bare = ["set", "think", "metric"].iter().any(|key| entry.has(key))
+        let has_no_request = ["set", "think", "metric"].iter().any(|key| entry.has(key))
             && StepKeys::SECTION
                 .all_keys(&[])
                 .iter()
@@ -275,7 +283,7 @@ impl Builder<'_> {
             );
         }
 
-        if is_group || is_bare {
+        if is_group || has_no_request {
             block.set = self.set(&keys.set);
             block.think = keys.think;
             if !is_group && entry.has("metric") {
@@ -283,7 +291,7 @@ impl Builder<'_> {
             }
             block.body = self.group(entry);
             block.parallel = keys.parallel.then_some(start..self.requests.len());
-            if let (Some(name), true, None) = (&keys.name, is_group, self.around.part) {
+            if let (Some(name), true, None) = (&keys.name, is_group, self.inherited.part) {
                 self.scenario.groups.push(Group {
                     name: name.clone(),
                     steps: start..self.requests.len(),
@@ -294,9 +302,10 @@ impl Builder<'_> {
             self.step(entry);
             block.body = vec![vec![Branch::plain(start..self.requests.len())]];
         }
-        self.around.is_unordered = was_unordered;
+        self.inherited.is_unordered = was_unordered;
 
-        block.until = self.test(keys.until.as_ref(), entry);
+        block.until = self.read_condition(keys.until.as_ref(), entry);
+        // These loops may make no pass at all, so nothing that the body does is certain.
         if entry.has("while")
             || matches!(block.repeat, Some(Repeat::Times(0, _)))
             || block.each.is_some() && block.listed().is_none()
@@ -334,10 +343,11 @@ impl Builder<'_> {
         let before = self.certain();
         if entry.has("one_of") {
             let mut branches = Vec::new();
+            // The variables that every branch sets, and whether every branch sends a request.
             let mut common = (self.load.variables.to_vec(), true);
             for table in &self.nested("one_of", keys.one_of.as_ref(), entry) {
                 let start = self.requests.len();
-                let choice = self.drawn(table);
+                let choice = self.with_chance(table);
                 branches.push(branch(table.keys.weight, choice, start..self.requests.len()));
                 let (known, has_sent) = self.rewind(&before);
                 common.0.retain(|name| known.contains(name));
@@ -369,7 +379,7 @@ impl Builder<'_> {
     /// The entries under `key`.
     fn nested(&mut self, key: &str, node: Option<&Node>, entry: &Entry) -> Vec<Entry> {
         let Some(node) = node else { return Vec::new() };
-        if self.around.depth == MAX_DEPTH {
+        if self.inherited.depth == MAX_DEPTH {
             self.diagnostics
                 .at(
                     &entry.key_place(key),
