@@ -353,7 +353,7 @@ fn the_certified_value_wins_and_the_worker_reports_itself() {
     for number in [1, 2] {
         let job = task(number).job;
         let proposed = Proposed {
-            own: Outcome::Value("0".into()),
+            own_outcome: Outcome::Value("0".into()),
             durations: TaskDurations::default(),
             output: None,
         };
