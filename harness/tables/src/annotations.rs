@@ -62,7 +62,7 @@ pub(crate) struct Annotations {
 impl Annotations {
     pub(crate) const fn with_units(units_line: Option<u64>) -> Self {
         Self {
-            units,
+            units_line,
             totals_line: None,
             sums: Vec::new(),
         }
