@@ -16,7 +16,8 @@ use crate::report::{Anomaly, CheckReport, Safety};
 
 /// The name of this checker in results and claims.
 pub const AVAILABILITY: &str = "availability";
-const LENGTHEN: &str = "if the system only needs longer to recover, lengthen `phases.measure`";
+// The remedies that this checker suggests when it cannot tell.
+const LENGTHEN_MEASURE_PHASE: &str = "if the system only needs longer to recover, lengthen `phases.measure`";
 const ALLOW_TRIES: &str = "after the load, Tally needs unused rows with `rows = \"queue\"`, a `timeout` below the deadline, and to reach each step that is not `optional`";
 const STATE_DEADLINE: &str =
     "a one-way change has no deadline: expect a `time_to_recover` to require a recovery";
@@ -44,7 +45,7 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
     };
 
     // Overload may be the point of a plain load test, so only its expectations judge it.
-    let is_asked = checks_data || !faults.is_empty();
+    let is_required = checks_data || !faults.is_empty();
     let is_recorded =
         (contract.has_coverage || promises.is_some()) && faults.len() >= contract.planned_faults;
     let has_promises = promises.is_some();
@@ -52,7 +53,7 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
     let stated_budgets = promises.loads.iter().filter_map(|load| load.error_budget);
     let error_budget = stated_budgets.fold(0.0, f64::max);
     Ok(Box::new(Availability {
-        applies: is_asked && is_recorded,
+        applies: is_required && is_recorded,
         has_promises,
         deadline: promises.recovery.or(contract.outage_limit),
         timeline: Timeline::new(contract.clone(), promises),
@@ -67,8 +68,10 @@ pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
 
 #[derive(Debug)]
 struct Availability {
+    /// Whether the trial has faults or checks data, and its record is complete enough to judge a recovery.
     applies: bool,
     has_promises: bool,
+    /// The nanoseconds that the service may take to recover after a fault has ended.
     deadline: Option<u64>,
     timeline: Timeline,
     faults: Vec<tally_history::FaultRecord>,
@@ -87,11 +90,11 @@ struct Availability {
 struct Last {
     /// The arrival of a response from a working service.
     served: Option<u64>,
-    /// The sending of a request that got none. A timeout says nothing about any later time.
+    /// The sending of a request that was not served. A timeout says nothing about any later time.
     tried: u64,
-    /// The same, if the request reached the service.
+    /// Like `tried`, but without the requests whose connection was refused.
     reached: u64,
-    /// By load: when such a request was sent, and its id.
+    /// By load: the due time and the id of the last request that was not served.
     failure: BTreeMap<u16, (u64, u64)>,
     /// By load: when a request was sent that got a 401 or 403.
     denial: BTreeMap<u16, u64>,
@@ -121,7 +124,7 @@ impl Last {
 }
 
 /// An outage in words.
-struct Found {
+struct Outage {
     lapse: Lapse,
     text: String,
     /// What to do if it is not proven.
@@ -148,23 +151,23 @@ impl Availability {
     }
 
     /// The outage if nothing at all was served any more, not even a read after the load.
-    fn silence(&self) -> Option<Found> {
-        let healed = self
+    fn silence(&self) -> Option<Outage> {
+        let last_fault_end = self
             .faults
             .iter()
             .try_fold(0, |end, fault| Some(fault.end()?.max(end)))?;
         let served = self.last.served?;
-        let since = self.timeline.first_failure_after(served)?.max(healed);
+        let silent_since = self.timeline.first_failure_after(served)?.max(last_fault_end);
         let tried = self
             .last
             .tried
-            .checked_sub(since)
+            .checked_sub(silent_since)
             .filter(|tried| *tried >= SETTLING)?;
 
         let is_late = self
             .deadline
-            .is_some_and(|deadline| self.last.reached >= served.max(healed).saturating_add(deadline));
-        Some(Found {
+            .is_some_and(|deadline| self.last.reached >= served.max(last_fault_end).saturating_add(deadline));
+        Some(Outage {
             lapse: if is_late { Lapse::Proven } else { Lapse::Unobserved },
             remedy: CHECK_PATH,
             text: format!(
@@ -179,13 +182,13 @@ impl Availability {
     }
 
     /// The outage if a read-back that worked before the faults only gets server errors since.
-    fn failing_reads(&self) -> Option<Found> {
+    fn failing_reads(&self) -> Option<Outage> {
         let read = self.unreadable.as_ref()?;
         let effective = self.faults.iter().filter(|fault| fault.effective.is_some());
         let fault = effective.max_by_key(|fault| fault.end())?;
         let lasted = read.at.saturating_sub(fault.end()?);
         let transcript = read.transcript.as_ref()?;
-        Some(Found {
+        Some(Outage {
             lapse: Lapse::Proven,
             text: format!(
                 "read-backs still got server errors {} after `{}` had ended, beyond the deadline of {}: {} -> {}",
@@ -203,11 +206,11 @@ impl Availability {
     }
 
     /// The outage if every write could be read in the end, but only among server errors that were not seen to end.
-    fn partly_failing_reads(&self) -> Option<Found> {
+    fn partly_failing_reads(&self) -> Option<Outage> {
         let (errors, reads) = self.intermittent_reads.unrecovered(self.error_budget)?;
         let effective = self.faults.iter().filter(|fault| fault.effective.is_some());
         let fault = effective.max_by_key(|fault| fault.end())?;
-        Some(Found {
+        Some(Outage {
             lapse: Lapse::Suspected,
             text: format!(
                 "{errors} of {reads} read-backs after `{}` got server errors, which were not seen to end",
@@ -221,7 +224,7 @@ impl Availability {
     }
 
     /// `has_overtime` says that Tally went on sending while an outage was open.
-    fn unrecovered(&self, has_overtime: bool) -> Option<Found> {
+    fn unrecovered(&self, has_overtime: bool) -> Option<Outage> {
         let Unrecovered {
             lapse,
             load,
@@ -257,7 +260,7 @@ impl Availability {
                 let remedy = match self.deadline {
                     None => STATE_DEADLINE,
                     Some(_) if has_overtime => ALLOW_TRIES,
-                    Some(_) => LENGTHEN,
+                    Some(_) => LENGTHEN_MEASURE_PHASE,
                 };
                 let text = format!("no request shows that {lane} recovered from `{fault}` in time");
                 (text, remedy)
@@ -277,7 +280,7 @@ impl Availability {
                 (format!("{outage}, beyond the deadline of {deadline}"), remedy)
             }
         };
-        Some(Found {
+        Some(Outage {
             lapse,
             text,
             remedy,
@@ -355,6 +358,7 @@ impl Checker for Availability {
             self.unrecovered(!trial.contract.loads.is_empty()),
         ];
         let Some(found) = outages.into_iter().flatten().max_by_key(|found| found.lapse) else {
+            // The minimum is `Some(true)` only if there are faults and the service recovered from all of them.
             report.has_recovered =
                 self.faults.iter().map(|fault| fault.recovered.is_some()).min() == Some(true);
             return Ok(None);
@@ -391,7 +395,7 @@ impl Checker for Availability {
     }
 }
 
-fn anomaly(found: Found, trial: &Trial<'_>) -> Result<Anomaly> {
+fn anomaly(found: Outage, trial: &Trial<'_>) -> Result<Anomaly> {
     let records = trial
         .fetch(&found.request.into_iter().collect())?
         .into_values()

@@ -149,11 +149,11 @@ impl<'a> Trial<'a> {
             .filter(move |fault| Some(&fault.name) != at_startup)
     }
 
-    /// The coverage of the fault that was tested least. `found` has, for each write that a read returned, when it was acknowledged and
+    /// The coverage of the fault that was tested least. `witnessed_writes` has, for each write that a read returned, when it was acknowledged and
     /// when it was last read.
     pub(crate) fn fault_coverage(
         &self,
-        found: impl Iterator<Item = (u64, u64)>,
+        witnessed_writes: impl Iterator<Item = (u64, u64)>,
         remedy: &str,
     ) -> Option<Coverage> {
         self.faults.first()?;
@@ -168,21 +168,25 @@ impl<'a> Trial<'a> {
         let spans: Vec<_> = spans.collect();
 
         // Times are counted between the moments at which faults begin or end.
-        let mut moments: Vec<u64> = spans.iter().flat_map(|(begin, end, _)| [*begin, *end]).collect();
-        moments.sort_unstable();
-        let interval = |at: u64| moments.partition_point(|moment| *moment <= at);
-        let mut acknowledged = vec![0_u64; moments.len() + 1];
+        let mut boundaries: Vec<u64> = spans.iter().flat_map(|(begin, end, _)| [*begin, *end]).collect();
+        boundaries.sort_unstable();
+        let interval = |at: u64| boundaries.partition_point(|moment| *moment <= at);
+        let mut acknowledged = vec![0_u64; boundaries.len() + 1];
         let mut read = acknowledged.clone();
-        for (at, last_read) in found {
+        for (at, last_read) in witnessed_writes {
             acknowledged[interval(at)] += 1;
             read[interval(last_read.max(at))] += 1;
         }
 
-        // A write that was last read before the fault is among those acknowledged before it.
-        let before = |counts: &[u64], moment| counts[..interval(moment)].iter().sum::<u64>();
-        let counts = spans
-            .iter()
-            .map(|(begin, end, name)| (before(&acknowledged, *end) - before(&read, *begin), name));
+        // A write tests a fault if it was acknowledged before the fault ended and read after the fault began. Every
+        // write that was last read before the fault is also among the acknowledged ones, so subtracting is enough.
+        let count_before = |counts: &[u64], moment| counts[..interval(moment)].iter().sum::<u64>();
+        let counts = spans.iter().map(|(begin, end, name)| {
+            (
+                count_before(&acknowledged, *end) - count_before(&read, *begin),
+                name,
+            )
+        });
         let (count, name) = counts.min_by_key(|(count, _)| *count)?;
         Some(Coverage::required(
             format!("writes read back across `{name}`"),

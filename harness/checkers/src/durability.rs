@@ -39,7 +39,7 @@ struct Durability {
     misses: u64,
     /// The sets of faults that reads are attributed to, each with its index.
     suspects: BTreeMap<Vec<String>, u32>,
-    /// The negative controls.
+    /// The negative controls: read-backs of items that were never written, which a working check must miss.
     controls: Vec<ReadBack>,
     /// By load: successes whose status is no acknowledgement.
     unconfirmed: Vec<u64>,
@@ -54,6 +54,7 @@ enum State {
     Late,
     /// Late, although the check demands read-your-writes.
     Stale,
+    /// No read was conclusive.
     Unread,
     Missed(Found),
 }
@@ -72,7 +73,8 @@ struct Verdict {
 }
 
 impl Verdict {
-    /// The worst of the write's checks and nodes.
+    /// Judges a write by its worst state over all checks and nodes. `on_check` gets each of these states with the name
+    /// of its check.
     fn of(write: Write, reads: &[Read], trial: &Trial<'_>, mut on_check: impl FnMut(&str, State)) -> Self {
         let load = trial.contract.loads.get(usize::from(write.load));
         let checks = load.map_or(&[][..], |load| &load.read_backs);
@@ -113,20 +115,20 @@ impl Verdict {
 
 /// Judges the reads of one write by one check, which are in the order of time.
 fn judge_reads(reads: &[Read], read_your_writes: bool) -> (State, Option<Read>) {
-    let found = reads.iter().rposition(|read| read.found == Found::Kept);
-    let since = &reads[found.map_or(0, |found| found + 1)..];
-    if let Some(proof) = since
+    let last_found = reads.iter().rposition(|read| read.found == Found::Kept);
+    let later_reads = &reads[last_found.map_or(0, |last_found| last_found + 1)..];
+    if let Some(proof) = later_reads
         .iter()
         .rfind(|read| read.found.is_miss() && !read.provisional)
     {
         return (State::Missed(proof.found), Some(*proof));
     }
-    let miss = reads.iter().find(|read| read.found.is_miss()).copied();
-    let is_final = since.is_empty() && found.is_some_and(|found| !reads[found].early);
-    match miss {
-        Some(_) if read_your_writes && found.is_some() => (State::Stale, miss),
-        _ if !is_final => (State::Unread, since.last().copied()),
-        Some(_) => (State::Late, miss),
+    let first_miss = reads.iter().find(|read| read.found.is_miss()).copied();
+    let is_final = later_reads.is_empty() && last_found.is_some_and(|last_found| !reads[last_found].early);
+    match first_miss {
+        Some(_) if read_your_writes && last_found.is_some() => (State::Stale, first_miss),
+        _ if !is_final => (State::Unread, later_reads.last().copied()),
+        Some(_) => (State::Late, first_miss),
         None => (State::Kept, None),
     }
 }
@@ -392,11 +394,11 @@ impl Durability {
             ));
         }
 
-        let blind = self
+        let passed_controls = self
             .controls
             .iter()
             .filter(|control| control.found == Found::Kept);
-        if let Some(control) = blind.min_by_key(|control| (control.n, control.check)) {
+        if let Some(control) = passed_controls.min_by_key(|control| (control.n, control.check)) {
             return Some(Doubt::new(
                 control.detail.clone(),
                 "compare the response with what was written, as in `json('$.amount') == n`, or add `count`",
@@ -433,13 +435,13 @@ impl Durability {
 
 /// The write, the read that shows its state, and for a late write the read that found it.
 fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
-    let shown = verdict.read.and_then(|read| {
+    let deciding_read = verdict.read.and_then(|read| {
         let is_same_read =
             |line: &&ReadBack| (line.check, line.at, line.found) == (read.check, read.at, read.found);
         lines.read_backs.iter().find(is_same_read)
     });
     let miss = match verdict.state {
-        State::Late | State::Stale => shown,
+        State::Late | State::Stale => deciding_read,
         _ => None,
     };
     let found = miss.and_then(|miss| {
@@ -449,7 +451,7 @@ fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
         later.find(|line| line.found == Found::Kept)
     });
 
-    let mut detail = match shown {
+    let mut detail = match deciding_read {
         None => "the run ended before it was read back".to_owned(),
         Some(read) if verdict.state == State::Unread && read.found.is_miss() => {
             format!("the run ended while it could still appear: {}", read.detail)
@@ -459,29 +461,32 @@ fn example(verdict: &Verdict, lines: &OpLines, trial: &Trial<'_>) -> Example {
     if let Some(found) = found {
         detail += &format!("; found after {:.3} s", found.at as f64 / 1e9);
     }
-    if let (Some(miss), State::Missed(_)) = (shown, verdict.state) {
+    if let (Some(miss), State::Missed(_)) = (deciding_read, verdict.state) {
         let has_write =
             |line: &&ReadBack| line.check == miss.check && line.found == Found::Kept && !line.early;
         let name = |line: &ReadBack| Some(trial.contract.nodes.get(usize::from(line.node?))?.as_str());
-        let others: Vec<&str> = lines
+        let nodes_with_write: Vec<&str> = lines
             .read_backs
             .iter()
             .filter(has_write)
             .filter_map(name)
             .collect();
-        if !others.is_empty() {
-            detail += &format!("; the replicas diverge: it is on `{}`", others.join("`, `"));
+        if !nodes_with_write.is_empty() {
+            detail += &format!(
+                "; the replicas diverge: it is on `{}`",
+                nodes_with_write.join("`, `")
+            );
         }
         let writer = lines.record.as_ref().and_then(|record| record.op.node);
         let writer = writer.and_then(|node| trial.contract.nodes.get(usize::from(node)));
         if let Some(writer) = writer
-            && others.is_empty()
+            && nodes_with_write.is_empty()
         {
             detail += &format!("; it was written to `{writer}`");
         }
     }
 
-    let reads: Vec<_> = shown.into_iter().chain(found).collect();
+    let reads: Vec<_> = deciding_read.into_iter().chain(found).collect();
     Example::new(u64::from(verdict.id), detail, steps(lines, &reads, trial))
 }
 

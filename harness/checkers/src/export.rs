@@ -39,14 +39,14 @@ pub fn exports(reader: &TrialReader, registry: &Registry) -> Result<Vec<Exported
 
     let mut exports = Vec::new();
     for (load, history, is_misread) in models {
-        let own = model_result(&load, &check_history(&history, &options, &|| {}), None).doubt;
-        let own = if is_misread {
+        let history_doubt = model_result(&load, &check_history(&history, &options, &|| {}), None).doubt;
+        let history_doubt = if is_misread {
             None
         } else {
-            own.map(|own| own.cause)
+            history_doubt.map(|history_doubt| history_doubt.cause)
         };
         let doubt = result(&format!("{load}: {}", history.model()))
-            .and_then(|result| reservation(result, own.as_deref(), is_misread));
+            .and_then(|result| reservation(result, history_doubt.as_deref(), is_misread));
         exports.push(Exported { load, history, doubt });
     }
 
@@ -70,12 +70,13 @@ pub fn exports(reader: &TrialReader, registry: &Registry) -> Result<Vec<Exported
     Ok(exports)
 }
 
-/// The doubt of `result`. The history's `own` is left out: with more time or another promise, it may not arise again.
-fn reservation(result: &CheckResult, own: Option<&str>, is_misread: bool) -> Option<Reservation> {
+/// The doubt of `result`, to be stored with an exported history. A doubt whose cause is `history_doubt` is left out: it
+/// comes from checking the operations alone, and may not arise again with more time or another promise.
+fn reservation(result: &CheckResult, history_doubt: Option<&str>, is_misread: bool) -> Option<Reservation> {
     let mut result = result.clone();
     if result
         .doubt
-        .take_if(|doubt| Some(doubt.cause.as_str()) == own)
+        .take_if(|doubt| Some(doubt.cause.as_str()) == history_doubt)
         .is_some()
     {
         result.validity = Validity::Valid;

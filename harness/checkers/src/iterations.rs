@@ -10,13 +10,13 @@ use crate::report::CheckReport;
 
 #[derive(Debug, Default)]
 pub(crate) struct Iterations {
-    /// By load: those that reached their end.
+    /// By load: how many iterations reached their end.
     ended: Vec<u64>,
     /// By load: when the last request of any iteration was due.
-    latest: BTreeMap<usize, u64>,
+    last_due: BTreeMap<usize, u64>,
     stuck: Finding,
-    /// When the last of their requests ended.
-    last: u64,
+    /// When the last request of any iteration ended, in nanoseconds since the start of the trial.
+    last_request_end: u64,
 }
 
 impl Iterations {
@@ -44,7 +44,7 @@ impl Iterations {
                 return doubt(cause, "lengthen `phases.measure`, which is their time limit");
             }
 
-            let Some(&latest) = self.latest.get(&index) else {
+            let Some(&last_due) = self.last_due.get(&index) else {
                 continue;
             };
             if ended == 0 {
@@ -54,7 +54,7 @@ impl Iterations {
                     "look for a loop that never ends with `tally run --once`, or lengthen the phases",
                 );
             }
-            if load.iterations.is_some() && trial.contract.measure_end.is_some_and(|end| end <= latest) {
+            if load.iterations.is_some() && trial.contract.measure_end.is_some_and(|end| end <= last_due) {
                 let cause = format!(
                     "the iterations of the load `{}` outlasted the measure phase",
                     load.name
@@ -69,7 +69,7 @@ impl Iterations {
         let missed = trial
             .faults
             .iter()
-            .find(|fault| needs_load && fault.planned > self.last)?;
+            .find(|fault| needs_load && fault.planned > self.last_request_end)?;
         let cause = format!(
             "all iterations were done before the fault `{}` began",
             missed.name
@@ -86,11 +86,11 @@ impl Checker for Iterations {
         let Some(iteration) = done.iteration else { return };
         let load = usize::from(op.load);
         self.ended.resize(self.ended.len().max(load + 1), 0);
-        self.last = self
-            .last
+        self.last_request_end = self
+            .last_request_end
             .max(done.timing.done.or(done.timing.gave_up).unwrap_or(0));
-        let latest = self.latest.entry(load).or_default();
-        *latest = op.intended.max(*latest);
+        let last_due = self.last_due.entry(load).or_default();
+        *last_due = op.intended.max(*last_due);
         match iteration.ending {
             Ending::Completed | Ending::Failed => self.ended[load] += 1,
             Ending::Stuck => self.stuck.note(op.id, || done.reason.clone().unwrap_or_default()),

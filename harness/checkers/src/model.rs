@@ -39,12 +39,12 @@ pub fn check_history(history: &History, options: &Options, on_poll: &dyn Fn()) -
 }
 
 /// The result of the checker `name`, with `doubt` in place of its own if there is one.
-pub fn model_result(name: &str, found: &Report, doubt: Option<Doubt>) -> CheckResult {
-    let own = found
+pub fn model_result(name: &str, model_report: &Report, doubt: Option<Doubt>) -> CheckResult {
+    let model_doubt = model_report
         .undecided
         .clone()
-        .or_else(|| found.unexplained.clone())
-        .map(|own| Doubt::new(own.cause, own.remedy));
+        .or_else(|| model_report.unexplained.clone())
+        .map(|model_doubt| Doubt::new(model_doubt.cause, model_doubt.remedy));
     let metrics = [
         Metric::Lost,
         Metric::Duplicated,
@@ -52,7 +52,7 @@ pub fn model_result(name: &str, found: &Report, doubt: Option<Doubt>) -> CheckRe
         Metric::Conflicting,
     ];
     CheckResult {
-        anomalies: found
+        anomalies: model_report
             .counts
             .iter()
             .map(|(anomaly, count)| (anomaly.to_string(), *count))
@@ -60,9 +60,9 @@ pub fn model_result(name: &str, found: &Report, doubt: Option<Doubt>) -> CheckRe
         ..CheckResult::new(
             name,
             &metrics,
-            found.examined,
-            !found.counts.is_empty(),
-            doubt.or(own),
+            model_report.examined,
+            !model_report.counts.is_empty(),
+            doubt.or(model_doubt),
         )
     }
 }
@@ -105,6 +105,7 @@ impl Checker for Recordings {
     fn finish(self: Box<Self>, trial: &Trial<'_>, report: &mut CheckReport) -> Result<Option<CheckResult>> {
         for mut recorded in self.close(report.gaps.torn_history) {
             if recorded.is_misread {
+                // Drops every operation: a misread history would show violations that did not happen.
                 recorded.history.truncate(i64::MIN);
             }
             check(&recorded, trial, report)?;
@@ -115,13 +116,13 @@ impl Checker for Recordings {
 
 fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Result<()> {
     let history = &recorded.history;
-    let mut found = check_history(history, trial.options, &|| {});
+    let mut model_report = check_history(history, trial.options, &|| {});
     if !trial.contract.has_coverage {
-        found.undelivered = 0;
-        found.unexplained = None;
+        model_report.undelivered = 0;
+        model_report.unexplained = None;
     }
 
-    let (mut examples, cited) = examples(history, &found);
+    let (mut examples, cited) = examples(history, &model_report);
     let lines = trial.fetch(&cited)?;
     let records = lines
         .values()
@@ -143,23 +144,27 @@ fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Re
         }
     }
 
-    count(&found, examples, report);
-    report.reads += found.examined;
+    count(&model_report, examples, report);
+    report.reads += model_report.examined;
     let doubt = recorded
         .doubt
         .clone()
         .or_else(|| doubt_if_untested(recorded, trial));
     let name = format!("{}: {}", recorded.load, history.model());
-    let mut result = model_result(&name, &found, doubt.or_else(|| coverage::stall(recorded, trial)));
-    if found.counts.is_empty() {
-        result = result.covering(coverage::of(recorded, &found, trial));
+    let mut result = model_result(
+        &name,
+        &model_report,
+        doubt.or_else(|| coverage::stall(recorded, trial)),
+    );
+    if model_report.counts.is_empty() {
+        result = result.covering(coverage::of(recorded, &model_report, trial));
     }
 
-    report.undelivered += found.undelivered;
-    if found.undelivered > 0 && result.validity == Validity::Valid {
+    report.undelivered += model_report.undelivered;
+    if model_report.undelivered > 0 && result.validity == Validity::Valid {
         let cause = format!(
             "{} acknowledged element(s) of the load `{}` were never delivered, probably because the responses to their dequeues were lost",
-            found.undelivered, recorded.load
+            model_report.undelivered, recorded.load
         );
         let remedy = "to decide `lost == 0`, give the load an `ack`";
         report.loss_doubt.get_or_insert_with(|| Doubt::new(cause, remedy));
@@ -169,20 +174,20 @@ fn check(recorded: &Recorded, trial: &Trial<'_>, report: &mut CheckReport) -> Re
 }
 
 /// Adds the violations to the findings of their classes.
-fn count(found: &Report, mut examples: Vec<(Anomaly, Example)>, report: &mut CheckReport) {
-    for (anomaly, count) in &found.counts {
+fn count(model_report: &Report, mut examples: Vec<(Anomaly, Example)>, report: &mut CheckReport) {
+    for (anomaly, count) in &model_report.counts {
         let finding = match anomaly.class() {
             Class::Lost => &mut report.lost,
             Class::Duplicated => &mut report.duplicated,
             Class::Wrong => &mut report.wrong,
             Class::Conflicting => &mut report.conflicting,
         };
-        let own = examples
+        let of_this_anomaly = examples
             .extract_if(.., |(kind, _)| kind == anomaly)
             .map(|(_, example)| example);
         finding.absorb(Finding {
             count: *count,
-            examples: own.collect(),
+            examples: of_this_anomaly.collect(),
         });
     }
 }
@@ -214,14 +219,16 @@ fn doubt_if_untested(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
 
     let cause = match recorded.history.model().kind() {
         kind if kind.has_holders => {
-            let last = written()
+            let last_acquire = written()
                 .filter(|op| op.function() == "acquire")
                 .map(|op| op.end as u64)
                 .max()?;
-            let fault = trial
-                .faults
-                .iter()
-                .find(|fault| fault.effective.as_ref().is_some_and(|effect| last < effect.at))?;
+            let fault = trial.faults.iter().find(|fault| {
+                fault
+                    .effective
+                    .as_ref()
+                    .is_some_and(|effect| last_acquire < effect.at)
+            })?;
             format!(
                 "the load `{load}` acquired no lock after the fault `{}`",
                 fault.name

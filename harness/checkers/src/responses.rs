@@ -18,6 +18,7 @@ use crate::report::CheckReport;
 pub(crate) fn new(trial: &Trial<'_>) -> Result<Box<dyn Checker>> {
     let is_logged = trial.faults.len() >= trial.contract.planned_faults;
     Ok(Box::new(Responses {
+        // With an incomplete fault log, any error may be due to a fault that is missing from it.
         faults: if is_logged {
             trial.faults.iter().filter_map(FaultRecord::excused).collect()
         } else {
@@ -41,6 +42,7 @@ struct StepCounts {
 
 #[derive(Debug, Default)]
 struct Responses {
+    /// The times in which a fault excuses error responses.
     faults: Vec<Window>,
     measure_end: Option<u64>,
     /// By load and step.
@@ -181,6 +183,7 @@ impl Checker for Responses {
 
         let is_error = done.cause == Some(Cause::Status);
         let failed_check = done.failed_check.is_some();
+        // Whether the failed check counts against the service. An error status does so only outside the faults.
         let is_unmet = failed_check
             && match done.outcome {
                 Outcome::Ok => false,

@@ -2,43 +2,45 @@
 
 use tally_history::{Coverage, FaultRecord, RecordedKind};
 
-/// The restarts after the disk errors that were tested least; none if no program outlived any.
+/// Counts the restarts that follow each disk fault on each node that survived it, and returns the lowest count. None if
+/// no program survived a disk fault.
 pub(crate) fn coverage(faults: &[FaultRecord]) -> Option<Coverage> {
-    let counts = faults.iter().flat_map(|error| {
-        error.aftermath.survivors.iter().map(move |node| {
+    let counts = faults.iter().flat_map(|disk_fault| {
+        disk_fault.aftermath.survivors.iter().map(move |node| {
             let count = faults
                 .iter()
-                .filter(|later| tests_disk(later, error, node))
+                .filter(|later| tests_disk(later, disk_fault, node))
                 .count();
-            (count as u64, error, node)
+            (count as u64, disk_fault, node)
         })
     });
-    let (count, error, node) = counts.min_by_key(|(count, ..)| *count)?;
+    let (count, disk_fault, node) = counts.min_by_key(|(count, ..)| *count)?;
 
-    let (events, kinds) = if needs_power_loss(error) {
+    let (events, kinds) = if needs_power_loss(disk_fault) {
         ("power losses", "`power-loss`")
     } else {
         ("restarts", "`stop`, `kill` or `power-loss`")
     };
     Some(Coverage::required(
-        format!("{events} of `{node}` after `{}`", error.name),
+        format!("{events} of `{node}` after `{}`", disk_fault.name),
         count,
         format!("its reads may have come from memory: add a {kinds} after that fault"),
     ))
 }
 
 /// The pages of a failed sync stay in the page cache, which outlasts the process.
-fn needs_power_loss(error: &FaultRecord) -> bool {
-    error.recorded_kind() == RecordedKind::DiskFail
+fn needs_power_loss(disk_fault: &FaultRecord) -> bool {
+    disk_fault.recorded_kind() == RecordedKind::DiskFail
 }
 
-/// Whether `later` took from `node` whatever `error` kept from reaching its disk.
-fn tests_disk(later: &FaultRecord, error: &FaultRecord, node: &String) -> bool {
+/// Whether the fault `later` made `node` lose the data that `disk_fault` had left only in memory: it either killed the
+/// node for good, or dropped that memory after `disk_fault` had ended.
+fn tests_disk(later: &FaultRecord, disk_fault: &FaultRecord, node: &String) -> bool {
     let aftermath = &later.aftermath;
     let drops_memory = aftermath.restarted.contains(node)
-        && (later.recorded_kind() == RecordedKind::PowerLoss || !needs_power_loss(error));
+        && (later.recorded_kind() == RecordedKind::PowerLoss || !needs_power_loss(disk_fault));
 
-    aftermath.retired.contains(node) || drops_memory && later.end() > error.end()
+    aftermath.retired.contains(node) || drops_memory && later.end() > disk_fault.end()
 }
 
 #[cfg(test)]
@@ -59,14 +61,14 @@ mod tests {
 
     #[test]
     fn only_a_later_loss_of_the_same_memory_tests_the_disk() {
-        for (error, kind, node, at, expected) in [
+        for (disk_fault, kind, node, at, expected) in [
             ("disk-full", "kill", "a", 9, 1),
             ("disk-full", "kill", "a", 1, 0),
             ("disk-full", "kill", "b", 9, 0),
             ("disk-fail", "kill", "a", 9, 0),
             ("disk-fail", "power-loss", "a", 9, 1),
         ] {
-            let mut faults = [fault(error, 5), fault(kind, at)];
+            let mut faults = [fault(disk_fault, 5), fault(kind, at)];
             assert_eq!(coverage(&faults), None);
 
             faults[0].aftermath.survivors.push("a".to_owned());

@@ -60,7 +60,7 @@ pub struct Analysis {
     /// When the last successful response arrived.
     last_arrival: Option<u64>,
     /// The longest time from due to a response.
-    longest: u64,
+    longest_duration: u64,
     /// See [`Analysis::set_load_end`].
     load_end: Option<u64>,
     samples: Vec<Sample>,
@@ -135,7 +135,7 @@ impl Analysis {
         };
         let Some(row) = row else { return };
         self.last_arrival = self.last_arrival.max(row.arrival());
-        self.longest = self.longest.max(row.duration().unwrap_or(0));
+        self.longest_duration = self.longest_duration.max(row.duration().unwrap_or(0));
         self.rows.push(row);
     }
 
@@ -182,14 +182,14 @@ impl Analysis {
                 .loads
                 .iter()
                 .all(|load| load.iterations.is_some());
-        let done = if is_fixed {
+        let iterations_end = if is_fixed {
             estimate.max(self.users.end)
         } else {
             u64::MAX
         };
         Window {
             from: 0,
-            to: self.load_end.unwrap_or(estimate).min(done),
+            to: self.load_end.unwrap_or(estimate).min(iterations_end),
         }
     }
 
@@ -202,9 +202,9 @@ impl Analysis {
             let next = spans.partition_point(|span| span.to <= at);
             spans.get(next).is_some_and(|span| span.contains(at))
         };
-        // Rows are found by their due time, which can precede their response by up to `self.longest`.
+        // Rows are found by their due time, which can precede their response by up to `self.longest_duration`.
         let widen = |span: &Window| Window {
-            from: span.from.saturating_sub(self.longest),
+            from: span.from.saturating_sub(self.longest_duration),
             to: span.to,
         };
         self.rows
@@ -417,15 +417,23 @@ impl Analysis {
 
     /// A function of one duration divided by another, request by request, over the requests that were due in `spans`. None unless
     /// both metrics are [divisible](Metric::is_divisible) and some request has both.
-    pub fn ratio(&self, function: Function, over: Metric, under: Metric, spans: &[Window]) -> Option<f64> {
+    pub fn ratio(
+        &self,
+        function: Function,
+        numerator: Metric,
+        denominator: Metric,
+        spans: &[Window],
+    ) -> Option<f64> {
         let both = self.plugins.iter().find_map(|plugin| {
             plugin
-                .request_times(over, spans)
-                .zip(plugin.request_times(under, spans))
+                .request_times(numerator, spans)
+                .zip(plugin.request_times(denominator, spans))
         })?;
-        let pairs = std::iter::zip(both.0, both.1).filter(|(_, under)| *under > 0);
+        let pairs = std::iter::zip(both.0, both.1).filter(|(_, denominator)| *denominator > 0);
         let ratios =
-            histogram_of(pairs.map(|(over, under)| (over as f64 / under as f64 * RATIO_SCALE) as u64));
+            histogram_of(pairs.map(|(numerator, denominator)| {
+                (numerator as f64 / denominator as f64 * RATIO_SCALE) as u64
+            }));
         let scale = if function == Function::Count {
             1.0
         } else {

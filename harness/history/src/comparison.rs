@@ -110,7 +110,7 @@ impl ComparisonWriter {
             check_name(&arm.folder)?;
         }
 
-        let (directory, stamp) = below(root, start.name)?;
+        let (directory, stamp) = create_stamped_directory(root, start.name)?;
         let record = ComparisonRecord {
             schema_version: SCHEMA_VERSION,
             name: start.name.to_owned(),
@@ -130,9 +130,9 @@ impl ComparisonWriter {
 
         write_json(&writer.directory, RECORD, &writer.record)?;
         write_bytes(&writer.directory, "experiment.toml", start.experiment)?;
-        let all = root.join(COMPARISONS);
-        point_latest(&all.join(start.name), Path::new(&writer.record.stamp))?;
-        point_latest(&all, &Path::new(start.name).join(&writer.record.stamp))?;
+        let comparisons = root.join(COMPARISONS);
+        point_latest(&comparisons.join(start.name), Path::new(&writer.record.stamp))?;
+        point_latest(&comparisons, &Path::new(start.name).join(&writer.record.stamp))?;
         Ok(writer)
     }
 
@@ -172,12 +172,12 @@ impl ComparisonWriter {
 
     /// Adds a trial that has run; durable when this returns.
     pub fn add_trial(&mut self, mut trial: ArmTrial) -> Result<()> {
-        let below = |run: PathBuf| {
+        let relative_to_comparison = |run: PathBuf| {
             run.strip_prefix(&self.directory)
                 .map(Path::to_owned)
                 .unwrap_or(run)
         };
-        trial.run = trial.run.map(below);
+        trial.run = trial.run.map(relative_to_comparison);
         self.record.trials.push(trial);
         write_json(&self.directory, RECORD, &self.record)
     }
@@ -192,11 +192,11 @@ impl ComparisonWriter {
 }
 
 /// A new directory `root/comparisons/NAME/STAMP`, and its stamp.
-fn below(root: &Path, name: &str) -> Result<(PathBuf, String)> {
+fn create_stamped_directory(root: &Path, name: &str) -> Result<(PathBuf, String)> {
     check_name(name)?;
-    let all = root.join(COMPARISONS);
-    let parent = all.join(name);
-    for place in [&all, &parent] {
+    let comparisons = root.join(COMPARISONS);
+    let parent = comparisons.join(name);
+    for place in [&comparisons, &parent] {
         refuse_link(place)?;
         std::fs::create_dir_all(place).map_err(HistoryError::io("create", place))?;
     }
@@ -208,7 +208,7 @@ fn below(root: &Path, name: &str) -> Result<(PathBuf, String)> {
 /// # Errors
 /// As [`ComparisonWriter::create`].
 pub fn comparison_directory(root: &Path, name: &str) -> Result<PathBuf> {
-    below(root, name).map(|(directory, _)| directory)
+    create_stamped_directory(root, name).map(|(directory, _)| directory)
 }
 
 /// Writes documents into a directory that Tally created, each atomically.

@@ -38,7 +38,7 @@ pub struct FrameWriter {
     count: u32,
     has_frame: bool,
     lines: Vec<u8>,
-    packed: Vec<u8>,
+    compressed: Vec<u8>,
     opened: Option<Instant>,
     compressor: Compressor<'static>,
 }
@@ -66,7 +66,7 @@ impl FrameWriter {
             count: 0,
             has_frame: false,
             lines: Vec::new(),
-            packed: Vec::new(),
+            compressed: Vec::new(),
             opened: None,
             compressor,
         })
@@ -77,30 +77,30 @@ impl FrameWriter {
     /// # Errors
     /// If it cannot be turned into JSON, is longer than a frame may be, or the file cannot be written.
     pub fn line<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
-        let before = self.lines.len();
+        let line_start = self.lines.len();
         if let Err(error) = serde_json::to_writer(&mut self.lines, value) {
-            self.lines.truncate(before);
+            self.lines.truncate(line_start);
             return Err(HistoryError::json(&self.path)(error));
         }
-        self.end_line(before)
+        self.end_line(line_start)
     }
 
     /// Appends the line of JSON that `write` produces.
     pub(crate) fn raw_line(&mut self, write: impl FnOnce(&mut Vec<u8>)) -> Result<()> {
-        let before = self.lines.len();
+        let line_start = self.lines.len();
         write(&mut self.lines);
-        self.end_line(before)
+        self.end_line(line_start)
     }
 
-    /// Masks and terminates the line that begins at `before`.
-    fn end_line(&mut self, before: usize) -> Result<()> {
-        if let Cow::Owned(masked) = tally_secrets::gate::Content::Json.mask(&self.lines[before..]) {
-            self.lines.truncate(before);
+    /// Masks and terminates the line that begins at `line_start`.
+    fn end_line(&mut self, line_start: usize) -> Result<()> {
+        if let Cow::Owned(masked) = tally_secrets::gate::Content::Json.mask(&self.lines[line_start..]) {
+            self.lines.truncate(line_start);
             self.lines.extend_from_slice(&masked);
         }
         self.lines.push(b'\n');
-        if self.lines.len() > FRAME_LIMIT / 2 && before > 0 {
-            let line = self.lines.split_off(before);
+        if self.lines.len() > FRAME_LIMIT / 2 && line_start > 0 {
+            let line = self.lines.split_off(line_start);
             self.flush()?;
             self.lines = line;
         }
@@ -112,8 +112,8 @@ impl FrameWriter {
         let opened = *self.opened.get_or_insert_with(Instant::now);
         self.count += 1;
         // At high rates, reading the clock for every line would be a tenth of the line's cost.
-        let is_due = self.count < 256 || self.count.is_multiple_of(256);
-        if self.lines.len() >= FRAME_BYTES || (is_due && opened.elapsed() >= FRAME_AGE) {
+        let should_read_clock = self.count < 256 || self.count.is_multiple_of(256);
+        if self.lines.len() >= FRAME_BYTES || (should_read_clock && opened.elapsed() >= FRAME_AGE) {
             self.flush()?;
         }
         Ok(())
@@ -146,13 +146,13 @@ impl FrameWriter {
 
     fn write_frame(&mut self) -> Result<()> {
         self.has_frame = true;
-        self.packed.clear();
-        self.packed.reserve(zstd::compress_bound(self.lines.len()));
+        self.compressed.clear();
+        self.compressed.reserve(zstd::compress_bound(self.lines.len()));
         self.compressor
-            .compress_to_buffer(&self.lines, &mut self.packed)
+            .compress_to_buffer(&self.lines, &mut self.compressed)
             .map_err(HistoryError::io("compress for", &self.path))?;
         self.lines.clear();
-        let written = self.file.append(&self.packed);
+        let written = self.file.append(&self.compressed);
         written.map_err(HistoryError::io("write to", &self.path))
     }
 
@@ -207,10 +207,12 @@ impl Frame {
 pub struct FrameReader {
     path: PathBuf,
     file: File,
+    /// Bytes that were read from the file. Those before `start` have been handed out as frames.
     pending: Vec<u8>,
     start: usize,
     offset: u64,
     index: u64,
+    /// Whether the end of the file has been read.
     ended: bool,
     tail: Tail,
 }
@@ -387,6 +389,7 @@ pub fn fold_frames<State: Send>(
             .unwrap_or_else(std::sync::PoisonError::into_inner)
             .next_frame()
     };
+    // An error comes with the index of its frame, so that the earliest one can be reported.
     let work = || -> std::result::Result<State, (u64, HistoryError)> {
         let mut decoder = FrameDecoder::new().map_err(|error| (0, error))?;
         let mut state = start();

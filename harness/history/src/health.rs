@@ -2,6 +2,11 @@
 //!
 //! `docs/reference/recovery.md` states the rule, and `harness/runner/src/run/verdicts/laws.rs` its laws. Times are nanoseconds
 //! since the start of the trial.
+//!
+//! A *lane* is a set of requests that is judged on its own: a whole load, one of its steps, or its requests to one
+//! node. A *slot* counts the requests of a lane that were sent at about the same time. An *episode* is a fault and the
+//! time until the next one, and a *course* is the outage and recovery of one lane in one episode. The *overtime* is
+//! load that is sent after the planned end, while an outage is undecided.
 
 mod outage;
 mod overtime;
@@ -34,7 +39,7 @@ struct Episode {
     begin: u64,
     /// When it had ended, and so had all faults that overlap it.
     end: u64,
-    /// When they were to end. A restart makes the real end later.
+    /// When this fault and those that overlap it were planned to end. A restart makes the real end later.
     planned_end: u64,
     /// When the service must have recovered; `u64::MAX` if there is no limit.
     deadline: u64,
@@ -121,13 +126,13 @@ impl Course {
         if self.recovered.is_some() {
             return self;
         }
-        let allowed = if episode.needs_settling {
+        let settling_allowance = if episode.needs_settling {
             next.lasted + SETTLING
         } else {
             0
         };
         self.needed_restart =
-            is_restarted && next.recovered.is_some() && self.lasted > allowed && !self.is_serving;
+            is_restarted && next.recovered.is_some() && self.lasted > settling_allowance && !self.is_serving;
         if !self.needed_restart {
             self.recovered = next.recovered;
             self.lasted += next.lasted;
@@ -180,30 +185,31 @@ impl JudgedLane<'_> {
     }
 
     fn course(&self, load: &Self, episode: &Episode, bad: Bad) -> Course {
-        let own = Stretch::new(self.slots, self.standard, episode);
-        let whole = Stretch::new(load.slots, load.standard, episode);
-        let observed_until = whole.last_sent();
-        let failures = own.outage(bad, observed_until);
-        let Some(outage) = own.without_acknowledgement(failures).or(failures) else {
+        let lane_stretch = Stretch::new(self.slots, self.standard, episode);
+        let load_stretch = Stretch::new(load.slots, load.standard, episode);
+        let observed_until = load_stretch.last_sent();
+        let failures = lane_stretch.outage(bad, observed_until);
+        let Some(outage) = lane_stretch.without_acknowledgement(failures).or(failures) else {
             return Course {
-                recovered: own.first_success(episode.begin),
+                recovered: lane_stretch.first_success(episode.begin),
                 ..Course::default()
             };
         };
 
-        let after = outage.last.saturating_add(1).max(episode.begin);
-        let mut recovered = own.first_success(after);
+        let after_outage = outage.last.saturating_add(1).max(episode.begin);
+        let mut recovered = lane_stretch.first_success(after_outage);
         // A rare step may not come up again for long. If it failed only along with its load, it recovered with it too, provided
         // that it does succeed again.
-        let succeeds_again = self.is_optional || self.slots.iter().any(|slot| slot.last_served >= after);
+        let succeeds_again =
+            self.is_optional || self.slots.iter().any(|slot| slot.last_served >= after_outage);
         if matches!(self.lane, Lane::Step(_))
             && succeeds_again
             && (recovered.is_some()
-                || whole
+                || load_stretch
                     .outage(bad, observed_until)
-                    .is_some_and(|all| outage.last <= all.last))
+                    .is_some_and(|load_outage| outage.last <= load_outage.last))
         {
-            recovered = whole.first_success(after);
+            recovered = load_stretch.first_success(after_outage);
         }
         Course {
             outage: Some(outage),
@@ -398,21 +404,23 @@ impl Timeline {
                 return Some(Lapse::EndedByRestart);
             }
             let load_end = self.promises.measure.to;
-            let is_due =
+            // A recovery can be demanded only if requests followed the fault: in the load itself, or in its overtime.
+            let must_show_recovery =
                 episode.planned_end < load_end || (self.has_overtime() && episode.deadline != u64::MAX);
             // The overtime begins when the last request has ended, which a long timeout can delay beyond the deadline.
             let is_seen_late = episode.next == u64::MAX
                 && course.lasted > 0
                 && course.recovered > Some(episode.deadline.max(load_end));
-            let is_unobserved = is_due && (course.recovered.is_none() || is_seen_late);
+            let is_unobserved = must_show_recovery && (course.recovered.is_none() || is_seen_late);
             return is_unobserved.then_some(Lapse::Unobserved);
         }
 
-        let mut late = lane
+        let mut slots_after_deadline = lane
             .slots
             .iter()
             .filter(|slot| slot.end > episode.deadline && slot.first_sent <= outage.last);
-        let is_proven = outage.proven > Some(episode.deadline) && late.any(|slot| slot.has_proof);
+        let is_proven =
+            outage.proven > Some(episode.deadline) && slots_after_deadline.any(|slot| slot.has_proof);
         Some(if is_proven {
             Lapse::Proven
         } else {
@@ -488,7 +496,7 @@ impl Timeline {
     /// The lanes of each load, the whole load first. A lane that never succeeds has no outage that could end.
     fn lanes(&self, faults: &[FaultRecord]) -> impl Iterator<Item = (u16, Vec<JudgedLane<'_>>)> + use<'_> {
         let begins = faults.iter().filter_map(|fault| Some(fault.excused()?.from));
-        let before = Window {
+        let before_faults = Window {
             from: self.promises.measure.from,
             to: begins.min().unwrap_or(0),
         };
@@ -500,7 +508,7 @@ impl Timeline {
             // If a node turns everything away, only some role serves, and a fault may move that role.
             let has_roles = lanes.iter().any(|(lane, slots)| {
                 matches!(lane, Lane::Node(_))
-                    && baseline(slots, before).map(|slot| slot.served).max() == Some(0)
+                    && baseline(slots, before_faults).map(|slot| slot.served).max() == Some(0)
             });
 
             let mut judged: Vec<JudgedLane<'_>> = Vec::new();
@@ -508,7 +516,7 @@ impl Timeline {
                 .iter()
                 .filter(|(_, slots)| slots.iter().any(|slot| slot.served > 0))
             {
-                let mut standard = Standard::of(slots, before, promises);
+                let mut standard = Standard::of(slots, before_faults, promises);
                 match lane {
                     Lane::Whole => {
                         standard.budget = standard

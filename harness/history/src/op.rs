@@ -273,6 +273,7 @@ impl Completion {
                 .1
                 .as_u64()
         };
+        // Sample 0 is `stream.events`, and sample 1 is `stream.first_event`.
         sample(0).filter(|events| *events > 0).and_then(|_| sample(1))
     }
 

@@ -110,7 +110,7 @@ impl Row {
         f64::from_bits(self.duration)
     }
 
-    /// The row as it is stored in a temporary file.
+    /// The row as it is stored in a temporary file: seven little-endian words. The fifth holds the flags and the class.
     pub(crate) fn encode(&self) -> [[u8; 8]; 7] {
         let flags = u32::from_le_bytes([
             self.end as u8,
@@ -153,7 +153,7 @@ impl Row {
         }
     }
 
-    /// Counts it in the windows of a later time. Its durations stay.
+    /// Counts the request in the windows of the later time `at`, when a fault caught it. Its durations do not change.
     pub(crate) const fn move_to(mut self, at: u64) -> Self {
         self.moved = at - self.intended;
         self.intended = at;

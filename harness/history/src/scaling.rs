@@ -36,10 +36,12 @@ impl Scaling {
         let inside = self
             .reactions
             .iter()
-            .filter(|one| Window::any_contains(spans, one.begin));
-        let delays = inside.filter_map(|one| {
-            let delay = event(one).zip(one.rise).map(|(at, rise)| at.saturating_sub(rise));
-            (delay.is_some() || one.is_open).then_some(delay)
+            .filter(|reaction| Window::any_contains(spans, reaction.begin));
+        let delays = inside.filter_map(|reaction| {
+            let delay = event(reaction)
+                .zip(reaction.rise)
+                .map(|(at, rise)| at.saturating_sub(rise));
+            (delay.is_some() || reaction.is_open).then_some(delay)
         });
         delays.collect()
     }
@@ -87,6 +89,7 @@ pub fn reversals(series: impl Iterator<Item = (u64, f64)>) -> Vec<u64> {
         let Some(before) = last.replace(value).filter(|before| *before != value) else {
             continue;
         };
+        // The direction has changed if the series grew last time and shrinks now, or the reverse.
         if grew.replace(value > before) == Some(value < before) {
             times.push(at);
         }

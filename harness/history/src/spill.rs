@@ -89,7 +89,8 @@ impl<const N: usize> Spill<N> {
             .flat_map(move |page| page * RECORDS_PER_PAGE..end.min((page + 1) * RECORDS_PER_PAGE))
     }
 
-    /// The first words that occur in more than one record, sorted. They have to be spread evenly, as hashes are.
+    /// The values that are the first word of more than one record, sorted. To bound the memory, each pass sorts only
+    /// the values with the same low bits, so the values have to be spread evenly, as hashes are.
     pub fn repeated(&mut self) -> Vec<u64> {
         let passes = self.end.div_ceil(MAX_SORTED_AT_ONCE).next_power_of_two();
         let mut repeated = Vec::new();

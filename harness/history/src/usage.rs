@@ -38,14 +38,14 @@ pub struct ProgramUsage {
 /// Summarizes the samples in a trial's directory, if it has any.
 pub(crate) fn summarize(directory: &Path) -> Result<Vec<ProgramUsage>> {
     // Each with its CPU time at the start, and the time and CPU time of the first sample of the current second.
-    let mut all: Vec<(ProgramUsage, u64, (u64, u64))> = Vec::new();
+    let mut programs: Vec<(ProgramUsage, u64, (u64, u64))> = Vec::new();
     let add = |sample: UsageSample| {
-        let index = all
+        let index = programs
             .iter()
             .position(|(usage, ..)| usage.name == sample.program)
-            .unwrap_or(all.len());
-        if index == all.len() {
-            all.push((
+            .unwrap_or(programs.len());
+        if index == programs.len() {
+            programs.push((
                 ProgramUsage {
                     name: sample.program,
                     ..ProgramUsage::default()
@@ -55,16 +55,17 @@ pub(crate) fn summarize(directory: &Path) -> Result<Vec<ProgramUsage>> {
             ));
         }
 
-        let (usage, initial, since) = &mut all[index];
+        let (usage, initial_cpu, second_start) = &mut programs[index];
         // The time of a process that has exited is missing until it is reaped.
-        usage.cpu_time = usage.cpu_time.max(sample.cpu.saturating_sub(*initial));
+        usage.cpu_time = usage.cpu_time.max(sample.cpu.saturating_sub(*initial_cpu));
+        // Times beyond a day count in its last second, which bounds the memory.
         let second = (sample.at / 1_000_000_000).min(86_399) as usize;
         if second >= usage.rss.len() {
-            let percent =
-                (usage.cpu_time - since.1).saturating_mul(100) / sample.at.saturating_sub(since.0).max(1);
+            let percent = (usage.cpu_time - second_start.1).saturating_mul(100)
+                / sample.at.saturating_sub(second_start.0).max(1);
             usage.cpu_percent.resize(second, percent);
             usage.rss.resize(second + 1, sample.rss);
-            *since = (sample.at, usage.cpu_time);
+            *second_start = (sample.at, usage.cpu_time);
         }
         usage.rss[second] = usage.rss[second].max(sample.rss);
     };
@@ -72,5 +73,5 @@ pub(crate) fn summarize(directory: &Path) -> Result<Vec<ProgramUsage>> {
     if directory.join(FILE).exists() {
         for_each_line(&directory.join(FILE), add)?;
     }
-    Ok(all.into_iter().map(|(usage, ..)| usage).collect())
+    Ok(programs.into_iter().map(|(usage, ..)| usage).collect())
 }

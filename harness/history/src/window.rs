@@ -79,19 +79,19 @@ impl FaultRecord {
 /// When a fault had an effect: from its confirmed effect (or its injection) until it had ended and the service had
 /// recovered (or until its planned end), and never beyond its deadline.
 pub(crate) fn of_fault(fault: &FaultRecord) -> Window {
-    let seen = |effect: &Option<crate::Effect>| effect.as_ref().map(|effect| effect.at);
-    let from = seen(&fault.effective)
+    let time_of = |effect: &Option<crate::Effect>| effect.as_ref().map(|effect| effect.at);
+    let from = time_of(&fault.effective)
         .or(fault.requested)
         .unwrap_or(fault.planned);
     // A change that is never undone explains an outage for as long as that lasts.
-    let failing = if fault.aftermath.one_way {
+    let failing_until = if fault.aftermath.one_way {
         fault.failing_by_load.values().max()
     } else {
         None
     };
-    let ended = seen(&fault.healed)
-        .max(seen(&fault.recovered))
-        .max(failing.map(|last| last + 1));
+    let ended = time_of(&fault.healed)
+        .max(time_of(&fault.recovered))
+        .max(failing_until.map(|last| last + 1));
     let to = ended
         .unwrap_or(fault.planned.saturating_add(fault.duration))
         .min(fault.aftermath.deadline.unwrap_or(u64::MAX))
@@ -119,14 +119,14 @@ pub(crate) fn named(
     }
     impacts.sort_by_key(|(name, window)| (*window, *name));
 
-    let cut = |from: u64, to: u64| {
+    let within_measure = |from: u64, to: u64| {
         Window {
             from,
             to: to.max(from),
         }
         .intersect(measure)
     };
-    let first = impacts
+    let first_fault_start = impacts
         .iter()
         .map(|(_, impact)| impact.from)
         .min()
@@ -136,14 +136,16 @@ pub(crate) fn named(
     let mut windows = vec![
         ("always".to_owned(), vec![measure]),
         ("steady".to_owned(), gaps(measure, &during)),
-        ("before".to_owned(), vec![cut(0, first)]),
+        ("before".to_owned(), vec![within_measure(0, first_fault_start)]),
         (
             "during".to_owned(),
             during.iter().map(|impact| impact.intersect(measure)).collect(),
         ),
         (
             "after".to_owned(),
-            last.map(|last| cut(last, u64::MAX)).into_iter().collect(),
+            last.map(|last| within_measure(last, u64::MAX))
+                .into_iter()
+                .collect(),
         ),
     ];
 
@@ -161,9 +163,9 @@ pub(crate) fn named(
             .min()
             .unwrap_or(u64::MAX);
         let spans = [
-            ("before", cut(previous, window.from)),
+            ("before", within_measure(previous, window.from)),
             ("during", window.intersect(measure)),
-            ("after", cut(window.to, next)),
+            ("after", within_measure(window.to, next)),
         ];
         for (part, span) in spans {
             let name = format!("{part}:{}", called(name));

@@ -49,16 +49,16 @@ impl RateSearch<'_> {
             connections: self.connections,
             unloaded: f64::INFINITY,
         };
-        let mut found = Capacity {
+        let mut capacity = Capacity {
             of_iterations: self.requests_per_iteration.is_some(),
             ..Capacity::default()
         };
 
         let exit = loop {
-            let (rate, confirms) = match next(&found.runs, self.start, &self.rates) {
-                Next::Done(low, high) => break conclude(&mut found, low, high),
-                Next::Run { .. } if found.runs.len() == MAX_RUNS => {
-                    found.sentence = format!(
+            let (rate, confirms) = match next(&capacity.runs, self.start, &self.rates) {
+                Next::Done(low, high) => break conclude(&mut capacity, low, high),
+                Next::Run { .. } if capacity.runs.len() == MAX_RUNS => {
+                    capacity.sentence = format!(
                         "{MAX_RUNS} runs did not agree on a rate. Use a longer --for, or a quieter machine."
                     );
                     break Exit::Inconclusive;
@@ -71,10 +71,11 @@ impl RateSearch<'_> {
                 confirms,
                 ..RateRun::default()
             };
-            let attempted = at_rate(rate, confirms, found.runs.len() as u32)
-                .and_then(|input| self.attempt(run, &input, &mut concurrency, &mut found, interrupt, output));
+            let attempted = at_rate(rate, confirms, capacity.runs.len() as u32).and_then(|input| {
+                self.attempt(run, &input, &mut concurrency, &mut capacity, interrupt, output)
+            });
             if let Some(exit) = interrupt.exit().or(attempted.err()) {
-                found.sentence = format!(
+                capacity.sentence = format!(
                     "The search stopped at {}/s, before it had a result.",
                     unit::count(rate)
                 );
@@ -82,17 +83,17 @@ impl RateSearch<'_> {
             }
         };
 
-        (found.verdict, found.exit_code) = (exit.word().to_owned(), exit.code());
-        (exit, found)
+        (capacity.verdict, capacity.exit_code) = (exit.word().to_owned(), exit.code());
+        (exit, capacity)
     }
 
-    /// Completes `run` and adds it to `found`; the error ends the search.
+    /// Completes `run` and adds it to `capacity`; the error ends the search.
     fn attempt(
         &self,
         mut run: RateRun,
         (source, experiment): &(String, Experiment),
         concurrency: &mut Concurrency,
-        found: &mut Capacity,
+        capacity: &mut Capacity,
         interrupt: Interrupt,
         output: &Output,
     ) -> Result<(), Exit> {
@@ -134,7 +135,7 @@ impl RateSearch<'_> {
 
         let line = format!(
             "run {} at {}/s: {}",
-            found.runs.len() + 1,
+            capacity.runs.len() + 1,
             unit::count(run.rate),
             run.word()
         );
@@ -145,14 +146,14 @@ impl RateSearch<'_> {
             progress.failed(&format!("{line}: {}", run.reason));
         }
 
-        found.url = trial
+        capacity.url = trial
             .summary
             .breakdown
             .iter()
             .map(|breakdown| breakdown.url.as_str())
             .collect();
-        found.expectations = report.expectations.iter().map(|line| line.text.clone()).collect();
-        found.runs.push(run);
+        capacity.expectations = report.expectations.iter().map(|line| line.text.clone()).collect();
+        capacity.runs.push(run);
 
         // A server that outlives the run may still be working on the requests that timed out.
         if window.counts.timeout > 0
@@ -167,15 +168,15 @@ impl RateSearch<'_> {
     }
 }
 
-/// States the result of a search that ended between the rates `low` and `high`.
-fn conclude(found: &mut Capacity, low: Option<u64>, high: Option<u64>) -> Exit {
-    let unconfirmed = found
+/// States the result of a search that ended between the rates `highest_held` and `lowest_not_held`.
+fn conclude(capacity: &mut Capacity, highest_held: Option<u64>, lowest_not_held: Option<u64>) -> Exit {
+    let unconfirmed = capacity
         .runs
         .iter()
         .filter(|run| run.held == Some(true))
         .map(|run| run.rate)
         .max();
-    let held = low.map_or_else(
+    let held = highest_held.map_or_else(
         || match unconfirmed {
             Some(rate) => format!(
                 "{}/s held at first, but no rate was confirmed by a longer run.",
@@ -185,15 +186,16 @@ fn conclude(found: &mut Capacity, low: Option<u64>, high: Option<u64>) -> Exit {
         },
         |rate| format!("{}/s held, also in a run twice as long.", unit::count(rate)),
     );
-    let (exit, limit, why) = match high.and_then(|rate| deciding(&found.runs, rate)) {
+    let (exit, limit, why) = match lowest_not_held.and_then(|rate| deciding(&capacity.runs, rate)) {
         Some(run) if run.held.is_some() => {
-            found.fails_at = high;
-            (low.map_or(Exit::Fail, |_| Exit::Pass), "service", format!("{}/s failed: {}.", unit::count(run.rate), run.reason))
+            capacity.fails_at = lowest_not_held;
+            (highest_held.map_or(Exit::Fail, |_| Exit::Pass), "service", format!("{}/s failed: {}.", unit::count(run.rate), run.reason))
         }
         Some(run) if !run.is_generator_limit => (Exit::Inconclusive, "undecided", format!("Cannot tell at {}/s: {}.", unit::count(run.rate), run.reason)),
         Some(run) => (Exit::Inconclusive, "generator", format!("At {}/s the load generator was the limit, so the service may sustain more: {}.", unit::count(run.rate), run.reason)),
         None => (Exit::Inconclusive, "max_rate", "That is the most that `max_rate` (--max-rate) and the limit of requests per run allow, so the service may sustain more.".to_owned()),
     };
-    (found.holds_at, found.limited_by, found.sentence) = (low, Some(limit), format!("{held} {why}"));
+    (capacity.holds_at, capacity.limited_by, capacity.sentence) =
+        (highest_held, Some(limit), format!("{held} {why}"));
     exit
 }

@@ -170,19 +170,25 @@ fn metrics(object: &AverageObject, sync: &RecordedSync, pods: Size) -> Vec<Metri
     } = pods;
     let busy = serving * sync.pods.unready / sync.pods.serving.max(1);
     let ready = (serving - busy).max(1);
-    let new = pods.unmeasured.min(ready - 1);
-    let each = object.metrics.iter().map(|(name, target)| {
+    let without_sample = pods.unmeasured.min(ready - 1);
+    let per_metric = object.metrics.iter().map(|(name, target)| {
         let pod = |state, usage| PodSample {
             state,
             usage,
             request: Some(REQUEST),
         };
-        let reading = sync.used(name, *target).map(|all| {
-            let usage = all / i64::from(ready);
-            let counted = std::iter::repeat_n(pod(PodState::Counted, Some(usage)), (ready - new) as usize);
-            let others = std::iter::repeat_n(pod(PodState::Unready, None), (busy + starting + new) as usize);
+        let reading = sync.used(name, *target).map(|total_usage| {
+            let usage = total_usage / i64::from(ready);
+            let counted = std::iter::repeat_n(
+                pod(PodState::Counted, Some(usage)),
+                (ready - without_sample) as usize,
+            );
+            let uncounted = std::iter::repeat_n(
+                pod(PodState::Unready, None),
+                (busy + starting + without_sample) as usize,
+            );
             PodReading {
-                pods: counted.chain(others).collect(),
+                pods: counted.chain(uncounted).collect(),
                 superfluous: Vec::new(),
             }
         });
@@ -191,18 +197,18 @@ fn metrics(object: &AverageObject, sync: &RecordedSync, pods: Size) -> Vec<Metri
             reading: reading.ok_or_else(|| "it was not recorded".to_owned()),
         }
     });
-    each.collect()
+    per_metric.collect()
 }
 
 /// The load per pod as a multiple of the target, with `ready` pods; the maximum over all metrics.
 fn pressure(object: &AverageObject, sync: &RecordedSync, ready: u32) -> f64 {
-    let each = object.metrics.iter().filter_map(|(name, target)| {
-        let wanted = match target {
+    let ratios = object.metrics.iter().filter_map(|(name, target)| {
+        let target_usage = match target {
             PodTarget::Utilization(percent) => i64::from(*percent) * REQUEST / 100,
             PodTarget::AverageValue(value) => *value,
         };
-        let all = sync.used(name, *target)? as f64;
-        Some(all / f64::from(ready.max(1)) / wanted.max(1) as f64)
+        let total_usage = sync.used(name, *target)? as f64;
+        Some(total_usage / f64::from(ready.max(1)) / target_usage.max(1) as f64)
     });
-    each.fold(0.0, f64::max)
+    ratios.fold(0.0, f64::max)
 }

@@ -13,6 +13,7 @@ pub(super) struct Write {
     pub(super) node: u16,
     /// The number of its request, if that may be [`Uncovered`](super::Uncovered).
     pub(super) request: Option<u32>,
+    /// When the write was acknowledged, in nanoseconds since the start of the trial.
     pub(super) acknowledged: u64,
 }
 
@@ -27,10 +28,13 @@ pub(super) struct Read {
     pub(super) provisional: bool,
     pub(super) early: bool,
     pub(super) overwritten: bool,
+    /// The index of the set of faults that the read is attributed to.
     pub(super) suspects: Option<u32>,
 }
 
 impl Read {
+    /// Packs the read into its time, a word of bit fields, and the link to the `previous` read of the same write. The
+    /// bits are: 0-15 check, 16-31 node, 32-34 `found`, 35-37 flags, and from 38 on `suspects` plus one.
     fn encode(self, previous: u64) -> [u64; 3] {
         let flags =
             u64::from(self.provisional) | u64::from(self.early) << 1 | u64::from(self.overwritten) << 2;
@@ -66,7 +70,8 @@ pub(super) struct Ledger {
     reads: Spill<3>,
 }
 
-/// Set beside the load and node, which may both be 0.
+/// Marks an entry of `requests` as a write, since its other bit fields may all be 0. Those are: 0-15 load, 16-31 node,
+/// and from 33 on the number of the request plus one.
 const IS_WRITE: u64 = 1 << 32;
 
 impl Ledger {

@@ -1,4 +1,7 @@
 //! The acknowledged requests whose read-backs say nothing about them, because no check can see what they do.
+//!
+//! Such a request is *uncovered*. An example is a step that updates a field which none of the checks compares.
+//! A miss of its read-back is no lost write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,15 +9,16 @@ use tally_history::{Contract, Doubt, Found, Op, Rehearsal};
 
 use super::ledger::{Ledger, Write};
 
-/// A trial without a rehearsal was judged with these as reads, until one of their items was found. It keeps that verdict.
+/// In a stored trial without a rehearsal, a request with one of these verbs counts as a read unless a read-back found
+/// an item of it. This keeps the verdict that the trial had when it ran.
 const READS_OF_OLDER_TRIALS: [&str; 3] = ["GET", "HEAD", "SELECT"];
 
 #[derive(Debug, Default)]
 pub(super) struct Uncovered {
     rehearsal: Option<Rehearsal>,
-    /// The requests in question, by load and as written in the experiment, each with a number.
+    /// Numbers the requests that may be uncovered. The key is the load and the request as written in the experiment.
     numbers: BTreeMap<(u16, String), u32>,
-    /// The numbers of those that turned out to be covered.
+    /// The numbers of the requests that turned out to be writes.
     covered: BTreeSet<u32>,
 }
 

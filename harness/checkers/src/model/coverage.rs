@@ -27,11 +27,11 @@ pub(super) fn of(recorded: &Recorded, found: &Report, trial: &Trial<'_>) -> Vec<
         .loads
         .iter()
         .find(|load| load.name == recorded.load);
-    let has = |verb: &str| contract.is_some_and(|load| load.steps.iter().any(|step| step == verb));
+    let has_operation = |verb: &str| contract.is_some_and(|load| load.steps.iter().any(|step| step == verb));
     let required = exposure
         .situations
         .iter()
-        .filter(|situation| situation.operation.is_none_or(has));
+        .filter(|situation| situation.operation.is_none_or(has_operation));
     all.extend(
         required.map(|situation| Coverage::required(situation.name, situation.count, situation.remedy)),
     );
@@ -49,7 +49,7 @@ fn across_faults(recorded: &Recorded, exposure: &Exposure, trial: &Trial<'_>) ->
         .operations()
         .iter()
         .filter(|op| op.is_acknowledged_write());
-    let first = written.map(|op| op.end).min()?;
+    let first_acknowledged = written.map(|op| op.end).min()?;
 
     let (mut starts, mut ends): (Vec<_>, Vec<_>) = exposure.retained.iter().copied().unzip();
     starts.sort_unstable();
@@ -58,14 +58,15 @@ fn across_faults(recorded: &Recorded, exposure: &Exposure, trial: &Trial<'_>) ->
         let begin = fault.effective.as_ref()?.at as i64;
         let healed = fault.healed.as_ref().map_or(i64::MAX, |healed| healed.at as i64);
         // What a fault at the very start can lose was acknowledged while it lasted.
-        let before = if begin < first + MIN_TIME_BEFORE_FAULT {
+        let acknowledged_before = if begin < first_acknowledged + MIN_TIME_BEFORE_FAULT {
             healed
                 .min(begin.saturating_add_unsigned(fault.duration))
                 .max(begin)
         } else {
             begin
         };
-        let count = starts.partition_point(|start| *start < before);
+        // Counts what was acknowledged in time, less what was last seen before the fault began.
+        let count = starts.partition_point(|start| *start < acknowledged_before);
         let count = count.saturating_sub(ends.partition_point(|end| *end <= begin));
         let is_optional = !model.must_retain(healed - begin);
         Some((is_optional, count as u64, &fault.name))
@@ -90,9 +91,9 @@ pub(super) fn stall(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     let ops = recorded.history.operations();
     if history.model().kind().has_holders {
         let mut locks = history.by_key().into_iter();
-        return locks.find_map(|own| {
+        return locks.find_map(|indices_of_lock| {
             stall_of(
-                &own.iter().map(|at| &ops[*at]).collect::<Vec<_>>(),
+                &indices_of_lock.iter().map(|at| &ops[*at]).collect::<Vec<_>>(),
                 recorded,
                 trial,
             )
@@ -101,33 +102,42 @@ pub(super) fn stall(recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     stall_of(&Vec::from_iter(ops), recorded, trial)
 }
 
+/// Looks for a stall among `ops`, which are the operations on one lock or else those of the whole load.
 fn stall_of(ops: &[&Operation], recorded: &Recorded, trial: &Trial<'_>) -> Option<Doubt> {
     let is_release = |op: &Operation| op.function() == "release";
     let writes = || ops.iter().filter(|op| op.is_write() && !is_release(op));
-    let last = writes()
+    let last_success = writes()
         .filter(|op| op.outcome == Outcome::Ok)
         .max_by_key(|op| op.end)?;
 
     let is_lock = recorded.history.model().kind().has_holders;
-    let mut releases = ops.iter().filter(|op| is_release(op) && op.client == last.client);
-    let free = if is_lock {
-        releases.find(|op| op.start >= last.end)?.start
+    let mut releases = ops
+        .iter()
+        .filter(|op| is_release(op) && op.client == last_success.client);
+    let writable_from = if is_lock {
+        releases.find(|op| op.start >= last_success.end)?.start
     } else {
-        last.end
+        last_success.end
     };
     let healed = trial.faults.iter().filter_map(|fault| fault.healed.as_ref());
-    let since = healed.map(|healed| healed.at as i64).fold(free, i64::max);
+    let success_expected_from = healed
+        .map(|healed| healed.at as i64)
+        .fold(writable_from, i64::max);
 
     let failed_starts: Vec<_> = writes()
         .map(|op| op.start)
-        .filter(|start| *start > since)
+        .filter(|start| *start > success_expected_from)
         .collect();
     let end = *failed_starts.last()?;
     // A service may need a moment to recover after a fault has ended.
-    let patience = ((end - ops[0].start) / 4).clamp(SECOND, 5 * SECOND);
+    let tolerated_stall = ((end - ops[0].start) / 4).clamp(SECOND, 5 * SECOND);
     // Each fault may renew the lease of a lock.
     let stalled = Window {
-        from: if is_lock { since } else { free } as u64,
+        from: if is_lock {
+            success_expected_from
+        } else {
+            writable_from
+        } as u64,
         to: end as u64,
     };
     let ended = trial.faults.iter().filter(|fault| fault.healed.is_some());
@@ -137,7 +147,7 @@ fn stall_of(ops: &[&Operation], recorded: &Recorded, trial: &Trial<'_>) -> Optio
         .map(|span| span.length())
         .sum();
 
-    if failed_starts.len() < STALLED_WRITES || (time_without_faults as i64) < patience {
+    if failed_starts.len() < STALLED_WRITES || (time_without_faults as i64) < tolerated_stall {
         return None;
     }
 
@@ -146,7 +156,7 @@ fn stall_of(ops: &[&Operation], recorded: &Recorded, trial: &Trial<'_>) -> Optio
         failed_starts.len(),
         if is_lock { "acquires of one lock" } else { "writes" },
         recorded.load,
-        last.end as f64 / 1e9
+        last_success.end as f64 / 1e9
     );
     let remedy = if is_lock {
         "find out why the lock stays taken; after an unknown outcome, only a `release` that names the owner frees it"

@@ -16,7 +16,8 @@ use crate::report::CheckReport;
 /// Two clocks drift apart by at most one part in this many: 100 ppm, twice the tolerance of a common quartz.
 const CLOCK_DRIFT_DIVISOR: u64 = 10_000;
 
-/// How far from the truth a `time` may be that agents took with this `uncertainty`.
+/// The largest error of a `time` that an agent measured, in nanoseconds: the `uncertainty` of its clock at the start of
+/// the trial, plus the drift since then.
 pub(crate) const fn margin(uncertainty: u64, time: i64) -> i64 {
     (uncertainty + time as u64 / CLOCK_DRIFT_DIVISOR) as i64
 }
@@ -70,8 +71,9 @@ pub(crate) struct Declared {
     history: History,
     reads: u64,
     writes: u64,
-    /// Whether any read returned a value, and whether one found none in a response that has fields.
+    /// Whether any read returned a value.
     has_value: bool,
+    /// Whether a read found no value in a successful response that looks like a JSON object.
     lacks_field: bool,
 }
 
@@ -122,18 +124,18 @@ impl Checker for Declared {
         }
 
         let metrics = [Metric::Wrong, Metric::Conflicting];
-        let unchecked = |cause: &str, remedy: &str| {
+        let cannot_tell = |cause: &str, remedy: &str| {
             let doubt = Doubt::new(cause, remedy);
             Some(CheckResult::new("register", &metrics, 0, false, Some(doubt)))
         };
         if trial.reader.document::<Vec<String>>(LOST_AGENTS)?.is_some() {
-            return Ok(unchecked(
+            return Ok(cannot_tell(
                 "the reads were not checked, because a lost agent may have written values that it did not report",
                 "run it again",
             ));
         }
         if lacks_field && !has_value && trial.contract.has_coverage {
-            return Ok(unchecked(
+            return Ok(cannot_tell(
                 "no read returned a value, although responses had content",
                 "compare `value` of `reads` with the responses: `--once` prints one",
             ));
@@ -146,7 +148,7 @@ impl Checker for Declared {
             .operations()
             .iter()
             .filter(|op| op.is_acknowledged_write());
-        let first = acknowledged.map(|op| op.end as u64).min();
+        let first_acknowledged = acknowledged.map(|op| op.end as u64).min();
         let coverage = coverage(&history, trial);
 
         if let Some(uncertainty) = trial.contract.clock_uncertainty {
@@ -166,7 +168,7 @@ impl Checker for Declared {
         count(&found, examples, report);
         let doubt = model_result("register", &found, None)
             .doubt
-            .or_else(|| trial.untested_fault(first?));
+            .or_else(|| trial.untested_fault(first_acknowledged?));
         let result = CheckResult::new(
             "register",
             &metrics,

@@ -18,6 +18,7 @@ pub(super) struct Recorded {
     pub(super) doubt: Option<Doubt>,
     /// Operations are missing or misread, so correct results would look wrong.
     pub(super) is_misread: bool,
+    /// The longest that an operation can take, in nanoseconds.
     deadline: u64,
     /// For each function with a response, whether it ever took effect.
     applied: BTreeMap<String, bool>,
@@ -145,6 +146,8 @@ impl Recordings {
     }
 }
 
+/// Adds a request to `history`. If it may have taken effect more than once, each earlier attempt is added too, with an
+/// unknown outcome.
 pub(super) fn push(
     history: &mut History,
     record: &RequestRecord,

@@ -11,7 +11,7 @@ use crate::finding::Finding;
 pub(super) struct Checked {
     pub(super) examined: u64,
     pub(super) unmet: Finding,
-    /// Of those: only because of their duration.
+    /// How many of the `unmet` responses failed only because of their duration.
     pub(super) too_slow: u64,
 }
 
@@ -20,6 +20,7 @@ pub(super) struct Tolerances {
     loads: Vec<LoadContract>,
     /// By load and tolerance.
     tolerant: BTreeMap<(usize, usize), Checked>,
+    /// The responses that no tolerance covers, among which every failed check is a violation.
     strict: Checked,
 }
 

@@ -47,11 +47,12 @@ impl CheckCounter {
             return;
         }
 
-        // A capture or a loop can fail a response that has passed its checks.
-        let unlisted = matches!(done.cause, None | Some(Cause::Check)).then_some(true);
-        for (place, index) in applied.iter().enumerate() {
+        // A check without a recorded result has passed if the request succeeded. The same holds for `Cause::Check`,
+        // since a capture or a loop can fail a response that has passed its checks.
+        let default_result = matches!(done.cause, None | Some(Cause::Check)).then_some(true);
+        for (position, index) in applied.iter().enumerate() {
             let counts = &mut self.counts[*index];
-            match done.checks.get(place).copied().unwrap_or(unlisted) {
+            match done.checks.get(position).copied().unwrap_or(default_result) {
                 Some(true) => counts.passed += 1,
                 Some(false) => counts.failed += 1,
                 None => counts.not_evaluated += 1,

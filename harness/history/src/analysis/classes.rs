@@ -39,7 +39,8 @@ impl Names {
     }
 }
 
-/// What a group of requests has in common.
+/// What a group of requests has in common. `request`, `code` and `check` are indices into the [`Names`] of request
+/// lines, error codes and failed checks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Class {
     pub(super) load: u16,
@@ -48,6 +49,7 @@ pub(super) struct Class {
     pub(super) node: Option<u16>,
     /// See [`Status::http`]; 0 without a response.
     status: u16,
+    /// Whether the protocol names its statuses, as gRPC does.
     is_named: bool,
     is_reset: bool,
     code: u16,
@@ -190,7 +192,7 @@ impl Classes {
         })
     }
 
-    /// For each class: none if it has another load or node, otherwise whether it has the status.
+    /// For each class: none if `selection` excludes its load or node, otherwise whether it has the selected status.
     pub(super) fn select(&self, selection: &Selection) -> Vec<Option<bool>> {
         let select = |class: &Class| {
             let has_load = selection
@@ -232,7 +234,7 @@ impl Classes {
         class.check != 0 && load.is_some_and(|load| load.tolerance_of(class.step).is_some())
     }
 
-    /// Whether the file provides for these failures.
+    /// Whether the experiment allows the failures of this class: an expired session, or a check with a tolerance.
     pub(super) fn is_exempt(&self, class: &Class) -> bool {
         class.session_expired || self.is_tolerated(class)
     }

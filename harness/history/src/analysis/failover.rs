@@ -11,6 +11,7 @@ const LEADER_WORDS: [&str; 5] = ["leader", "primary", "master", "coordinator", "
 /// A leader that is elected later than this after a fault and its outage is not attributed to it.
 const MAX_ELECTION_DELAY: u64 = 5 * super::SECOND;
 
+/// Turns observations into periods, each of which lasts until the next observation of the same program and role.
 pub(super) fn periods(mut observations: Vec<RoleObservation>) -> Vec<RolePeriod> {
     observations.sort_by(|a, b| (&a.program, &a.role, a.at).cmp(&(&b.program, &b.role, b.at)));
     let mut periods: Vec<RolePeriod> = Vec::new();
@@ -83,23 +84,23 @@ impl Analysis {
             .rfind(|period| !period.seen.holders.is_empty())?
             .seen
             .holders;
-        let victim = leaders
+        let hit_leader = leaders
             .iter()
             .find(|leader| fault.scope.victims.iter().any(|victim| victim.node == **leader));
 
         // A change of leader after another fault has begun belongs to that one, unless this one still holds the leader down.
-        let (own_until, quiet) = if victim.is_some() {
+        let (attributed_until, election_delay) = if hit_leader.is_some() {
             (impact.to, MAX_ELECTION_DELAY)
         } else {
             (from + 1, 0)
         };
-        let begins = self
+        let fault_starts = self
             .faults
             .iter()
             .filter_map(|other| Some(other.effective.as_ref()?.at));
-        let until = begins
-            .filter(|at| *at >= own_until)
-            .fold(impact.to.saturating_add(quiet), u64::min);
+        let until = fault_starts
+            .filter(|at| *at >= attributed_until)
+            .fold(impact.to.saturating_add(election_delay), u64::min);
 
         let elected = after
             .iter()
@@ -110,7 +111,8 @@ impl Analysis {
                     period.seen.at,
                 ))
             });
-        let old_leader = victim
+        // A step that ran on the leader, or a fault that missed it, is a failover only if a new leader was elected.
+        let old_leader = hit_leader
             .filter(|_| !fault.is_step())
             .or(elected.and(leaders.first()))?;
 
@@ -126,7 +128,7 @@ impl Analysis {
             .seen
             .shard()
             .map(|_| elected.map_or(old_leader, |(node, _)| node));
-        let counts: Vec<bool> = classes
+        let is_counted_class: Vec<bool> = classes
             .map(|((class, is_write), selected)| {
                 is_write
                     && selected == Some(true)
@@ -139,7 +141,7 @@ impl Analysis {
             from,
             to: elected.map_or(impact.to, |(_, at)| at),
         };
-        let writes = self.arrivals_around(&[span], &counts);
+        let writes = self.arrivals_around(&[span], &is_counted_class);
         Some(Failover {
             fault: fault.name.clone(),
             old_leader: old_leader.clone(),

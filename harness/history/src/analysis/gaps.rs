@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use super::Analysis;
 use crate::window::Window;
 
-/// Faults are divided into this many parts in all, which bounds the memory. A gap that is longer than a part is exact.
+/// The total time of the faults is divided into this many parts. Only the first and last response of each part are
+/// kept, which bounds the memory. A gap that is longer than a part is still exact.
 const PARTS: u64 = 1 << 16;
 
 impl Analysis {
@@ -29,11 +30,11 @@ impl Analysis {
             let Some(at) = row.arrival() else {
                 return;
             };
-            let next = spans.partition_point(|span| span.to < at);
-            let inside = spans.get(next).and_then(|span| at.checked_sub(span.from));
+            let span_index = spans.partition_point(|span| span.to < at);
+            let offset_in_span = spans.get(span_index).and_then(|span| at.checked_sub(span.from));
 
             let [first, last] = parts
-                .entry((next, inside.map(|since| since / part_length)))
+                .entry((span_index, offset_in_span.map(|since| since / part_length)))
                 .or_insert([at; 2]);
             *first = at.min(*first);
             *last = at.max(*last);

@@ -11,10 +11,11 @@ use crate::row::Row;
 use crate::selection::Selection;
 use crate::summary::{Breakdown, Group, Quantiles, WindowSummary, growing_histogram};
 
-/// One way to divide the requests.
+/// One way to divide the requests into groups: by load, by node or by endpoint.
 struct Division {
     /// The group of each class.
     of_class: Vec<Option<usize>>,
+    /// Each group with the histogram of its latencies.
     groups: Vec<(Group, Histogram<u64>)>,
 }
 
@@ -59,6 +60,7 @@ impl Analysis {
             }
         });
 
+        // Only loads and nodes get a series per second.
         let errors = self.add_series(&mut divisions[..2]);
         let [loads, nodes, mut endpoints]: [Vec<Group>; 3] =
             divisions.map(|Division { of_class, groups }| {

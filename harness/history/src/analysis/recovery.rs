@@ -37,18 +37,18 @@ impl Analysis {
             .last()
             .map_or(0, |last| self.rows.last_due.saturating_sub(*last));
         let times = |fault: &FaultRecord| {
-            let since = |later: Option<u64>| Some(later?.saturating_sub(fault.effective.as_ref()?.at));
+            let since_effect = |later: Option<u64>| Some(later?.saturating_sub(fault.effective.as_ref()?.at));
             let recovered = match &selection.load {
                 Some(load) => fault.recovered_by_load.get(load).copied(),
                 None => fault.recovered.as_ref().map(|effect| effect.at),
             };
-            let time_to_recover = since(recovered);
+            let time_to_recover = since_effect(recovered);
             // Without a recovery under load, the gap that is still open when the load ends is this fault's, and its length is unknown.
-            let is_seen = recovered.is_some() && recovered <= self.last_arrival;
-            let is_longest = |gap: &u64| !has_coverage || is_seen || *gap >= final_gap;
+            let recovered_under_load = recovered.is_some() && recovered <= self.last_arrival;
+            let is_longest = |gap: &u64| !has_coverage || recovered_under_load || *gap >= final_gap;
             FaultTimes {
                 name: fault.name.clone(),
-                time_to_detect: since(fault.detected.as_ref().map(|effect| effect.at)),
+                time_to_detect: since_effect(fault.detected.as_ref().map(|effect| effect.at)),
                 time_to_recover,
                 answer_gap: gaps::longest(&arrivals, window::of_fault(fault), self.rows.last_due)
                     .filter(is_longest),
@@ -83,13 +83,16 @@ impl Analysis {
                 None => by_load.values().max().copied(),
             };
 
-            let failing = latest(&fault.failing_by_load);
+            let failing_until = latest(&fault.failing_by_load);
             // Without an outage, the time until the next success is only the spacing of the requests.
             let unharmed = latest(&fault.recovered_by_load).map(|_| 0);
-            if let Some(until) = latest(&fault.aftermath.proven_by_load).or(failing).or(unharmed) {
+            if let Some(until) = latest(&fault.aftermath.proven_by_load)
+                .or(failing_until)
+                .or(unharmed)
+            {
                 times.time_to_recover = Some(until.saturating_sub(effect.at));
             }
-            if let Some(until) = failing.or_else(|| latest(&fault.aftermath.proven_by_load)) {
+            if let Some(until) = failing_until.or_else(|| latest(&fault.aftermath.proven_by_load)) {
                 // The requests of the overtime are not among the rows, and some of them may have succeeded.
                 let until = until.min(self.rows.last_due);
                 times

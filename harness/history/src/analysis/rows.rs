@@ -27,6 +27,7 @@ struct Chunk {
 pub(super) struct Rows {
     directory: PathBuf,
     chunks: Vec<Chunk>,
+    /// The rows of the chunk that is being filled.
     open: Vec<Row>,
     file: Option<File>,
     /// The file could not be written, so all rows stay in memory.
@@ -166,16 +167,19 @@ impl Rows {
         for (place, index) in order.iter().enumerate() {
             rows.clear();
             self.load(*index, &mut buffer, &mut rows);
-            for same in rows.chunk_by(|a, b| a.intended / SECOND == b.intended / SECOND) {
+            for same_second in rows.chunk_by(|a, b| a.intended / SECOND == b.intended / SECOND) {
                 pending
-                    .entry(same[0].intended / SECOND)
+                    .entry(same_second[0].intended / SECOND)
                     .or_default()
-                    .extend_from_slice(same);
+                    .extend_from_slice(same_second);
             }
-            let incomplete = order
+            let first_incomplete_second = order
                 .get(place + 1)
                 .map_or(u64::MAX, |next| self.chunks[*next].first / SECOND);
-            while let Some(second) = pending.first_entry().filter(|second| *second.key() < incomplete) {
+            while let Some(second) = pending
+                .first_entry()
+                .filter(|second| *second.key() < first_incomplete_second)
+            {
                 each(*second.key(), &second.remove());
             }
         }

@@ -14,7 +14,7 @@ use crate::selection::Selection;
 use crate::summary::{CustomSummary, Group, Quantiles, UserSummary, growing_histogram};
 use crate::window::Window;
 
-/// The tag of an iteration's row. That of a sample is the index of its metric.
+/// The tag of an iteration's row. The row of a sample is tagged with the index of its metric.
 const ITERATION_TAG: u8 = u8::MAX;
 /// More users than all agents together can have; it bounds the memory for a damaged history.
 const MAX_USER: usize = 1 << 22;
@@ -22,7 +22,7 @@ const MAX_USER: usize = 1 << 22;
 #[derive(Debug, Default)]
 pub(super) struct Users {
     pub(super) rows: Rows,
-    /// The custom metrics of all loads, sorted, and then the samples of streams.
+    /// The name of each metric and whether it is a duration: first the custom metrics, sorted, then those of streams.
     metrics: Vec<(String, bool)>,
     loads: Vec<Activity>,
     /// When the last iteration ended.
@@ -85,7 +85,8 @@ impl Users {
     pub(super) fn add(&mut self, RequestRecord { op, done }: &RequestRecord, class: u32, at: u64) {
         for (name, value) in &done.samples {
             if let Some((tag, value)) = self.tag(name).zip(value.as_f64()) {
-                // A first event from before the fault is not the fault's.
+                // `at` is later than the due time if a fault caught the stream. A first event that had arrived by then
+                // stays at the due time, so that it does not count toward the fault.
                 let is_earlier = name == STREAM_SAMPLES[1].0 && op.intended.saturating_add(value as u64) < at;
                 self.rows.push(Row::sample(
                     if is_earlier { op.intended } else { at },
@@ -140,6 +141,7 @@ impl Analysis {
             self.classes.select(selection)
         };
         let mut values = Values::default();
+        // A failed iteration counts in `iterations`, but its duration is left out.
         let is_count = metric == Metric::Iterations;
         self.users.rows.scan(spans, |row| {
             if row.tag == tag

@@ -1,5 +1,8 @@
 //! Counts the users of a closed load by the time that they wait. A service that hangs gets few of their requests, so it hardly
 //! shows in a share of requests.
+//!
+//! A request is *bad* if it took longer than the given limit or, without a limit, if it failed. It *hung* if it also
+//! had no response after a wait of `SETTLING` or more.
 
 use std::collections::BTreeMap;
 
@@ -16,18 +19,19 @@ struct Pending {
     all: u64,
     bad: u64,
     /// The nanoseconds of this second that users spent on the bad ones.
-    wasted: u64,
-    /// Those spent on requests that hung without a response.
-    hung: u64,
+    wasted_nanos: u64,
+    /// The part of `wasted_nanos` that was spent on requests that hung.
+    hung_nanos: u64,
 }
 
 impl Pending {
-    /// The users' time that counts as lost. A few bad requests among many good ones are only that, unless they hold up most users.
+    /// The nanoseconds of the users' time that count as lost. If hung requests took more than half of the users' time,
+    /// all wasted time counts. Otherwise it is weighted by the share of bad requests.
     fn lost(&self, users: u32) -> f64 {
-        if 2 * self.hung > u64::from(users) * SECOND {
-            return self.wasted as f64;
+        if 2 * self.hung_nanos > u64::from(users) * SECOND {
+            return self.wasted_nanos as f64;
         }
-        self.wasted as f64 * self.bad as f64 / self.all as f64
+        self.wasted_nanos as f64 * self.bad as f64 / self.all as f64
     }
 }
 
@@ -68,16 +72,16 @@ impl Analysis {
         }
 
         // An endpoint that is mostly slow takes much of the time by its nature, and its count shows that already.
-        let mut balance = BTreeMap::<_, i64>::new();
+        let mut good_minus_bad = BTreeMap::<_, i64>::new();
         let mut requests = 0_u64;
         self.rows.scan(&spans, |row| {
             requests += u64::from(selected[row.class as usize].is_some());
             if let Some(endpoint) = endpoint(row) {
-                *balance.entry(endpoint).or_default() += if is_bad(row) { -1 } else { 1 };
+                *good_minus_bad.entry(endpoint).or_default() += if is_bad(row) { -1 } else { 1 };
             }
         });
 
-        // A wait that began after a fault may reach into the spans. One that a fault swallowed says nothing about them.
+        // A hung request that was due before the spans counts in them only if it began after a fault and overlaps none.
         let faults: Vec<Window> = self.faults.iter().filter_map(FaultRecord::active).collect();
         let follows_fault = |wait: Window| {
             faults.iter().any(|fault| fault.to <= wait.from)
@@ -86,7 +90,7 @@ impl Analysis {
 
         // The successes of one node say nothing about the users who wait for another.
         let mut nodes = BTreeMap::<Option<u16>, BTreeMap<u64, Pending>>::new();
-        let mut own_requests = 0_u64;
+        let mut requests_of_load = 0_u64;
         self.rows.scan(&[Window::ALWAYS], |row| {
             let Some(endpoint) = endpoint(row) else { return };
             let wait = Window {
@@ -97,26 +101,30 @@ impl Analysis {
                 return;
             };
 
-            let counts = is_bad(row) && balance.get(&endpoint).is_none_or(|balance| *balance > 0);
-            let has_hung = counts && row.duration().is_none() && wait.length() >= SETTLING;
-            own_requests += u64::from(span.contains(wait.from));
+            let counts_as_bad = is_bad(row)
+                && good_minus_bad
+                    .get(&endpoint)
+                    .is_none_or(|good_minus_bad| *good_minus_bad > 0);
+            let has_hung = counts_as_bad && row.duration().is_none() && wait.length() >= SETTLING;
+            requests_of_load += u64::from(span.contains(wait.from));
             if span.contains(wait.from) || (has_hung && follows_fault(wait)) {
                 let seconds = nodes
                     .entry(self.classes.all[row.class as usize].node)
                     .or_default();
-                add(seconds, wait.intersect(*span), counts, has_hung);
+                add(seconds, wait.intersect(*span), counts_as_bad, has_hung);
             }
         });
 
         let users_per_node = users.div_ceil(nodes.len().max(1) as u32);
         let seconds = nodes.values().flat_map(BTreeMap::values);
-        let wasted: f64 = seconds.map(|second| second.lost(users_per_node)).sum();
+        let wasted_nanos: f64 = seconds.map(|second| second.lost(users_per_node)).sum();
         let length: u64 = spans.iter().map(|span| span.length()).sum();
-        let share_of_load = own_requests as f64 / requests.max(1) as f64;
-        (wasted / (length.max(1) as f64 * f64::from(users.max(1)))).min(1.0) * share_of_load
+        let share_of_load = requests_of_load as f64 / requests.max(1) as f64;
+        (wasted_nanos / (length.max(1) as f64 * f64::from(users.max(1)))).min(1.0) * share_of_load
     }
 }
 
+/// Counts one request in every second that its `wait` overlaps.
 fn add(seconds: &mut BTreeMap<u64, Pending>, wait: Window, is_bad: bool, has_hung: bool) {
     for second in wait.from / SECOND..=(wait.to / SECOND).min(LAST_SECOND) {
         let length = wait
@@ -128,7 +136,7 @@ fn add(seconds: &mut BTreeMap<u64, Pending>, wait: Window, is_bad: bool, has_hun
         let pending = seconds.entry(second).or_default();
         pending.all += 1;
         pending.bad += u64::from(is_bad);
-        pending.wasted += if is_bad { length } else { 0 };
-        pending.hung += if has_hung { length } else { 0 };
+        pending.wasted_nanos += if is_bad { length } else { 0 };
+        pending.hung_nanos += if has_hung { length } else { 0 };
     }
 }

@@ -1,4 +1,8 @@
 //! Finds the last outage of one lane after one fault.
+//!
+//! The slots of the lane become *marks*, which count good and bad requests. A statistical test, [`Stretch::scan`], then
+//! looks for a *run* of marks with more bad requests than the error budget explains. A *lull* is a time of successes
+//! between two bad requests of one outage. Times are in nanoseconds.
 
 use super::standard::Standard;
 use super::timeline::Slot;
@@ -20,7 +24,7 @@ struct Mark {
     at: u64,
     good: f64,
     bad: f64,
-    /// The time that they stand for.
+    /// The length of time that these requests stand for.
     length: u64,
 }
 
@@ -128,22 +132,24 @@ impl<'a> Stretch<'a> {
         };
 
         // A few scattered errors may be routine. They count only near the fault, and only if they then stop.
-        let [partial, total] = outage_shares(budget.strict);
+        let [partial_share, total_share] = outage_shares(budget.strict);
         let scan = |marks, share| self.scan(marks, budget.strict, share, horizon);
-        let until = |at: u64| marks.partition_point(|mark| mark.at <= at);
-        let near = &marks[..until(self.episode.end.saturating_add(SETTLING))];
-        let scattered = scan(near, partial).filter(|run| {
+        let marks_until = |at: u64| marks.partition_point(|mark| mark.at <= at);
+        let marks_near_fault = &marks[..marks_until(self.episode.end.saturating_add(SETTLING))];
+        let scattered = scan(marks_near_fault, partial_share).filter(|run| {
             run.last < observed_until && self.quiet(&marks, run.last, observed_until) == Quiet::Lasting
         });
-        let plain = [scattered, scan(&marks, total)]
+        let evident_end = [scattered, scan(&marks, total_share)]
             .into_iter()
             .flatten()
             .map(|run| run.last)
             .max();
-        let lingering = scan(&marks[plain.map_or(0, until)..], partial)
+        // A partial outage may go on after that. It needs half of the evidence that a proof takes.
+        let lingering = scan(&marks[evident_end.map_or(0, marks_until)..], partial_share)
             .filter(|run| run.evidence >= PROOF_ODDS.sqrt().ln());
-        let last = lingering.map(|run| run.last).or(plain)?;
+        let last = lingering.map(|run| run.last).or(evident_end)?;
 
+        // The strict budget finds an outage, but only the lenient one can prove it.
         let proofs = outage_shares(budget.lenient)
             .map(|share| self.scan(&marks, budget.lenient, share, horizon)?.proven);
         Some(Outage {
@@ -164,12 +170,12 @@ impl<'a> Stretch<'a> {
     }
 
     /// One mark for each slot, and more for the time in which users waited.
-    fn marks(&self, which: Bad) -> Vec<Mark> {
+    fn marks(&self, symptom: Bad) -> Vec<Mark> {
         let mut marks = Vec::new();
         for (index, slot) in self.slots.iter().enumerate() {
             let has_waited = slot.end.saturating_sub(slot.first_sent) > self.standard.patience;
             let failed = slot.failed + if has_waited { slot.cut_off } else { 0 };
-            let (good, bad, at) = if which == Bad::FailedOrSlow && slot.fastest > self.standard.slow {
+            let (good, bad, at) = if symptom == Bad::FailedOrSlow && slot.fastest > self.standard.slow {
                 (0, failed + slot.served, slot.last_failed.max(slot.last_served))
             } else {
                 (slot.served, failed, slot.last_failed.max(slot.first_sent))
@@ -179,10 +185,10 @@ impl<'a> Stretch<'a> {
             let previous = self.slots[..index]
                 .last()
                 .map_or(0, |previous| previous.first_sent);
-            let reach = slot
+            let latest_end = slot
                 .end
                 .max(slot.first_sent.saturating_add(slot.first_sent - previous));
-            let length = next.min(reach).saturating_sub(slot.first_sent);
+            let length = next.min(latest_end).saturating_sub(slot.first_sent);
             marks.push(Mark {
                 at,
                 good: good.into(),

@@ -1,4 +1,7 @@
 //! Decides which loads go on after their planned end, because the verdict on an outage is still open.
+//!
+//! That extra time is the *overtime*. For example, if the service still fails when the load ends and its deadline is 10
+//! s away, only further requests can show whether it recovers in time.
 
 use super::outage::{Bad, Stretch};
 use super::timeline::{Lane, Timeline};
@@ -8,7 +11,8 @@ use crate::window::Window;
 
 /// How many nanoseconds the overtime may last beyond the deadline. Only failures after the deadline prove that it was missed.
 pub const PROOF_TIME: u64 = 5_000_000_000;
-/// The same for a load that fails after the deadline, but is too slow to prove in [`PROOF_TIME`] that this is no chance.
+/// Replaces [`PROOF_TIME`] for a load that fails after the deadline, but sends too few requests in that time to rule
+/// out chance.
 pub const LONGEST_PROOF_TIME: u64 = 30_000_000_000;
 /// So many requests tell a service that fails half of them from one that failed none of 25 before the fault.
 const PROOF_REQUESTS: u64 = 150;
@@ -16,7 +20,8 @@ const PROOF_REQUESTS: u64 = 150;
 const SHORTEST_STREAK: u64 = 1_000_000_000;
 /// How many requests have to succeed after an outage that ended with its fault.
 const FEW_SUCCESSES: u64 = 5;
-/// The same after one that outlasted its fault. A service that fails half of its requests gets that far once in a million times.
+/// How many requests have to succeed after an outage that outlasted its fault. A service that fails half of its
+/// requests has such a streak once in a million times.
 const MANY_SUCCESSES: u64 = 20;
 
 impl Timeline {
@@ -57,7 +62,8 @@ impl Timeline {
 }
 
 impl JudgedLane<'_> {
-    /// This asks for more than the verdict does: a lull at the end of a short load must not pass for a recovery.
+    /// Whether the lane's outage is still undecided. This asks for more evidence of a recovery than the verdict does,
+    /// because a few successes at the end of a short load may be only a pause in the outage.
     fn is_open(&self, load: &Self, episode: &Episode, bad: Bad, load_end: u64) -> bool {
         let course = self.course(load, episode, bad);
         let Some(outage) = course.outage else {
@@ -71,8 +77,8 @@ impl JudgedLane<'_> {
         };
 
         // Errors that are too few to show an outage yet may be the first of many.
-        let observed = Stretch::new(load.slots, load.standard, episode).last_sent();
-        if observed.min(load_end) < episode.deadline && self.is_over_budget_after(outage.last) {
+        let observed_until = Stretch::new(load.slots, load.standard, episode).last_sent();
+        if observed_until.min(load_end) < episode.deadline && self.is_over_budget_after(outage.last) {
             return true;
         }
 
@@ -85,34 +91,34 @@ impl JudgedLane<'_> {
         let mut streak_end = end_of_streak(recovered, course.lasted);
         // Nobody watches the service while the last requests of the load hang, so that pause breaks a streak. An outage that had
         // outlasted its fault may have gone on through all of it.
-        let later = load.slots.partition_point(|slot| slot.first_sent < load_end);
-        if let Some(resumed) = load.slots.get(later).map(|slot| slot.first_sent)
+        let first_overtime_slot = load.slots.partition_point(|slot| slot.first_sent < load_end);
+        if let Some(resumed) = load.slots.get(first_overtime_slot).map(|slot| slot.first_sent)
             && streak_end > load_end
             && resumed - load_end > MAX_NOISE_DURATION
         {
-            let longest = match course.lasted {
+            let longest_possible_outage = match course.lasted {
                 0 => 0,
                 lasted => lasted.max(resumed.saturating_sub(episode.end)),
             };
-            streak_end = end_of_streak(resumed.max(recovered), longest);
+            streak_end = end_of_streak(resumed.max(recovered), longest_possible_outage);
         }
 
         // A step may be too rare for so many successes of its own.
-        let counted = if matches!(self.lane, Lane::Step(_)) {
+        let counted_lane = if matches!(self.lane, Lane::Step(_)) {
             load
         } else {
             self
         };
-        let (_, successes) = counted.count(Window {
+        let (_, successes) = counted_lane.count(Window {
             from: outage.last,
             to: u64::MAX,
         });
-        let needed = if course.lasted == 0 {
+        let required_successes = if course.lasted == 0 {
             FEW_SUCCESSES
         } else {
             MANY_SUCCESSES
         };
-        successes < needed || observed < streak_end
+        successes < required_successes || observed_until < streak_end
     }
 
     /// Whether it has failed since the deadline, among too few requests to decide.

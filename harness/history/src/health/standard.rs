@@ -1,4 +1,6 @@
-//! What counts as healthy in a lane. Only the file and the time before the first fault decide that.
+//! What counts as healthy in a lane, which is a load, one of its steps, or its requests to one node.
+//!
+//! Only the experiment file and the *baseline*, the requests before the first fault, decide that.
 
 use super::MAX_NOISE_DURATION;
 use super::timeline::Slot;
@@ -16,12 +18,14 @@ const SLOW_SHARE: f64 = 0.1;
 pub(super) struct Budget {
     /// A lane within this is healthy.
     pub(super) strict: f64,
-    /// Only a lane beyond this is accused.
+    /// Only a share beyond this proves an outage.
     pub(super) lenient: f64,
 }
 
 impl Budget {
-    /// Two standard errors above the measured share, and the upper end of Wilson's interval for three.
+    /// The budget of a lane in which `failed` of `all` requests failed. `strict` is two standard errors above that
+    /// share. `lenient` is the upper end of Wilson's score interval for z = 3, so 9, 4.5 and 2.25 are z^2, z^2 / 2 and
+    /// z^2 / 4.
     fn measured(failed: f64, all: f64) -> Self {
         let variance = failed * (1.0 - failed / all.max(1.0));
         let strict = (failed + 2.0 * variance.sqrt()) / all.max(1.0);
@@ -33,7 +37,8 @@ impl Budget {
         .map(|share| share.max(DEFAULT_BUDGET))
     }
 
-    /// No budget covers a lane that serves nothing.
+    /// Applies `change` to both shares. They are capped at 90 %, so that a lane that serves nothing is always over
+    /// budget.
     pub(super) fn map(self, change: impl Fn(f64) -> f64) -> Self {
         let [strict, lenient] = [self.strict, self.lenient].map(|share| change(share).clamp(1e-6, 0.9));
         Self { strict, lenient }
@@ -55,32 +60,34 @@ pub(super) struct Standard {
     pub(super) routine_burst: u64,
     /// The budget that the file states; 0 without one.
     pub(super) stated: f64,
-    /// No ordinary request waits longer.
+    /// The longest wait for a response that still counts as ordinary.
     pub(super) patience: u64,
     /// A success that takes longer is slow.
     pub(super) slow: u64,
-    /// For users: the longest time in which they usually send nothing.
+    /// For a closed load: the longest time in which its users usually send nothing.
     pub(super) pause: Option<u64>,
 }
 
 impl Standard {
-    pub(super) fn of(slots: &[Slot], before: Window, promises: LoadPromises) -> Self {
-        let usual: Vec<&Slot> = baseline(slots, before)
+    pub(super) fn of(slots: &[Slot], before_faults: Window, promises: LoadPromises) -> Self {
+        let baseline_slots: Vec<&Slot> = baseline(slots, before_faults)
             .skip_while(|slot| slot.served == 0)
             .collect();
-        let failed: f64 = usual.iter().map(|slot| f64::from(slot.failed)).sum();
-        let served: f64 = usual.iter().map(|slot| f64::from(slot.served)).sum();
+        let failed: f64 = baseline_slots.iter().map(|slot| f64::from(slot.failed)).sum();
+        let served: f64 = baseline_slots.iter().map(|slot| f64::from(slot.served)).sum();
 
         // A cold start may last into the first half.
-        let successes = usual[usual.len() / 2..].iter().filter(|slot| slot.served > 0);
+        let successes = baseline_slots[baseline_slots.len() / 2..]
+            .iter()
+            .filter(|slot| slot.served > 0);
         let mut latencies: Vec<u64> = successes.map(|slot| slot.fastest).collect();
         latencies.sort_unstable();
         let latency = latencies.get((latencies.len() as f64 * (1.0 - SLOW_SHARE)) as usize);
         let patience = latency.map(|latency| latency.saturating_mul(SLOW_FACTOR).max(MAX_NOISE_DURATION));
 
-        let bursts = usual.split(|slot| slot.failed <= slot.served);
+        let bursts = baseline_slots.split(|slot| slot.failed <= slot.served);
         let bursts = bursts.filter_map(|burst| Some(burst.last()?.last_failed - burst.first()?.first_sent));
-        let pauses = usual
+        let pauses = baseline_slots
             .windows(2)
             .map(|pair| pair[1].first_sent - pair[0].first_sent);
         Self {

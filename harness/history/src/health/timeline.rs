@@ -36,14 +36,16 @@ enum Fate {
 
 #[derive(Clone, Copy, Debug)]
 struct Request {
-    /// This dates it. Requests that Tally sent late, and so all at once, show only one moment of the service.
+    /// The time of sending decides the slot, rather than the due time: requests that Tally sent late, and so all at
+    /// once, show only one moment of the service.
     sent: u64,
     end: u64,
     fate: Fate,
 }
 
 impl Request {
-    /// A stream shows the service at two moments: at its first event, and when it breaks. Its length is no wait.
+    /// Splits a stream of events into a success at its first event and, if it was reset, a failure at that moment. The
+    /// time for which it stayed open does not count as waiting. Any other request stays whole.
     fn parts(self, RequestRecord { op, done }: &RequestRecord) -> [Option<Self>; 2] {
         let opened = done.first_event().map(|wait| Self {
             end: op.intended.saturating_add(wait),
@@ -64,7 +66,7 @@ impl Request {
     }
 }
 
-/// The requests of a lane that were sent at about the same time.
+/// The requests of a lane that were sent at about the same time. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Slot {
     pub(super) served: u32,

@@ -65,11 +65,11 @@ impl Summary {
     pub fn decided(&self, function: Function, metric: Metric) -> Option<f64> {
         let value = self.number(function, metric, "")?;
         let count = self.number(Function::Count, metric, "");
-        let enough = function
+        let has_enough_values = function
             .share()
             .zip(count)
             .is_none_or(|(share, count)| is_decided(count as u64, share));
-        enough.then_some(value)
+        has_enough_values.then_some(value)
     }
 }
 

@@ -6,7 +6,7 @@
 use super::{Completion, Op, Outcome, RequestRecord, Timing};
 use crate::status::{Code, Status};
 
-const CALL_OK: &[u8] = br#","fate":"ok","status":"OK","grpc":0"#;
+const GRPC_OK: &[u8] = br#","fate":"ok","status":"OK","grpc":0"#;
 const COMMAND_OK: &[u8] = br#","fate":"ok","status":"OK""#;
 use crate::iteration::{Ending, Iteration};
 
@@ -79,8 +79,8 @@ impl RequestRecord {
 
     /// Appends the history line of a plain request, without its newline.
     pub(crate) fn write_plain(&self, line: &mut Vec<u8>) {
-        fn field<const N: usize>(line: &mut Vec<u8>, before: &[u8; N], number: u64) {
-            line.extend_from_slice(before);
+        fn field<const N: usize>(line: &mut Vec<u8>, prefix: &[u8; N], number: u64) {
+            line.extend_from_slice(prefix);
             line.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
         }
 
@@ -106,7 +106,7 @@ impl RequestRecord {
 
         match done.status {
             Some(Status::Http(status)) => field(line, br#","fate":"ok","status":"#, status.into()),
-            Some(Status::Grpc(_)) => line.extend_from_slice(CALL_OK),
+            Some(Status::Grpc(_)) => line.extend_from_slice(GRPC_OK),
             _ => line.extend_from_slice(COMMAND_OK),
         }
         field(line, br#","attempts":"#, done.attempts.into());
@@ -194,7 +194,7 @@ fn status(rest: &mut &[u8]) -> Option<Status> {
         return (1..400).contains(&status).then_some(Status::Http(status));
     }
     let status;
-    (status, *rest) = match rest.strip_prefix(CALL_OK) {
+    (status, *rest) = match rest.strip_prefix(GRPC_OK) {
         Some(after) => (Status::Grpc(Code::OK), after),
         None => (Status::OK, rest.strip_prefix(COMMAND_OK)?),
     };
@@ -202,17 +202,17 @@ fn status(rest: &mut &[u8]) -> Option<Status> {
 }
 
 /// Like [`field`], but consumes nothing if it fails, so that a malformed field makes the next one fail.
-fn optional<T: TryFrom<u64>, const N: usize>(rest: &mut &[u8], before: &[u8; N]) -> Option<T> {
+fn optional<T: TryFrom<u64>, const N: usize>(rest: &mut &[u8], prefix: &[u8; N]) -> Option<T> {
     let mut after = *rest;
-    let number = field(&mut after, before)?.try_into().ok()?;
+    let number = field(&mut after, prefix)?.try_into().ok()?;
     *rest = after;
     Some(number)
 }
 
-/// Consumes `before` and the number that follows it.
-fn field<const N: usize>(rest: &mut &[u8], before: &[u8; N]) -> Option<u64> {
+/// Consumes `prefix` and the number that follows it.
+fn field<const N: usize>(rest: &mut &[u8], prefix: &[u8; N]) -> Option<u64> {
     let (found, digits) = rest.split_first_chunk::<N>()?;
-    if found != before {
+    if found != prefix {
         return None;
     }
     let mut number = 0_u64;

@@ -181,10 +181,11 @@ impl WorkloadSummary {
             // A scale-up without a rise in load has no delay.
             is_open: rise.at(WorkloadStage::LoadRises).is_some(),
         };
-        let curve = |which: usize| {
+        // Column 0 of a size has the desired pods, and column 1 the existing ones.
+        let curve = |column: usize| {
             self.sizes
                 .iter()
-                .map(move |(at, size)| (*at, f64::from(size[which])))
+                .map(move |(at, size)| (*at, f64::from(size[column])))
         };
         Scaling {
             reactions: self.rises.iter().map(reaction).collect(),
@@ -277,17 +278,17 @@ fn sizes(lines: &[WorkloadLine], end: u64) -> Vec<(u64, [u32; 3])> {
 /// One rise for each run of scale-ups without a scale-down in between. Without any scale-up, one rise if the load rose anyway.
 fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
     let mut found: Vec<WorkloadRise> = Vec::new();
-    let mut open = false;
+    let mut is_scaling_up = false;
     let mut searched_from = 0;
     for pair in sizes.windows(2) {
         let (_, [before, ..]) = pair[0];
         let (at, [after, ..]) = pair[1];
         if after < before {
-            open = false;
+            is_scaling_up = false;
             searched_from = at;
         } else if after > before {
             match found.last_mut() {
-                Some(last) if open => last.to = after,
+                Some(last) if is_scaling_up => last.to = after,
                 _ => {
                     let mut rise = WorkloadRise {
                         from: before,
@@ -299,7 +300,7 @@ fn rises(sizes: &[(u64, [u32; 3])], seconds: &[Second]) -> Vec<WorkloadRise> {
                     found.push(rise);
                 }
             }
-            open = true;
+            is_scaling_up = true;
         }
     }
 
@@ -370,20 +371,20 @@ fn overlaps(faults: &[Window], from: u64, to: u64) -> bool {
     faults.iter().any(|fault| fault.from < to && from < fault.to)
 }
 
-/// Latency after the rise, against the seconds before it. A slowdown that begins with a fault, or with the `next` rise, is not
+/// Latency after the rise, against the seconds before it. A slowdown that begins with a fault, or with the `next_rise` rise, is not
 /// this rise's.
-fn latency(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next: u64) {
+fn latency(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next_rise: u64) {
     let has_fault = |first: u64, last: u64| overlaps(faults, first * SECOND, (last + 1) * SECOND);
     let from = rise.begin() / SECOND;
     let answered = |second: &&Second| second.answered > 0;
-    let mut before: Vec<u64> = seconds
+    let mut earlier_p99s: Vec<u64> = seconds
         .iter()
         .filter(|second| second.second < from && !has_fault(second.second, second.second))
         .filter(answered)
         .map(|second| second.p99)
         .collect();
-    before.sort_unstable();
-    let Some(median) = before.get(before.len() / 2) else {
+    earlier_p99s.sort_unstable();
+    let Some(median) = earlier_p99s.get(earlier_p99s.len() / 2) else {
         return;
     };
     let bound = median * SLOW_LATENCY_FACTOR;
@@ -397,28 +398,38 @@ fn latency(rise: &mut WorkloadRise, seconds: &[Second], faults: &[Window], next:
     let is_calm = |second: &&&Second| second.p99 <= bound && second.answered == second.offered;
     // A single slow second among fast ones, or the reverse, is noise: each second takes the majority of itself and its two
     // neighbours.
-    let smooth = after
+    let calm_by_second = after
         .windows(3)
         .map(|row| (row[1].second, row.iter().filter(is_calm).count() >= 2));
-    let smooth: Vec<(u64, bool)> = smooth.collect();
+    let calm_by_second: Vec<(u64, bool)> = calm_by_second.collect();
 
-    let mut rest = &smooth[..];
+    let mut rest = &calm_by_second[..];
     while let Some(start) = rest.iter().position(|(_, calm)| !calm) {
         rest = &rest[start..];
         let began = rest[0].0;
-        if began * SECOND >= next {
+        if began * SECOND >= next_rise {
             return;
         }
         let length = rest
             .windows(RECOVERY_SECONDS)
             .position(|row| row.iter().all(|(_, calm)| *calm));
-        let back = length.map(|length| rest[length].0);
+        let recovered_second = length.map(|length| rest[length].0);
         // Smoothing can move the beginning by a second.
         if !has_fault(began.saturating_sub(1), began + 1) {
             rise.latency_affected = true;
-            rise.latency_masked = has_fault(began, back.unwrap_or(seconds.len() as u64).saturating_sub(1));
-            let back = if rise.latency_masked { None } else { back };
-            rise.reach(WorkloadStage::LatencyBack, back.map(|second| second * SECOND));
+            rise.latency_masked = has_fault(
+                began,
+                recovered_second.unwrap_or(seconds.len() as u64).saturating_sub(1),
+            );
+            let recovered_second = if rise.latency_masked {
+                None
+            } else {
+                recovered_second
+            };
+            rise.reach(
+                WorkloadStage::LatencyBack,
+                recovered_second.map(|second| second * SECOND),
+            );
             return;
         }
         // Once a new pod is ready with latency still in bounds, the rise is known to have been harmless.

@@ -6,8 +6,9 @@ use tally_reports::{RunReport, TrialReport, unit};
 
 use crate::run::worst;
 
-/// A service that is this much too slow for its load makes latency grow by this many seconds per second.
-const OVERLOAD: f64 = 0.02;
+/// The growth of latency, in seconds per second, that counts as a backlog. A service that is 2 % too slow for its load
+/// causes this much.
+const MIN_BACKLOG_GROWTH: f64 = 0.02;
 
 const OUT_OF_CONNECTIONS: &str = "all connections were in use; raise --connections";
 const OUT_OF_CPU: &str = "Tally ran short of CPU; give it a machine of its own";
@@ -60,21 +61,21 @@ pub(super) fn judge(
     }
 
     // By Little's law, the requests in flight are the rate times the time that each takes.
-    let fills = |nanos: f64, share: f64| {
-        concurrency
-            .connections
-            .is_some_and(|most| nanos.is_finite() && rate as f64 * nanos / 1e9 >= share * f64::from(most))
+    let fills_connections = |nanos: f64, share: f64| {
+        concurrency.connections.is_some_and(|connections_limit| {
+            nanos.is_finite() && rate as f64 * nanos / 1e9 >= share * f64::from(connections_limit)
+        })
     };
-    let service = trial.summary.window("").map_or(0, |window| window.service.p99) as f64;
+    let service_time_p99 = trial.summary.window("").map_or(0, |window| window.service.p99) as f64;
     let reason = worst(&report.claims).map_or_else(String::new, |claim| claim.text.clone());
 
     match (exit, backlog) {
-        _ if fills(concurrency.unloaded, 0.95) => Sustained::NotOffered(OUT_OF_CONNECTIONS),
+        _ if fills_connections(concurrency.unloaded, 0.95) => Sustained::NotOffered(OUT_OF_CONNECTIONS),
         (Exit::Fail, _) => Sustained::No(reason),
         _ if trial.generator.crowded => Sustained::NotOffered(OUT_OF_CPU),
         (Exit::Pass, Some(backlog)) => Sustained::No(backlog),
         _ if trial.generator.valid => Sustained::Unknown(reason),
-        _ if fills(service, 0.9) && service > 2.0 * concurrency.unloaded => {
+        _ if fills_connections(service_time_p99, 0.9) && service_time_p99 > 2.0 * concurrency.unloaded => {
             Sustained::No("responses slowed down until all connections were waiting".to_owned())
         }
         _ => Sustained::NotOffered(LATE),
@@ -86,7 +87,7 @@ pub(super) fn judge(
 fn backlog(medians: &[u64]) -> Option<String> {
     let (last, middle) = (medians.len().checked_sub(1)?, medians.len() / 2);
     let grows = |from: usize, to: usize| {
-        medians[to] as f64 - medians[from] as f64 >= OVERLOAD * 1e9 * (to - from) as f64
+        medians[to] as f64 - medians[from] as f64 >= MIN_BACKLOG_GROWTH * 1e9 * (to - from) as f64
     };
     let is_growing =
         medians[0] > 0 && medians[last] > medians[0] * 3 / 2 && grows(0, middle) && grows(middle, last);

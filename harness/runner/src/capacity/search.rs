@@ -1,4 +1,7 @@
 //! Chooses the next rate of a capacity search from the runs so far.
+//!
+//! The search doubles or halves the rate until one rate holds and another does not, and then bisects between them. At
+//! the end it repeats the failure, and *confirms* the highest rate that held with a run twice as long.
 
 use std::ops::RangeInclusive;
 
@@ -30,15 +33,17 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
         rate: rate.clamp(*rates.start(), *rates.end()),
         confirms: false,
     };
-    let attempts = |like: &RateRun| {
+    let runs_with_same_result = |reference: &RateRun| {
         runs.iter()
-            .filter(|run| (run.rate, run.confirms, run.held) == (like.rate, like.confirms, like.held))
+            .filter(|run| {
+                (run.rate, run.confirms, run.held) == (reference.rate, reference.confirms, reference.held)
+            })
             .count()
     };
 
     if let Some(last) = runs
         .last()
-        .filter(|last| last.held.is_none() && attempts(last) < ATTEMPTS)
+        .filter(|last| last.held.is_none() && runs_with_same_result(last) < ATTEMPTS)
     {
         return Next::Run {
             rate: last.rate,
@@ -47,6 +52,7 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
     }
 
     let decided = || runs.iter().filter_map(|run| deciding(runs, run.rate));
+    // `high` is the run with the lowest rate that did not hold, and `low` the run with the highest rate below that.
     let high = decided()
         .filter(|run| run.held != Some(true))
         .min_by_key(|run| run.rate);
@@ -54,7 +60,7 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
         .filter(|run| high.is_none_or(|high| run.rate < high.rate))
         .max_by_key(|run| run.rate);
     // The generator's own limit is not worth finding precisely.
-    let is_wide = |low: u64, high: &RateRun| {
+    let needs_bisection = |low: u64, high: &RateRun| {
         high.rate > low + 1 && high.rate as f64 > low as f64 * high.held.map_or(1.25, |_| PRECISION)
     };
 
@@ -62,12 +68,12 @@ pub(super) fn next(runs: &[RateRun], start: u64, rates: &RangeInclusive<u64>) ->
         (None, None) => run(start),
         (Some(low), None) if low.rate < *rates.end() => run(low.rate * 2),
         (None, Some(high)) if high.rate > *rates.start() => run(high.rate / 2),
-        (Some(low), Some(high)) if is_wide(low.rate, high) => run(low.rate.midpoint(high.rate)),
+        (Some(low), Some(high)) if needs_bisection(low.rate, high) => run(low.rate.midpoint(high.rate)),
         // One failure may have been a hiccup.
         (_, Some(high))
             if !high.confirms
                 && runs.iter().filter(|run| run.rate == high.rate).count() < ATTEMPTS
-                && attempts(high) == 1 =>
+                && runs_with_same_result(high) == 1 =>
         {
             run(high.rate)
         }

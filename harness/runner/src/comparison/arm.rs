@@ -8,7 +8,7 @@ use tally_history::ArmRecord;
 /// The most arms of one comparison.
 const MAX_ARMS: usize = 20;
 
-/// One arm.
+/// One variant of the experiment in a comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Arm {
     /// As it was written.
@@ -36,25 +36,25 @@ impl Arm {
     ///
     /// # Errors
     /// If it is neither.
-    pub fn of_service(text: &str, own: &Experiment) -> Result<Self, ArmError> {
+    pub fn of_service(text: &str, experiment: &Experiment) -> Result<Self, ArmError> {
         let help = "name each program: `--against old=./orders-1.4,new=./orders-1.5`";
-        let wrong = |text: &str| {
+        let not_an_arm = |text: &str| {
             ArmError::new(
                 format!("`{}` is not an arm", text.escape_debug()),
                 help.to_owned(),
             )
         };
         let text = text.trim();
-        let (name, value) = text.split_once('=').ok_or_else(|| wrong(text))?;
+        let (name, value) = text.split_once('=').ok_or_else(|| not_an_arm(text))?;
         let (name, value) = (name.trim(), value.trim());
         if name.is_empty() || value.is_empty() || name.chars().count() > Self::MAX_LABEL {
-            return Err(wrong(text));
+            return Err(not_an_arm(text));
         }
         let is_key = name.contains('.');
         let key = if is_key {
             name.to_owned()
         } else {
-            format!("target.command.{}", place(value, own))
+            format!("target.command.{}", replaced_word_index(value, experiment))
         };
         Ok(Self {
             label: if is_key { text } else { name }.to_owned(),
@@ -64,30 +64,30 @@ impl Arm {
     }
 
     /// The arm for which the file has a table of this name.
-    fn of_file(text: &str, own: &Experiment) -> Option<Self> {
-        let compare = own.compare.as_ref()?;
+    fn of_file(text: &str, experiment: &Experiment) -> Option<Self> {
+        let compare = experiment.compare.as_ref()?;
         let label = text.trim();
-        let place = compare.arms.iter().position(|name| name == label)?;
+        let index = compare.arms.iter().position(|name| name == label)?;
         Some(Self {
             label: label.to_owned(),
-            changes: compare.changes.get(place)?.clone(),
+            changes: compare.changes.get(index)?.clone(),
             is_simulated: false,
         })
     }
 
-    /// All arms of a list in order, from `--against` or the file's `[compare]`. `own` has the file's settings without them, and
+    /// All arms of a list in order, from `--against` or the file's `[compare]`. `experiment` has the file's settings without them, and
     /// `parse` reads an arm that the file does not define.
     ///
     /// # Errors
     /// All problems of the list.
     pub fn parse_all(
         list: &[String],
-        own: &Experiment,
+        experiment: &Experiment,
         parse: &dyn Fn(&str) -> Result<Self, ArmError>,
     ) -> Result<Vec<Self>, Vec<ArmError>> {
         let (mut arms, mut problems) = (Vec::<Self>::new(), Vec::new());
         for text in list {
-            let arm = match Self::of_file(text, own) {
+            let arm = match Self::of_file(text, experiment) {
                 Some(arm) => Ok(arm),
                 None => parse(text),
             };
@@ -140,16 +140,16 @@ impl Arm {
 
 /// The index of the word in the service's command that another program replaces: the first, or the script that an interpreter
 /// runs, as in `python3 orders.py`.
-fn place(program: &str, own: &Experiment) -> usize {
-    let kind = |word: &str| {
-        let end = Path::new(word).extension()?.to_str()?.to_owned();
-        let is_script = !word.starts_with('-') && end.starts_with(|c: char| c.is_ascii_alphabetic());
-        is_script.then_some(end)
+fn replaced_word_index(program: &str, experiment: &Experiment) -> usize {
+    let script_extension = |word: &str| {
+        let suffix = Path::new(word).extension()?.to_str()?.to_owned();
+        let is_script = !word.starts_with('-') && suffix.starts_with(|c: char| c.is_ascii_alphabetic());
+        is_script.then_some(suffix)
     };
-    let service = own.service().and_then(|service| service.targets().pop());
+    let service = experiment.service().and_then(|service| service.targets().pop());
     let mut words = service.into_iter().flat_map(|service| &service.command);
-    let script =
-        kind(program).and_then(|end| words.position(|word| kind(word.text()).as_ref() == Some(&end)));
+    let script = script_extension(program)
+        .and_then(|suffix| words.position(|word| script_extension(word.text()).as_ref() == Some(&suffix)));
     script.unwrap_or(0)
 }
 

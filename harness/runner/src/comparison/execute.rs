@@ -1,4 +1,7 @@
 //! Runs every trial of every arm and keeps the comparison's record.
+//!
+//! An *arm* is a variant of the experiment. A *pair* is one round, in which every arm runs one trial with the same
+//! seed.
 
 use std::path::PathBuf;
 
@@ -148,8 +151,8 @@ pub(super) fn run_rest(
             break;
         }
         // An arm that cannot start in the first pair would not start in later ones either.
-        let is_played = finished.report.is_some_and(|report| !report.trials.is_empty());
-        if slot.pair == 1 && !is_played && matches!(finished.exit, Exit::BadInput | Exit::Setup) {
+        let has_run_trial = finished.report.is_some_and(|report| !report.trials.is_empty());
+        if slot.pair == 1 && !has_run_trial && matches!(finished.exit, Exit::BadInput | Exit::Setup) {
             output.note(&format!(
                 "arm {label} cannot run, so the remaining trials are skipped"
             ));

@@ -50,7 +50,7 @@ pub fn gather(root: &Path, wanted: &[String]) -> Result<Gathered, Vec<Missing>> 
             Ok(Stored::Comparison(comparison)) => {
                 // With `order = "blocked"`, pair numbers restart for each arm.
                 interleaved &= comparison.record().trials.is_sorted_by_key(|trial| trial.pair);
-                found.extend(contained(&comparison, label, &mut left_out));
+                found.extend(runs_of_comparison(&comparison, label, &mut left_out));
             }
             Ok(Stored::Run(run)) => {
                 interleaved = false;
@@ -82,9 +82,9 @@ enum Stored {
 
 /// Finds one name. A single name is a comparison if there is one, because one run cannot be compared; among several it is a
 /// run if there is one.
-fn find(root: &Path, name: &str, alone: bool) -> Result<Stored, String> {
+fn find(root: &Path, name: &str, is_only_name: bool) -> Result<Stored, String> {
     let comparison = || ComparisonReader::open(root, name).map_err(|error| error.to_string());
-    if alone && let Some(found) = comparison()? {
+    if is_only_name && let Some(found) = comparison()? {
         return Ok(Stored::Comparison(Box::new(found)));
     }
     read(root, name)
@@ -103,7 +103,11 @@ fn read(root: &Path, name: &str) -> Result<ComparedRun, String> {
 }
 
 /// The runs of a comparison by arm; if a label is given, the arms get that name.
-fn contained(comparison: &ComparisonReader, label: Option<&str>, left_out: &mut Vec<Missing>) -> Vec<Found> {
+fn runs_of_comparison(
+    comparison: &ComparisonReader,
+    label: Option<&str>,
+    left_out: &mut Vec<Missing>,
+) -> Vec<Found> {
     let mut found = Vec::new();
     let record = comparison.record();
     // In the order of the arms, not in the order in which they ran.
@@ -156,25 +160,29 @@ fn arms(found: Vec<Found>) -> Vec<Arm> {
     arms
 }
 
-/// The label of each run: the given one, otherwise its name with what distinguishes it from other arms of that policy.
+/// The label of each run: the given one, otherwise its default name. Runs with one name but different settings are
+/// numbered, as in `orders` and `orders (2)`. If no run has a label and all have the same settings, their ids are used.
 fn labels(found: &[Found]) -> Vec<String> {
-    let kinds: Vec<String> = found.iter().map(|found| kind(&found.run)).collect();
-    let alike = found.iter().all(|found| found.label.is_none()) && kinds.iter().all(|kind| *kind == kinds[0]);
-    if alike {
+    let settings_keys: Vec<String> = found.iter().map(|found| settings_key(&found.run)).collect();
+    let all_runs_alike = found.iter().all(|found| found.label.is_none())
+        && settings_keys
+            .iter()
+            .all(|settings_key| *settings_key == settings_keys[0]);
+    if all_runs_alike {
         return found.iter().map(|found| found.run.id.clone()).collect();
     }
-    let mut named: BTreeMap<String, Vec<&String>> = BTreeMap::new();
+    let mut keys_by_name: BTreeMap<String, Vec<&String>> = BTreeMap::new();
     let mut labels = Vec::new();
-    for (found, kind) in found.iter().zip(&kinds) {
+    for (found, settings_key) in found.iter().zip(&settings_keys) {
         if let Some(label) = &found.label {
             labels.push(label.clone());
             continue;
         }
-        let of_policy = named.entry(name(&found.run)).or_default();
-        let place = of_policy.iter().position(|known| *known == kind);
+        let keys_of_name = keys_by_name.entry(name(&found.run)).or_default();
+        let place = keys_of_name.iter().position(|known| *known == settings_key);
         let place = place.unwrap_or_else(|| {
-            of_policy.push(kind);
-            of_policy.len() - 1
+            keys_of_name.push(settings_key);
+            keys_of_name.len() - 1
         });
         labels.push(match place {
             0 => name(&found.run),
@@ -192,7 +200,7 @@ fn name(run: &ComparedRun) -> String {
 }
 
 /// The settings that make two runs trials of one arm: those of a plug-in's system without the seed, or of the service.
-fn kind(run: &ComparedRun) -> String {
+fn settings_key(run: &ComparedRun) -> String {
     let service = &run.settings["service"];
     if !service.is_null() {
         return format!("{} {service}", run.target);

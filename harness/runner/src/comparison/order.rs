@@ -23,9 +23,9 @@ pub(crate) fn slots(arms: usize, pairs: u32, order: CompareOrder, seed: u64) -> 
             .flat_map(|arm| (1..=pairs).map(move |pair| Slot { arm, pair }))
             .collect(),
         CompareOrder::Interleaved => {
-            let mut stream = Stream::new(seed, "comparison", "order");
+            let mut rng = Stream::new(seed, "comparison", "order");
             let mut round = |pair| {
-                let order = shuffled(arms, &mut stream).into_iter();
+                let order = shuffled(arms, &mut rng).into_iter();
                 order.map(move |arm| Slot { arm, pair })
             };
             (1..=pairs).flat_map(&mut round).collect()
@@ -34,10 +34,10 @@ pub(crate) fn slots(arms: usize, pairs: u32, order: CompareOrder, seed: u64) -> 
 }
 
 /// A random order, each with the same probability (Fisher and Yates, in Durstenfeld's form).
-fn shuffled(arms: usize, stream: &mut Stream) -> Vec<usize> {
+fn shuffled(arms: usize, rng: &mut Stream) -> Vec<usize> {
     let mut order: Vec<usize> = (0..arms).collect();
     for last in (1..arms).rev() {
-        order.swap(last, stream.below(last as u64 + 1) as usize);
+        order.swap(last, rng.below(last as u64 + 1) as usize);
     }
     order
 }

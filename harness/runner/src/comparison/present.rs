@@ -12,7 +12,7 @@ use super::gather::{Gathered, Missing, gather};
 use crate::registry;
 use tally_output::{Exit, Output};
 
-/// The files of a comparison.
+/// The file name of a comparison's HTML page.
 pub const PAGE: &str = "comparison.html";
 
 /// Compares the runs, prints the result as text or in `format`, and writes page, text and JSON into `directory`.

@@ -6,13 +6,13 @@ use tally_base::Instant;
 use tally_scaling::hpa::{AverageObject, State, reconcile, written};
 use tally_scaling::{Bounds, Interval, LoadForecast, Reading, Rules, Scaler, Signal, policy};
 
-use super::record::{Record, RecordedSync, Size, UNMEASURED};
+use super::record::{FIRST_SAMPLE_DELAY, Record, RecordedSync, Size};
 use super::{Row, metrics, pressure, scale};
 
 /// The controller's reconcile period (`--horizontal-pod-autoscaler-sync-period`).
 const RECONCILE_PERIOD: u64 = 15_000_000_000;
 
-/// One change.
+/// A change in the number of pods, `at` nanoseconds after the start of the trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Step {
     at: u64,
@@ -66,13 +66,13 @@ impl PodCounts {
         period: Option<u64>,
         mut decide: impl FnMut(Instant, &RecordedSync, Size) -> Result<u32, String>,
     ) -> Result<Self, String> {
-        let (moments, earlier) = match period {
+        let (reconcile_times, lookahead) = match period {
             // A value appeared between the reconcile that read it and the one before: on average halfway.
             Some(period) => (
                 (0..=record.end).step_by(period as usize).collect(),
                 RECONCILE_PERIOD / 2,
             ),
-            None => (moments(record), 0),
+            None => (reconcile_times(record), 0),
         };
 
         let first = record.syncs[0]
@@ -86,15 +86,15 @@ impl PodCounts {
         }]);
 
         // When pods that start will be ready.
-        let mut coming: Vec<u64> = Vec::new();
+        let mut ready_times: Vec<u64> = Vec::new();
         let mut wanted = first;
         let mut ready = first;
-        for at in moments {
-            while let Some(up) = coming.first().copied().filter(|up| *up <= at) {
-                coming.remove(0);
+        for at in reconcile_times {
+            while let Some(ready_at) = ready_times.first().copied().filter(|ready_at| *ready_at <= at) {
+                ready_times.remove(0);
                 ready += 1;
                 counts.0.push(Step {
-                    at: up,
+                    at: ready_at,
                     wanted,
                     ready,
                 });
@@ -103,24 +103,24 @@ impl PodCounts {
             let measured = counts
                 .0
                 .iter()
-                .rfind(|step| step.at + UNMEASURED <= at)
+                .rfind(|step| step.at + FIRST_SAMPLE_DELAY <= at)
                 .map_or(first, |step| step.ready);
             let pods = Size {
                 unmeasured: ready.saturating_sub(measured),
                 wanted,
                 serving: ready,
                 unready: 0,
-                starting: coming.len() as u32,
+                starting: ready_times.len() as u32,
             };
 
-            let desired = decide(Instant::from_nanos(at), record.sync_at(at + earlier), pods)?;
+            let desired = decide(Instant::from_nanos(at), record.sync_at(at + lookahead), pods)?;
             if desired != wanted {
                 wanted = desired;
-                let all = ready + coming.len() as u32;
-                coming.extend((all..wanted).map(|_| at + record.start));
+                let existing = ready + ready_times.len() as u32;
+                ready_times.extend((existing..wanted).map(|_| at + record.start));
                 // Pods that are not ready are removed first, as a ReplicaSet does.
-                let mut surplus = all.saturating_sub(wanted);
-                while surplus > 0 && coming.pop().is_some() {
+                let mut surplus = existing.saturating_sub(wanted);
+                while surplus > 0 && ready_times.pop().is_some() {
                     surplus -= 1;
                 }
                 ready -= surplus;
@@ -140,7 +140,7 @@ impl PodCounts {
             above_target: 0.0,
             flaps: 0,
         };
-        let mut up = None;
+        let mut last_change_grew = None;
         for (index, step) in self.0.iter().enumerate() {
             row.most = row.most.max(step.wanted);
             if let Some(before) = index.checked_sub(1).map(|before| self.0[before].wanted)
@@ -150,30 +150,34 @@ impl PodCounts {
                 if grows {
                     row.grew.get_or_insert(step.at as f64 / 1e9);
                 }
-                row.flaps += usize::from(up.replace(grows).is_some_and(|was_up| was_up != grows));
+                row.flaps += usize::from(
+                    last_change_grew
+                        .replace(grows)
+                        .is_some_and(|was_up| was_up != grows),
+                );
             }
             let until = self.0.get(index + 1).map_or(record.end, |next| next.at);
             row.pod_seconds += f64::from(step.wanted.max(step.ready)) * seconds(step.at, until);
-            row.above_target += above(record, recorded, step.at, until, step.ready);
+            row.above_target += seconds_above_target(record, recorded, step.at, until, step.ready);
         }
         row
     }
 }
 
 /// Reconcile times: those of the live autoscaler, plus one per period where it reported no change.
-fn moments(record: &Record) -> Vec<u64> {
-    let mut moments = Vec::new();
+fn reconcile_times(record: &Record) -> Vec<u64> {
+    let mut reconcile_times = Vec::new();
     for (index, sync) in record.syncs.iter().enumerate() {
         let next = record.syncs.get(index + 1).map_or(record.end, |next| next.at);
         let until = next.saturating_sub(RECONCILE_PERIOD / 2);
-        moments.push(sync.at);
-        moments.extend(
+        reconcile_times.push(sync.at);
+        reconcile_times.extend(
             (1..)
                 .map(|n| sync.at + n * RECONCILE_PERIOD)
                 .take_while(|at| *at < until),
         );
     }
-    moments
+    reconcile_times
 }
 
 fn seconds(from: u64, until: u64) -> f64 {
@@ -181,7 +185,7 @@ fn seconds(from: u64, until: u64) -> f64 {
 }
 
 /// Seconds between `from` and `until` in which the load on `ready` pods exceeded their target.
-fn above(record: &Record, recorded: &AverageObject, from: u64, until: u64, ready: u32) -> f64 {
+fn seconds_above_target(record: &Record, recorded: &AverageObject, from: u64, until: u64, ready: u32) -> f64 {
     let starts = record.syncs.iter().enumerate();
     let each = starts.map(|(index, sync)| {
         let next = record.syncs.get(index + 1).map_or(u64::MAX, |next| next.at);
@@ -192,6 +196,7 @@ fn above(record: &Record, recorded: &AverageObject, from: u64, until: u64, ready
     each.sum()
 }
 
+/// How often a policy other than the HPA decides.
 const STEP: Duration = Duration::from_secs(1);
 /// Tasks that a pod at its target does in a step.
 const TASKS_PER_STEP: u32 = 100;
@@ -217,21 +222,21 @@ pub(super) fn with_policy(
         record,
         Some(STEP.as_nanos() as u64),
         |now, sync, pods| {
-            let needed = pressure(recorded, sync, 1);
-            let tasks = (needed * f64::from(TASKS_PER_STEP)).round() as u32;
-            let (each, count) = (STEP / TASKS_PER_STEP, u64::from(tasks));
+            let pods_needed = pressure(recorded, sync, 1);
+            let tasks = (pods_needed * f64::from(TASKS_PER_STEP)).round() as u32;
+            let (time_per_task, count) = (STEP / TASKS_PER_STEP, u64::from(tasks));
             let interval = Interval {
                 length: STEP,
                 arrivals: count,
                 completions: count,
-                busy: each * tasks,
-                busy_squares: each.as_secs_f64().powi(2) * f64::from(tasks),
+                busy: time_per_task * tasks,
+                busy_squares: time_per_task.as_secs_f64().powi(2) * f64::from(tasks),
                 waiting: Duration::ZERO,
-                response: each * tasks,
+                response: time_per_task * tasks,
             };
             // `kalman` reads the rate, and would count the same tasks again as a backlog; the others read only the depth.
             let in_flight = if scaler == Scaler::Kalman {
-                needed.ceil() as u64
+                pods_needed.ceil() as u64
             } else {
                 count
             };

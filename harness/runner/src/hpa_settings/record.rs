@@ -13,9 +13,9 @@ const MAX_DECISION_SPREAD: u64 = 1_000_000_000;
 /// How long a pod takes to start if none did in the trial.
 const DEFAULT_POD_START_TIME: u64 = 5_000_000_000;
 
-/// For about so long after a pod is ready, the autoscaler has no sample of it that counts: one must cover a whole window of 10 to 15 s
-/// since then, and is some seconds old when it is read.
-pub(super) const UNMEASURED: u64 = 20_000_000_000;
+/// The nanoseconds from a pod becoming ready until the autoscaler has a usable sample of it. A sample must cover a
+/// whole window of 10 to 15 s, and is some seconds old when it is read.
+pub(super) const FIRST_SAMPLE_DELAY: u64 = 20_000_000_000;
 
 /// One reconcile of the live autoscaler.
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ pub(super) struct RecordedSync {
     pub(super) pods: Size,
     /// Pods it wanted then.
     pub(super) desired: u32,
-    /// By metric: percent of the request, and thousandths, of each pod.
+    /// By metric: the average use of a pod, in percent of its resource request and in thousandths of the metric's unit.
     read: BTreeMap<String, (Option<i32>, Option<i64>)>,
 }
 
@@ -34,11 +34,11 @@ impl RecordedSync {
     /// What all pods together used, in thousandths of a request or of a unit; none if that metric was not read.
     pub(super) fn used(&self, metric: &str, target: PodTarget) -> Option<i64> {
         let (percent, value) = self.read.get(metric)?;
-        let each = match target {
+        let per_pod = match target {
             PodTarget::Utilization(_) => i64::from((*percent)?) * REQUEST / 100,
             PodTarget::AverageValue(_) => (*value)?,
         };
-        each.checked_mul(i64::from(self.pods.ready().max(1)))
+        per_pod.checked_mul(i64::from(self.pods.ready().max(1)))
     }
 }
 
@@ -49,7 +49,7 @@ struct Pods<'l>(BTreeMap<&'l str, Pod>);
 #[derive(Clone, Copy, Debug)]
 struct Pod {
     /// None for a pod that existed before the trial.
-    made: Option<u64>,
+    created_at: Option<u64>,
     was_ready: bool,
     ready: bool,
 }
@@ -63,7 +63,7 @@ impl<'l> Pods<'l> {
         }
         let now = u64::try_from(at).ok();
         let pod = self.0.entry(&state.uid).or_insert(Pod {
-            made: now,
+            created_at: now,
             was_ready: false,
             ready: false,
         });
@@ -73,7 +73,7 @@ impl<'l> Pods<'l> {
         if !is_first {
             return None;
         }
-        now.zip(pod.made).map(|(now, made)| now - made)
+        now.zip(pod.created_at).map(|(now, created_at)| now - created_at)
     }
 
     fn size(&self, wanted: u32) -> Size {
@@ -95,9 +95,9 @@ pub(super) struct Size {
     pub(super) wanted: u32,
     /// Those that have been ready.
     pub(super) serving: u32,
-    /// Of these, those that are too busy to answer their probe.
+    /// The `serving` pods that are too busy to answer their probe.
     pub(super) unready: u32,
-    /// Of these, those that are too new to have a sample.
+    /// The `serving` pods that are too new to have a sample.
     pub(super) unmeasured: u32,
     /// Those that have not been ready yet.
     pub(super) starting: u32,
@@ -134,7 +134,7 @@ impl Record {
         let mut syncs = Vec::new();
         let mut steps = vec![(0, Size::default())];
         let mut pods = Pods::default();
-        let mut starts = Vec::new();
+        let mut startup_times = Vec::new();
 
         for line in lines {
             let at = line.at.max(0).unsigned_abs();
@@ -151,7 +151,7 @@ impl Record {
                 }
                 WorkloadFact::Size { wanted: size, .. } => wanted = *size,
                 WorkloadFact::Status { desired, metrics, .. } => syncs.push((at, *desired, metrics)),
-                WorkloadFact::Pod(pod) => starts.extend(pods.see(pod, line.at)),
+                WorkloadFact::Pod(pod) => startup_times.extend(pods.see(pod, line.at)),
                 WorkloadFact::Pulled { .. } => {}
                 WorkloadFact::Gone { uid } => drop(pods.0.remove(uid.as_str())),
             }
@@ -165,14 +165,16 @@ impl Record {
 
         let (name, spec) = rule.ok_or("the workload had no HorizontalPodAutoscaler")?;
         let sync = |(at, desired, metrics): (u64, u32, &Value)| {
-            let before = |gap: u64| {
+            let size_before = |gap: u64| {
                 steps[steps
                     .partition_point(|(step, _)| *step + gap <= at)
                     .saturating_sub(1)]
                 .1
             };
-            let mut pods = before(MAX_DECISION_SPREAD);
-            pods.unmeasured = pods.serving.saturating_sub(before(UNMEASURED).serving);
+            let mut pods = size_before(MAX_DECISION_SPREAD);
+            pods.unmeasured = pods
+                .serving
+                .saturating_sub(size_before(FIRST_SAMPLE_DELAY).serving);
             let read = averages(metrics).into_iter();
             RecordedSync {
                 at,
@@ -193,14 +195,14 @@ impl Record {
             return Err("its autoscaler read no metric during the trial".into());
         }
 
-        starts.sort_unstable();
+        startup_times.sort_unstable();
         Ok(Self {
             name,
             version,
             spec,
             syncs,
-            start: starts
-                .get(starts.len() / 2)
+            start: startup_times
+                .get(startup_times.len() / 2)
                 .copied()
                 .unwrap_or(DEFAULT_POD_START_TIME),
             end: lines

@@ -121,7 +121,7 @@ pub(super) fn judge(
     let mut claims = trial.claims(&expectations);
     let interference = excuse_interference(&reader, &mut claims, &mut expectations)?;
     let mut warnings = trial.warnings(&claims, &expectations);
-    // A claim that it excuses has its own warning.
+    // If the interference made the trial inconclusive, the excused claims already warn of it.
     if let Some(doubt) = interference
         && verdict(&claims) != Exit::Inconclusive
     {
@@ -196,12 +196,12 @@ fn read_history(
 
 /// Whether the trial's timings are those of the planned load.
 fn validity(generator: &Generator, result: &TrialResult, analysis: &Analysis) -> TrialValidity {
-    let is_dry = result.ran_dry || ran_dry(&result.lanes);
+    let has_run_out_of_requests = result.ran_dry || ran_dry(&result.lanes);
     let is_incomplete = result.was_killed || !result.lost_agents.is_empty() || analysis.is_torn();
     let is_changed = analysis.workload().is_some_and(|workload| workload.changed);
     let reasons = [
         (!generator.facts.valid).then_some(InvalidReason::GeneratorLate),
-        is_dry.then_some(InvalidReason::NoMoreRequests),
+        has_run_out_of_requests.then_some(InvalidReason::NoMoreRequests),
         is_incomplete.then_some(InvalidReason::RecordIncomplete),
         is_changed.then_some(InvalidReason::SettingsChanged),
         (result.dropped_packets > 0).then_some(InvalidReason::PacketsDropped),
@@ -263,7 +263,7 @@ impl Measured<'_> {
         }
 
         for reason in self.evaluator.validity.reasons() {
-            // A delay matters only to the expectations that it can change.
+            // A mere delay gets no claim of its own, since it matters only to the expectations that it can change.
             let is_delay = match reason {
                 InvalidReason::GeneratorLate => self.generator.dropped == 0,
                 other => *other == InvalidReason::PacketsDropped,
@@ -299,8 +299,8 @@ impl Measured<'_> {
         let Some(overrun) = claims::sole_stall(self.check) else {
             return false;
         };
-        let explains = |one: &Disturbance| matches!(one, Disturbance::Busy { nanos, may_time_out: true } if *nanos >= overrun);
-        self.evaluator.disturbances.iter().any(explains)
+        let explains_stall = |disturbance: &Disturbance| matches!(disturbance, Disturbance::Busy { nanos, may_time_out: true } if *nanos >= overrun);
+        self.evaluator.disturbances.iter().any(explains_stall)
     }
 
     fn extent(&self) -> Extent {
@@ -339,6 +339,8 @@ impl Measured<'_> {
                 all.extend(super::unread_content::warning(self.experiment, faults).map(warnings::note));
             }
             (Exit::Fail, Some(host)) if host.may_include_service && host.contended > 0 => {
+                // The other processes may have been the service itself, so the failure stands. Warn if it would have
+                // been excused had they been unrelated.
                 let disturbances = &[Disturbance::busy(host.contended, self.experiment, self.plan)];
                 let if_unrelated = Evaluator {
                     disturbances,

@@ -37,9 +37,13 @@ pub(super) fn measure(plan: &Plan) -> Window {
 impl Evaluator<'_> {
     /// Every expectation of the experiment. The defaults do not apply if the faults leave no request outside them.
     pub(super) fn judge(&self, experiment: &Experiment, plan: &Plan) -> Vec<ExpectationLine> {
-        let applies = |one: &&Expectation| !one.is_default || self.window(&one.when, plan).counts.offered > 0;
+        let applies = |expectation: &&Expectation| {
+            !expectation.is_default || self.window(&expectation.when, plan).counts.offered > 0
+        };
         let expectations = experiment.expectations.iter().filter(applies);
-        let judge = |one| self.allow_for_steps(self.judge_one(one, plan), one, experiment, plan);
+        let judge = |expectation| {
+            self.allow_for_steps(self.judge_one(expectation, plan), expectation, experiment, plan)
+        };
         expectations.map(judge).collect()
     }
 
@@ -60,11 +64,10 @@ impl Evaluator<'_> {
     pub(super) fn slow_excuse(&self) -> Option<Reason> {
         let check = self.check?;
         let measured = self.summary.window("always")?;
-        let slow = (check.too_slow + check.overdue.count) as f64;
-        let enough = self
-            .disturbances
-            .iter()
-            .find(|one| slow > 0.0 && slow <= one.share(measured) * check.requests as f64);
+        let slow_responses = (check.too_slow + check.overdue.count) as f64;
+        let sufficient_disturbance = self.disturbances.iter().find(|disturbance| {
+            slow_responses > 0.0 && slow_responses <= disturbance.share(measured) * check.requests as f64
+        });
 
         let invalid = if self.knows(Metric::Goodput) {
             None
@@ -73,12 +76,12 @@ impl Evaluator<'_> {
         };
         invalid
             .map(|reason| (*reason).into())
-            .or(enough.map(|one| one.reason().0))
+            .or(sufficient_disturbance.map(|disturbance| disturbance.reason().0))
     }
 
     /// Whether the trial ran well enough for a metric to say something about the planned load.
     fn knows(&self, metric: Metric) -> bool {
-        let is_included = |one: &Disturbance| match one {
+        let is_harmless_lag = |disturbance: &Disturbance| match disturbance {
             // A generator that fell far behind did not offer the planned rate. Latency includes its lag even then.
             Disturbance::Late { kept_up, .. } => *kept_up || metric == Metric::Latency,
             _ => false,
@@ -86,23 +89,23 @@ impl Evaluator<'_> {
         self.validity.reasons().iter().all(|reason| match reason {
             InvalidReason::RecordIncomplete => false,
             _ if matches!(metric, Metric::Offered | Metric::DroppedInFlight) => true,
-            InvalidReason::GeneratorLate => self.disturbances.iter().any(is_included),
+            InvalidReason::GeneratorLate => self.disturbances.iter().any(is_harmless_lag),
             _ => false,
         })
     }
 
     /// See [`Analysis::at_least`]; in seconds.
     fn at_least(&self, metric: &MetricRef, expectation: &Expectation) -> Option<f64> {
-        let Sample::One(what) = metric.sample else {
+        let Sample::One(base_metric) = metric.sample else {
             return None;
         };
-        if self.so_far || !self.knows(what) {
+        if self.so_far || !self.knows(base_metric) {
             return None;
         }
         let fault = faults_in(&expectation.when)?;
         let nanos = self
             .analysis
-            .at_least(&expectation.selection, metric.function, what, fault);
+            .at_least(&expectation.selection, metric.function, base_metric, fault);
         Some(nanos? / 1e9)
     }
 
@@ -123,7 +126,7 @@ impl Evaluator<'_> {
         self.narrowed(expectation, window.spans)
     }
 
-    /// Those of them that were due in `spans`.
+    /// The requests that an expectation selects, among those that were due in `spans`.
     fn narrowed(&self, expectation: &Expectation, spans: Vec<Window>) -> WindowSummary {
         // The steps of a group may have names of their own.
         let selection = if expectation.times_groups() {
@@ -142,6 +145,7 @@ impl Evaluator<'_> {
             return self.analysis.window("whole".into(), vec![Window::ALWAYS]);
         }
 
+        // The summary's window `always` covers only the measure phase, unlike `When::Always`.
         let name = match when {
             When::Measure | When::Always => "always".to_owned(),
             other => other.to_string(),
@@ -168,31 +172,35 @@ impl Evaluator<'_> {
     /// A metric in the units of expectations: seconds, bytes, shares, counts.
     fn lookup(&self, metric: &MetricRef, expectation: &Expectation, window: &WindowSummary) -> Option<f64> {
         let function = metric.function;
-        let what = match metric.sample {
-            Sample::One(what) => what,
-            Sample::Ratio(over, under) => {
-                let ratio = || self.analysis.ratio(function, over, under, &window.spans);
+        let base_metric = match metric.sample {
+            Sample::One(base_metric) => base_metric,
+            Sample::Ratio(numerator, denominator) => {
+                let ratio = || {
+                    self.analysis
+                        .ratio(function, numerator, denominator, &window.spans)
+                };
                 return self.validity.counts().then(ratio).flatten();
             }
         };
 
         // Losses are already known for a service that was read back after a fault.
-        let is_known = what == Metric::Lost
+        let is_proven_loss = base_metric == Metric::Lost
             && self
                 .check
                 .is_some_and(|check| check.lost.count > 0 && check.has_proven_violation());
-        if self.so_far && what.needs_finished_trial() && !is_known {
+        if self.so_far && base_metric.needs_finished_trial() && !is_proven_loss {
             return None;
         }
 
-        if what.is_safety() {
-            let count = self.check?.count(what)?;
+        if base_metric.is_safety() {
+            let count = self.check?.count(base_metric)?;
             // A count of zero proves nothing if no requests were due, or its checker could not test them.
-            let vacuous = count == 0 && (self.due(window) == 0 || self.check?.doubt_about(what).is_some());
+            let vacuous =
+                count == 0 && (self.due(window) == 0 || self.check?.doubt_about(base_metric).is_some());
             // An incomplete record lacks some requests, so their responses would look unexpected.
-            let missed = what.name() == "unexpected"
+            let lacks_requests = base_metric.name() == "unexpected"
                 && self.validity.reasons().contains(&InvalidReason::RecordIncomplete);
-            if vacuous || missed {
+            if vacuous || lacks_requests {
                 return None;
             }
             let offered = if expectation.selection.is_all() {
@@ -203,14 +211,15 @@ impl Evaluator<'_> {
             return share_or_count(function, count, offered);
         }
 
-        let vacuous = window.counts.offered == 0 && what.is_of_requests() && what != Metric::Offered;
-        if vacuous || !self.knows(what) {
+        let vacuous =
+            window.counts.offered == 0 && base_metric.is_of_requests() && base_metric != Metric::Offered;
+        if vacuous || !self.knows(base_metric) {
             return None;
         }
         let value = self.analysis.number_of(
             &expectation.selection,
             function,
-            what,
+            base_metric,
             window,
             faults_in(&expectation.when),
         )?;

@@ -1,4 +1,6 @@
 //! How well the load generator kept its schedule.
+//!
+//! The *lag* of a request is the time from when it was due until it was sent.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,7 +10,8 @@ use tally_clients::{is_valid, lag_bound, sent_beyond};
 use tally_reports::{AgentFacts, GeneratorFacts};
 use tally_trial::LaneReport;
 
-/// Whether a closed load used up its planned requests before its time was over.
+/// Whether a closed load used up its planned requests before its time was over. For such a load, `dropped` counts the
+/// planned requests that were left over.
 pub(super) fn ran_dry(reports: &[LaneReport]) -> bool {
     reports
         .iter()
@@ -25,10 +28,10 @@ pub(super) struct Generator {
 }
 
 impl Generator {
-    /// From the reports of all lanes; lags are compared with `latency_p99`. If the trial `ended` early, unsent requests do
+    /// From the reports of all lanes; lags are compared with `latency_p99`. If the trial ended early, unsent requests do
     /// not count against the generator.
-    pub(super) fn of(reports: &[LaneReport], latency_p99: u64, ended: bool) -> Self {
-        Self::with_lag(&merged_lags(reports), reports, latency_p99, ended)
+    pub(super) fn of(reports: &[LaneReport], latency_p99: u64, ended_early: bool) -> Self {
+        Self::with_lag(&merged_lags(reports), reports, latency_p99, ended_early)
     }
 
     /// The same, with the lags from another source than the reports.
@@ -36,7 +39,7 @@ impl Generator {
         lag: &Histogram<u64>,
         reports: &[LaneReport],
         latency_p99: u64,
-        ended: bool,
+        ended_early: bool,
     ) -> Self {
         let at = |quantile: f64| lag.value_at_quantile(quantile);
         // Latency that may be Tally's own doing must not excuse its lag.
@@ -47,7 +50,7 @@ impl Generator {
         // A closed load has more planned requests than it can send; the unsent ones were not due.
         let dropped: u64 = reports
             .iter()
-            .filter(|lane| lane.open && !ended)
+            .filter(|lane| lane.open && !ended_early)
             .map(|lane| lane.report.dropped)
             .sum();
 

@@ -16,6 +16,7 @@ use tally_output::Exit;
 struct Shared {
     /// The exit code that the last signal asked for; 0 for none.
     code: AtomicU8,
+    /// Whether the run has been asked to stop. Once this is set, the next signal ends the process at once.
     stop: AtomicBool,
     /// The platform is being ended, and this process after it.
     leaving: AtomicBool,
@@ -204,10 +205,11 @@ fn stopped_family() -> Vec<Pid> {
 }
 
 /// The child processes of a thread. Some kernels do not list them; those processes end with this one all the same.
-fn children(of: Pid, thread: Pid) -> Vec<Pid> {
-    let of = of.as_raw_nonzero();
+fn children(process: Pid, thread: Pid) -> Vec<Pid> {
+    let process = process.as_raw_nonzero();
     let thread = thread.as_raw_nonzero();
-    let listed = std::fs::read_to_string(format!("/proc/{of}/task/{thread}/children")).unwrap_or_default();
+    let listed =
+        std::fs::read_to_string(format!("/proc/{process}/task/{thread}/children")).unwrap_or_default();
     let numbers = listed.split_whitespace().filter_map(|number| number.parse().ok());
     numbers.filter_map(Pid::from_raw).collect()
 }

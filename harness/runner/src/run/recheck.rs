@@ -14,12 +14,18 @@ pub fn recheck(
     stored: Option<&RunReport>,
     number: u32,
 ) -> Vec<Claim> {
-    // A trial from before the overtime lacks the requests that a recovery takes today, so it keeps the verdict that it got.
+    // Older versions sent no requests after the load to confirm a recovery. If the stored results have no availability
+    // result, a new doubt about availability is dropped, so that the trial keeps its verdict.
     let mut trials = stored.iter().flat_map(|stored| &stored.trials);
-    let found = trials
+    let stored_findings = trials
         .find(|trial| trial.number == number)
         .and_then(|trial| trial.correctness.as_ref());
-    if found.is_some_and(|found| found.checkers.iter().all(|result| result.checker != AVAILABILITY)) {
+    if stored_findings.is_some_and(|stored_findings| {
+        stored_findings
+            .checkers
+            .iter()
+            .all(|result| result.checker != AVAILABILITY)
+    }) {
         check
             .checkers
             .retain(|result| result.checker != AVAILABILITY || result.validity != Validity::CannotTell);

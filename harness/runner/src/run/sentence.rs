@@ -331,24 +331,24 @@ fn describe_faults(trials: &[Judgement]) -> Option<String> {
         .flat_map(|trial| &trial.report.faults)
         .filter(|fault| fault.effective.is_none());
     let all = trials.iter().flat_map(|trial| &trial.report.faults);
-    let only_run = all
+    let steps_without_proof = all
         .filter(|fault| fault.effective.is_some() && fault.aftermath.unproven)
         .count();
     let injected = match (count, unproven.count()) {
         (0, _) => return None,
-        (1, 0) if only_run > 0 => "One step ran, without proof of its effect".to_owned(),
-        (more, 0) if only_run > 0 => {
-            format!("{more} faults were injected, {only_run} without proof of effect")
+        (1, 0) if steps_without_proof > 0 => "One step ran, without proof of its effect".to_owned(),
+        (more, 0) if steps_without_proof > 0 => {
+            format!("{more} faults were injected, {steps_without_proof} without proof of effect")
         }
         (1, 0) => "One fault was injected".to_owned(),
         (more, 0) => format!("{more} faults were injected"),
-        (all, unproven) if all == unproven + only_run => {
+        (all, unproven) if all == unproven + steps_without_proof => {
             return Some("No fault had a confirmed effect.".to_owned());
         }
         (all, unproven) => {
             return Some(format!(
                 "Only {} of {all} faults had a confirmed effect.",
-                all - unproven - only_run
+                all - unproven - steps_without_proof
             ));
         }
     };
@@ -430,17 +430,17 @@ fn describe_unrecovered_fault(exit: Exit, trials: &[Judgement]) -> Option<String
 
 /// The latency of the slowest requests over all valid trials; empty if there is none.
 fn describe_latency(trials: &[Judgement]) -> Option<String> {
-    let counting = || {
+    let valid_trials = || {
         trials
             .iter()
             .map(|trial| &trial.report)
             .filter(|trial| trial.validity().counts())
     };
-    let most = |function| {
-        let times = counting().filter_map(|trial| trial.summary.decided(function, Metric::Latency));
+    let highest = |function| {
+        let times = valid_trials().filter_map(|trial| trial.summary.decided(function, Metric::Latency));
         times.reduce(f64::max).map(readable_time)
     };
-    match (most(Function::P99), most(Function::Max)) {
+    match (highest(Function::P99), highest(Function::Max)) {
         (Some(p99), _) => Some(format!("Latency p99: {p99}.")),
         (None, Some(longest)) => Some(format!("Maximum latency: {longest}.")),
         (None, None) => None,

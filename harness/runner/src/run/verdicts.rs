@@ -205,9 +205,9 @@ fn run(checkers: &Registry, design: &Design, behaviour: &Behaviour) -> (Judgemen
                 (shot.due, bytes)
             });
             for exchange in store.serve(requests.collect()) {
-                let which = position(exchange.sent.n);
-                let (record, captured) = complete(loads, which, &exchange);
-                recorder.request(which, record, captured);
+                let request_position = position(exchange.sent.n);
+                let (record, captured) = complete(loads, request_position, &exchange);
+                recorder.request(request_position, record, captured);
             }
             Vec::new()
         },
@@ -296,6 +296,7 @@ fn is_observable(design: &Design, truth: &Truth) -> bool {
         || (truth.corrupted > 0 && design.read_back.contains("$.value"))
 }
 
+/// Runs one case, asserts that its verdict agrees with what the store really did, and returns the verdict.
 fn holds(design: &Design, behaviour: &Behaviour) -> Result<Exit, TestCaseError> {
     let (judgement, truth) = run(&Registry::default(), design, behaviour);
     let exit = judgement.exit();

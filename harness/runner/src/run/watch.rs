@@ -58,9 +58,9 @@ impl Stop {
             None => format!(
                 "stopped at {at:.1} s, nothing was injected: `{that}` ({when}) does not hold before the first fault: {shown}"
             ),
-            Some(long) => format!(
+            Some(duration) => format!(
                 "stopped at {at:.1} s: `{that}` ({when}) did not hold for {:.1} s: {shown}",
-                long.as_secs_f64()
+                duration.as_secs_f64()
             ),
         }
     }
@@ -90,8 +90,8 @@ impl Failing {
             return None;
         }
         let since = *self.since.get_or_insert(now);
-        let long = Duration::from_nanos(now.saturating_sub(since));
-        (long >= grace).then_some(long)
+        let failed_for = Duration::from_nanos(now.saturating_sub(since));
+        (failed_for >= grace).then_some(failed_for)
     }
 }
 
@@ -167,8 +167,8 @@ impl<'a> Watch<'a> {
         for (index, one) in self.judge(now, |one| one.abort)? {
             let grace = self.experiment.expectations[index].grace;
             let mut failing = self.failing.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Some(long) = failing[index].see(one.held, now, grace) {
-                self.stop_by(index, one, now, Some(long));
+            if let Some(failed_for) = failing[index].see(one.held, now, grace) {
+                self.stop_by(index, one, now, Some(failed_for));
             }
         }
         Ok(())

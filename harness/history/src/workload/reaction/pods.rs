@@ -14,7 +14,8 @@ const MAX_POD_CREATION_DELAY: u64 = 2_000_000_000;
 /// When each pod was first seen at each stage.
 #[derive(Debug, Default)]
 pub(super) struct Pods {
-    steps: BTreeMap<String, [Option<u64>; 4]>,
+    /// By uid: when the pod was created, scheduled, started and ready, in nanoseconds since the start of the trial.
+    stage_times: BTreeMap<String, [Option<u64>; 4]>,
     /// When each pod got the last image that it needed to start.
     images: BTreeMap<String, u64>,
     /// Restarts of containers.
@@ -34,7 +35,7 @@ impl Pods {
             let WorkloadFact::Pod(pod) = &line.fact else {
                 continue;
             };
-            pods.step(pod, line.at);
+            pods.record_stages(pod, line.at);
             let known = restarts.entry(&pod.uid).or_insert(pod.restarts);
             pods.restarts += pod.restarts.saturating_sub(*known);
             *known = pod.restarts;
@@ -46,18 +47,26 @@ impl Pods {
     }
 
     fn pulled(&mut self, uid: &str, at: u64) {
-        let started = self.steps.get(uid).and_then(|steps| steps[2]).unwrap_or(at);
+        let started = self
+            .stage_times
+            .get(uid)
+            .and_then(|stage_times| stage_times[2])
+            .unwrap_or(at);
         // A later pull event belongs to a restart, or arrived too late to be a usable time.
         if at <= started + MAX_WATCH_SKEW {
             self.images.insert(uid.to_owned(), at.min(started));
         }
     }
 
-    fn step(&mut self, pod: &PodState, at: i64) {
+    fn record_stages(&mut self, pod: &PodState, at: i64) {
         let reached = [true, pod.node.is_some(), pod.started, pod.ready];
-        let steps = self.steps.entry(pod.uid.clone()).or_default();
-        for (step, _) in steps.iter_mut().zip(reached).filter(|(_, reached)| *reached) {
-            step.get_or_insert(since(at));
+        let stage_times = self.stage_times.entry(pod.uid.clone()).or_default();
+        for (stage_time, _) in stage_times
+            .iter_mut()
+            .zip(reached)
+            .filter(|(_, reached)| *reached)
+        {
+            stage_time.get_or_insert(since(at));
         }
     }
 
@@ -71,15 +80,19 @@ impl Pods {
         let is_replacement = |created: u64| {
             created > decision + MAX_POD_CREATION_DELAY && faults.iter().any(|fault| fault.contains(created))
         };
-        let is_new = |steps: &&[Option<u64>; 4]| {
-            steps[0].is_some_and(|created| created + MAX_WATCH_SKEW >= decision && !is_replacement(created))
+        let is_new = |stage_times: &&[Option<u64>; 4]| {
+            stage_times[0]
+                .is_some_and(|created| created + MAX_WATCH_SKEW >= decision && !is_replacement(created))
         };
-        let rank = |steps: &&[Option<u64>; 4]| {
-            let [created, scheduled, started, ready] = steps.map(|at| at.unwrap_or(u64::MAX));
+        let rank = |stage_times: &&[Option<u64>; 4]| {
+            let [created, scheduled, started, ready] = stage_times.map(|at| at.unwrap_or(u64::MAX));
             [ready, started, scheduled, created]
         };
-        let new = self.steps.iter().filter(|(_, steps)| is_new(steps));
-        let Some((uid, steps)) = new.min_by_key(|(_, steps)| rank(steps)) else {
+        let new = self
+            .stage_times
+            .iter()
+            .filter(|(_, stage_times)| is_new(stage_times));
+        let Some((uid, stage_times)) = new.min_by_key(|(_, stage_times)| rank(stage_times)) else {
             return;
         };
 
@@ -93,7 +106,7 @@ impl Pods {
             WorkloadStage::Started,
             WorkloadStage::Ready,
         ];
-        for (stage, at) in stages.into_iter().zip(steps) {
+        for (stage, at) in stages.into_iter().zip(stage_times) {
             rise.reach(stage, at.map(|at| at.max(decision)));
         }
     }

@@ -1,4 +1,8 @@
 //! Decides one expectation: it holds or fails only if it does so for every value that its metrics may have.
+//!
+//! A metric is an interval rather than one number if responses could not be evaluated, or if a disturbance may have
+//! changed it. For example, a maximum latency of 120 ms does not fail a limit of 100 ms if a busy machine can have
+//! added 50 ms.
 
 use tally_checkers::AVAILABILITY;
 use tally_config::{Expectation, Function, Interval, Limit, Metric, MetricRef, Plan, Sample, Unit, When};
@@ -13,28 +17,28 @@ pub(super) struct Case<'a> {
     pub(super) trial: &'a Evaluator<'a>,
     pub(super) expectation: &'a Expectation,
     pub(super) plan: &'a Plan,
-    /// For the metrics that count errors.
+    /// The requests for the metrics that count errors. They may leave out the time that is allowed for recovery.
     pub(super) errors: &'a WindowSummary,
-    /// For all others.
+    /// The requests for all other metrics.
     pub(super) window: &'a WindowSummary,
 }
 
 impl Case<'_> {
     /// A miss outside the faults counts only if it remains without the time in which the service could still recover.
     pub(super) fn judge(self) -> ExpectationLine {
-        let whole = self.decide();
-        if whole.held == Some(false) && self.is_about_ineffective_fault() {
-            let shown = format!("cannot tell: {}, but the fault had no effect", whole.shown);
+        let whole_window = self.decide();
+        if whole_window.held == Some(false) && self.is_about_ineffective_fault() {
+            let shown = format!("cannot tell: {}, but the fault had no effect", whole_window.shown);
             return self.unknown(Reason::FaultUnconfirmed, shown);
         }
         if !matches!(self.expectation.when, When::Steady | When::After(_)) {
-            return whole;
+            return whole_window;
         }
         if let Some(line) = self.judge_lasting_outage() {
             return line;
         }
-        if whole.held == Some(true) {
-            return whole;
+        if whole_window.held == Some(true) {
+            return whole_window;
         }
         let faults = self
             .trial
@@ -43,23 +47,23 @@ impl Case<'_> {
             .iter()
             .filter(|fault| fault.aftermath.deadline.is_some());
         let excused = faults.clone().filter_map(FaultRecord::excused);
-        let binding: Vec<Window> = self
+        let unexcused_spans: Vec<Window> = self
             .window
             .spans
             .iter()
             .flat_map(|span| span.without(excused.clone()))
             .collect();
         // No fault excuses any part of the window.
-        if binding == self.window.spans {
-            return whole;
+        if unexcused_spans == self.window.spans {
+            return whole_window;
         }
         let Some(last) = self.window.spans.last() else {
-            return whole;
+            return whole_window;
         };
 
         // Once the service has recovered, only its stray errors are still excused.
         let has_recovered = faults.clone().all(|fault| fault.recovered.is_some());
-        let within = |spans: Vec<Window>| {
+        let decide_within = |spans: Vec<Window>| {
             let errors = &self.trial.narrowed(self.expectation, spans);
             Case {
                 errors,
@@ -68,26 +72,30 @@ impl Case<'_> {
             }
             .decide()
         };
-        let end = Window {
+        let final_span = Window {
             from: last.to.saturating_sub(SETTLING),
             to: last.to,
         }
         .intersect(*last);
-        let is_end_binding = Window::any_contains(&binding, end.from);
+        let is_end_unexcused = Window::any_contains(&unexcused_spans, final_span.from);
 
-        let mut line = within(binding);
+        let mut line = decide_within(unexcused_spans);
         match line.held {
-            Some(true) if is_end_binding || (has_recovered && within(vec![end]).held == Some(true)) => {
+            // A pass also needs evidence that the service was healthy at the end of the window.
+            Some(true)
+                if is_end_unexcused
+                    || (has_recovered && decide_within(vec![final_span]).held == Some(true)) =>
+            {
                 line.shown += " (without the time allowed for recovery)";
                 line
             }
-            Some(false) if whole.held.is_none() => line,
-            _ if line.held == Some(false) || whole.held.is_none() => whole,
+            Some(false) if whole_window.held.is_none() => line,
+            _ if line.held == Some(false) || whole_window.held.is_none() => whole_window,
             _ => self.unknown(
                 Reason::NoRecovery,
                 format!(
                     "{}, but the load ended before the deadline for recovery",
-                    whole.shown
+                    whole_window.shown
                 ),
             ),
         }
@@ -172,10 +180,12 @@ impl Case<'_> {
             return self.undecided();
         }
 
-        let all = self.trial.disturbances;
-        if held == Some(false) && self.holds(all) != Some(false) {
-            let alone = all.iter().find(|one| self.holds(&[**one]) != Some(false));
-            let (reason, words) = alone.unwrap_or(&all[0]).reason();
+        let all_disturbances = self.trial.disturbances;
+        if held == Some(false) && self.holds(all_disturbances) != Some(false) {
+            let sufficient_alone = all_disturbances
+                .iter()
+                .find(|disturbance| self.holds(&[**disturbance]) != Some(false));
+            let (reason, words) = sufficient_alone.unwrap_or(&all_disturbances[0]).reason();
             return self.unknown(reason, format!("cannot tell: {}, but {words}", self.shown(held)));
         }
         ExpectationLine {
@@ -237,7 +247,9 @@ impl Case<'_> {
         Some(values.fold(interval, Interval::including))
     }
 
-    /// The first limit that is missed if users count by the time that they wait, with that share of the time.
+    /// The users of a closed load send nothing while they wait, so a stall hardly shows in a share of requests. This
+    /// applies each limit to the share of their time instead, and returns the first limit that is missed, with that
+    /// share.
     fn overlong_wait(self, disturbances: &[Disturbance]) -> Option<(Limit, f64)> {
         let selection = &self.expectation.selection;
         if self.trial.so_far || selection.status.is_some() || !self.trial.knows(Metric::SuccessRate) {
@@ -245,12 +257,12 @@ impl Case<'_> {
         }
 
         self.expectation.condition.limits().find_map(|limit| {
-            let (window, longest, allowed) = match limit {
+            let (window, latency_limit, allowed_share) = match limit {
                 Limit::Errors(share) => (self.errors, None, share),
                 Limit::Latency { nanos, beyond } => (self.window, Some(nanos), beyond),
                 Limit::Recovery(_) => return None,
             };
-            let waiting = |longest| -> f64 {
+            let waiting = |latency_limit| -> f64 {
                 let loads = self.plan.closed.iter();
                 loads
                     .map(|load| {
@@ -259,24 +271,29 @@ impl Case<'_> {
                             &window.spans,
                             load.load as u16,
                             load.users,
-                            longest,
+                            latency_limit,
                         )
                     })
                     .sum()
             };
 
             // Disturbances explain a wait only if they can have hit so many requests, for so long.
-            let share = waiting(longest);
-            let hit: f64 = disturbances.iter().map(|one| one.share(window)).sum();
+            let share = waiting(latency_limit);
+            let disturbed_share: f64 = disturbances
+                .iter()
+                .map(|disturbance| disturbance.share(window))
+                .sum();
             let delay: f64 = disturbances
                 .iter()
-                .map(|one| one.delay(Function::Max, true))
+                .map(|disturbance| disturbance.delay(Function::Max, true))
                 .sum();
-            let is_too_long = || match longest {
-                Some(longest) => waiting(Some(longest.saturating_add((delay * 1e9) as u64))) > allowed,
-                None => !disturbances.iter().any(|one| {
+            let is_too_long = || match latency_limit {
+                Some(latency_limit) => {
+                    waiting(Some(latency_limit.saturating_add((delay * 1e9) as u64))) > allowed_share
+                }
+                None => !disturbances.iter().any(|disturbance| {
                     matches!(
-                        one,
+                        disturbance,
                         Disturbance::Driver
                             | Disturbance::Busy {
                                 may_time_out: true,
@@ -285,7 +302,8 @@ impl Case<'_> {
                     )
                 }),
             };
-            (share > allowed && (share - hit > allowed || is_too_long())).then_some((limit, share))
+            (share > allowed_share && (share - disturbed_share > allowed_share || is_too_long()))
+                .then_some((limit, share))
         })
     }
 

@@ -103,7 +103,7 @@ impl Disturbance {
     pub(super) fn mend(self, window: &mut WindowSummary) {
         let delayed = (window.counts.offered as f64 * self.share(window)) as u64;
         let counts = &mut window.counts;
-        let (mut excused, kinds) = match self {
+        let (mut excused, failure_counts) = match self {
             // The requests that were on time failed too, so the others would have.
             Self::Late { count, .. } if counts.answered == 0 && count < counts.sent => return,
             Self::Late { count, .. } => (
@@ -120,7 +120,7 @@ impl Disturbance {
             _ => return,
         };
 
-        for failures in kinds {
+        for failures in failure_counts {
             let moved = excused.min(*failures);
             *failures -= moved;
             excused -= moved;
@@ -137,13 +137,14 @@ impl Disturbance {
         window: &WindowSummary,
         measured: &dyn Fn(&MetricRef) -> Option<f64>,
     ) -> Interval {
-        let Sample::One(what) = metric.sample else {
+        let Sample::One(base_metric) = metric.sample else {
             return known;
         };
         let share = self.share(window);
-        let is_of_requests = what.form() == Form::Times(DurationOf::Request);
+        let is_of_requests = base_metric.form() == Form::Times(DurationOf::Request);
         let delay = self.delay(metric.function, is_of_requests);
-        let own_share = || {
+        // The share of the mean latency that remains without the disturbance's delay.
+        let service_share = || {
             let latency = measured(&MetricRef {
                 function: Function::Avg,
                 sample: Sample::One(Metric::Latency),
@@ -151,15 +152,15 @@ impl Disturbance {
             latency.map_or(1.0, |latency| (1.0 - delay / latency).max(f64::EPSILON))
         };
 
-        let best = match (self, what) {
-            _ if what.is_safety() => return known,
+        let best_case = match (self, base_metric) {
+            _ if base_metric.is_safety() => return known,
             (Self::Driver, _) => return known.including(0.0).including(f64::INFINITY),
             (
                 Self::Tunnel { is_closed: true, .. },
                 Metric::Goodput | Metric::Offered | Metric::Iterations,
-            ) => known.high / own_share(),
+            ) => known.high / service_share(),
             (Self::Tunnel { .. }, Metric::IterationDuration | Metric::GroupDuration) => {
-                known.low * own_share()
+                known.low * service_share()
             }
             (Self::Late { .. } | Self::Busy { .. }, Metric::Goodput) => {
                 let seconds = window.length.max(1) as f64 / 1e9;
@@ -169,7 +170,7 @@ impl Disturbance {
                     .max(known.high)
             }
             // A custom metric of a condition on `duration` can change in either direction.
-            _ if matches!(what.as_custom(), Some((_, Custom::Timed))) => {
+            _ if matches!(base_metric.as_custom(), Some((_, Custom::Timed))) => {
                 let leeway = share
                     * if metric.function == Function::Sum {
                         window.counts.offered as f64
@@ -192,7 +193,7 @@ impl Disturbance {
                 undelayed.flatten().unwrap_or(0.0).max(known.low - delay)
             }
         };
-        known.including(best.max(0.0))
+        known.including(best_case.max(0.0))
     }
 }
 

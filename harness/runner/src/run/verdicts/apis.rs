@@ -35,17 +35,17 @@ fn send_load(case: &Case, shop: &Shop<'_>, loads: &BoundLoads, recorder: &Record
             shop.crash_after(case.crash.1);
         }
         for load in 0..=u16::from(case.has_search_load) {
-            let which = RequestPosition { load, ordinal, n };
+            let position = RequestPosition { load, ordinal, n };
             if case.has_steps() {
-                n = iterate(loads, which, recorder, &mut |n, bytes| {
+                n = iterate(loads, position, recorder, &mut |n, bytes| {
                     shop.serve(n.into(), bytes)
                 });
                 continue;
             }
             let mut bytes = Vec::new();
-            loads.write(which, &mut bytes);
-            let (record, captured) = complete(loads, which, &shop.serve(n.into(), &bytes));
-            recorder.request(which, record, captured);
+            loads.write(position, &mut bytes);
+            let (record, captured) = complete(loads, position, &shop.serve(n.into(), &bytes));
+            recorder.request(position, record, captured);
             n += 1;
         }
         shop.sleep(Duration::from_millis(50), &|| false);
@@ -147,9 +147,12 @@ fn verdict(report: &CheckReport) -> Exit {
     }
 }
 
+/// The results of all cases. The lists hold seeds, and a case is *clear* if its experiment is able to decide.
 #[derive(Debug, Default)]
 struct Tally {
+    /// The cases that were judged failed or unsafe although that is not their true verdict.
     accused: Vec<u64>,
+    /// The broken cases that passed.
     acquitted: Vec<u64>,
     /// The verdict is true, but its counts are not.
     miscounted: Vec<u64>,

@@ -2,6 +2,9 @@
 //!
 //! Each seed gives a run that clearly keeps or breaks its promises, the same service under a short load, and a changed copy for one
 //! law. `TALLY_TEST_SEEDS=0..50000` searches further.
+//!
+//! A change *acquits* if it turns any other verdict into a pass, and *accuses* if it turns any other verdict into a
+//! failure. Times are in milliseconds.
 
 mod case;
 mod overtime;

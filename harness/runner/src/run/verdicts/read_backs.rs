@@ -18,6 +18,7 @@ use super::trial;
 
 const MILLISECOND: u64 = 1_000_000;
 
+/// How the experiment checks its writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Form {
     Status,
@@ -33,6 +34,7 @@ enum Form {
     Register,
 }
 
+/// How the simulated store behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Subject {
     Correct,
@@ -131,6 +133,7 @@ impl Form {
         }
     }
 
+    /// Whether this form of check applies to a store that behaves like `subject`.
     fn shows(self, subject: Subject) -> bool {
         match subject {
             Subject::Duplicates => matches!(self, Self::Count | Self::Register),
@@ -296,7 +299,7 @@ fn verdict(format: &Format, text: &str, store: &Store) -> Exit {
             let (mut ordinals, mut next) = ([0; 2], 0);
             for request in plan.schedule.iter() {
                 let ordinal = &mut ordinals[request.load as usize];
-                let which = RequestPosition {
+                let position = RequestPosition {
                     load: request.load as u16,
                     ordinal: *ordinal,
                     n: next,
@@ -304,15 +307,15 @@ fn verdict(format: &Format, text: &str, store: &Store) -> Exit {
                 *ordinal += 1;
                 store.now.set(store.now().max(request.due));
                 if store.form == Form::Scenario {
-                    next = iterate(loads, which, recorder, &mut |n, bytes| {
+                    next = iterate(loads, position, recorder, &mut |n, bytes| {
                         store.serve(n.into(), bytes, None)
                     });
                     continue;
                 }
                 let mut bytes = Vec::new();
-                loads.write(which, &mut bytes);
-                let (record, captured) = complete(loads, which, &store.serve(next.into(), &bytes, None));
-                recorder.request(which, record, captured);
+                loads.write(position, &mut bytes);
+                let (record, captured) = complete(loads, position, &store.serve(next.into(), &bytes, None));
+                recorder.request(position, record, captured);
                 next += 1;
             }
             Vec::new()

@@ -81,12 +81,12 @@ pub(super) struct Truth {
 struct Item {
     value: u64,
     copies: u32,
-    visible: u64,
+    visible_from: u64,
 }
 
 /// A request of the load, before its response has a body.
 #[derive(Debug)]
-struct Course {
+struct SimulatedRequest {
     sent: Sent,
     /// The value of a write.
     value: Option<u64>,
@@ -95,7 +95,7 @@ struct Course {
     effects: Vec<u64>,
 }
 
-impl Course {
+impl SimulatedRequest {
     fn is_acknowledged(&self) -> bool {
         self.value.is_some() && self.sent.status == 201
     }
@@ -110,7 +110,7 @@ pub(super) struct Store {
     truth: Cell<Truth>,
     now: Cell<u64>,
     /// When the load ended.
-    idle: Cell<u64>,
+    load_end: Cell<u64>,
 }
 
 impl Store {
@@ -123,7 +123,7 @@ impl Store {
             items: RefCell::default(),
             truth: Cell::default(),
             now: Cell::new(0),
-            idle: Cell::new(0),
+            load_end: Cell::new(0),
         }
     }
 
@@ -141,12 +141,12 @@ impl Store {
         self.random.borrow_mut().random_bool(share)
     }
 
-    fn up_to(&self, millis: u64) -> u64 {
+    fn random_delay(&self, millis: u64) -> u64 {
         self.random.borrow_mut().random_range(1..millis * MILLISECOND)
     }
 
     /// Decides the attempts, times and status of one request.
-    fn course(&self, n: u64, due: u64, bytes: &[u8]) -> Course {
+    fn simulate(&self, n: u64, due: u64, bytes: &[u8]) -> SimulatedRequest {
         let text = String::from_utf8_lossy(bytes);
         let value = text
             .starts_with("PUT")
@@ -161,19 +161,19 @@ impl Store {
                     (sent.error.or(Some(SendError::Refused)), Some(Failure::Refused));
             } else if self.chance(self.behaviour.drops) {
                 (sent.error, sent.failure) = (Some(SendError::Unknown), Some(Failure::Reset));
-                effects.extend((value.is_some() && self.chance(0.5)).then(|| now + self.up_to(400)));
+                effects.extend((value.is_some() && self.chance(0.5)).then(|| now + self.random_delay(400)));
             } else {
                 let is_error = self.chance(self.behaviour.errors);
                 let success = if value.is_some() { 201 } else { 200 };
                 (sent.error, sent.failure) = (None, None);
                 sent.status = if is_error { self.behaviour.status } else { success };
-                now += self.up_to(40);
+                now += self.random_delay(40);
                 effects.extend((!is_error || (sent.status >= 500 && self.chance(0.5))).then_some(now));
             }
-            now += self.up_to(40);
+            now += self.random_delay(40);
         }
         (sent.first_byte_ns, sent.last_byte_ns) = (now, now);
-        Course {
+        SimulatedRequest {
             sent,
             value,
             is_item: text.contains("/items/"),
@@ -183,55 +183,55 @@ impl Store {
 
     /// Serves the load: each request with its due time.
     pub(super) fn serve(&self, requests: Vec<(u64, Vec<u8>)>) -> Vec<Exchange> {
-        let courses = (0..)
+        let all_simulated = (0..)
             .zip(&requests)
-            .map(|(n, (due, bytes))| self.course(n, *due, bytes));
-        let courses: Vec<Course> = courses.collect();
-        let exchange = |course: &Course| {
-            let (status, body) = match (course.sent.status, course.value) {
-                (200, _) => match self.read_key(course, &courses) {
+            .map(|(n, (due, bytes))| self.simulate(n, *due, bytes));
+        let all_simulated: Vec<SimulatedRequest> = all_simulated.collect();
+        let exchange = |simulated: &SimulatedRequest| {
+            let (status, body) = match (simulated.sent.status, simulated.value) {
+                (200, _) => match self.read_key(simulated, &all_simulated) {
                     Some(value) => (200, format!("{{\"value\": {value}}}")),
                     None => (404, String::new()),
                 },
                 (201, _) => (201, "{}".to_owned()),
                 (status, _) => (status, "{}".to_owned()),
             };
-            if let (Some(value), true) = (course.value, course.is_item) {
-                self.store_item(value, course);
+            if let (Some(value), true) = (simulated.value, simulated.is_item) {
+                self.store_item(value, simulated);
             }
             self.count(|truth| {
                 truth.requests += 1;
                 truth.successes += u32::from(matches!(status, 200 | 201));
                 truth.errors += u32::from(status == self.behaviour.status);
-                truth.acknowledged += u32::from(course.is_acknowledged());
+                truth.acknowledged += u32::from(simulated.is_acknowledged());
             });
-            self.now.set(self.now.get().max(course.sent.last_byte_ns));
+            self.now.set(self.now.get().max(simulated.sent.last_byte_ns));
             Exchange {
                 sent: Sent {
                     status,
-                    ..course.sent
+                    ..simulated.sent
                 },
                 response: (status > 0).then(|| self.response(status, &body)),
             }
         };
-        let exchanges = courses.iter().map(exchange).collect();
-        self.idle.set(self.now.get());
+        let exchanges = all_simulated.iter().map(exchange).collect();
+        self.load_end.set(self.now.get());
         exchanges
     }
 
-    fn store_item(&self, value: u64, course: &Course) {
-        let Some(at) = course.effects.iter().min() else {
+    fn store_item(&self, value: u64, simulated: &SimulatedRequest) {
+        let Some(at) = simulated.effects.iter().min() else {
             return;
         };
         let mut item = Item {
             value,
             copies: 1,
-            visible: at + if self.behaviour.is_eventual { DELAY } else { 0 },
+            visible_from: at + if self.behaviour.is_eventual { DELAY } else { 0 },
         };
         match self
             .behaviour
             .defect
-            .filter(|_| course.is_acknowledged() && self.chance(0.1))
+            .filter(|_| simulated.is_acknowledged() && self.chance(0.1))
         {
             Some(Defect::Loses) => return self.count(|truth| truth.lost += 1),
             Some(Defect::Duplicates) => {
@@ -248,7 +248,7 @@ impl Store {
     }
 
     /// The value of the key when `read` looks; from a broken store sometimes one that had certainly been replaced.
-    fn read_key(&self, read: &Course, all: &[Course]) -> Option<u64> {
+    fn read_key(&self, read: &SimulatedRequest, all: &[SimulatedRequest]) -> Option<u64> {
         let acknowledged = |before: u64| {
             let writes = all
                 .iter()
@@ -290,11 +290,11 @@ impl Store {
         let text = String::from_utf8_lossy(bytes);
         let key: u64 = text.split([' ', '/']).nth(3).unwrap().parse().unwrap();
         let item = self.items.borrow().get(&key).copied();
-        let item = item.filter(|item| item.visible <= self.now());
+        let item = item.filter(|item| item.visible_from <= self.now());
         Some(match (self.behaviour.obstacle, item) {
             (Some(Obstacle::Silence), _) => return None,
             (Some(Obstacle::Redirect), _) => self.response(302, ""),
-            (Some(Obstacle::Busy), _) if self.now() < self.idle.get() + 1_000 * MILLISECOND => {
+            (Some(Obstacle::Busy), _) if self.now() < self.load_end.get() + 1_000 * MILLISECOND => {
                 self.response(503, "")
             }
             (_, None) => self.response(404, "<html>not found</html>"),

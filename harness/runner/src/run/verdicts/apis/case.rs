@@ -117,7 +117,7 @@ pub(super) struct Case {
     /// After the crash, everything gets 404 for longer than `within`.
     pub(super) is_slow_to_route: bool,
     pub(super) iterations: u32,
-    /// The crash comes at a request of the load, counted from the start of an iteration.
+    /// When the crash comes: the number of an iteration, and how many requests pass after its start.
     pub(super) crash: (u32, u32),
     pub(super) victim: Victim,
     pub(super) defect: Option<Defect>,

@@ -56,8 +56,9 @@ struct Item {
     key: String,
     name: String,
     is_of_load: bool,
-    /// What it should be after each acknowledged request, and after one whose response was lost.
+    /// The state that the item should have after each acknowledged request.
     promises: Vec<Fields>,
+    /// The state that it may also have, after a request whose response was lost.
     possible: Option<Fields>,
     /// What it really is: each state with the time from which it can be read.
     stored: Vec<(u64, Fields)>,
@@ -82,7 +83,7 @@ struct State {
     journal: Vec<usize>,
     is_under_load: bool,
     /// How many requests pass before the crash.
-    fuse: Option<u32>,
+    requests_until_crash: Option<u32>,
     crashed: Option<u64>,
     /// How many items there were at the crash.
     old_items: usize,
@@ -106,7 +107,7 @@ impl<'a> Shop<'a> {
     }
 
     pub(super) fn crash_after(&self, requests: u32) {
-        self.state.borrow_mut().fuse = Some(requests);
+        self.state.borrow_mut().requests_until_crash = Some(requests);
     }
 
     pub(super) fn crash_time(&self) -> Option<u64> {
@@ -131,12 +132,17 @@ impl<'a> Shop<'a> {
         let state = self.state.borrow();
         let items = state.items.iter();
         let items = items.filter(|item| item.is_of_load && item.possible != Some(item.real()));
-        let undone = items.flat_map(|item| item.promises.iter().rev().take_while(|due| **due != item.real()));
+        let undone = items.flat_map(|item| {
+            item.promises
+                .iter()
+                .rev()
+                .take_while(|expected| **expected != item.real())
+        });
         undone.count() as u64
     }
 
-    /// Whether `real` breaks the promise of `due`. A step without an `effect` promises only what the check is seen to detect.
-    fn differs(&self, due: Fields, real: Fields) -> bool {
+    /// Whether `real` breaks the promise of `expected`. A step without an `effect` promises only what the check is seen to detect.
+    fn differs(&self, expected: Fields, real: Fields) -> bool {
         let case = self.case;
         let is_promised = |step: Option<Step>, is_checked: bool, unless: Defect| {
             step.is_some_and(|step| step.has_effect || (is_checked && case.defect != Some(unless)))
@@ -152,26 +158,26 @@ impl<'a> Shop<'a> {
             return true;
         }
         // An unpaid item fails the check whatever else it holds, so all that can be asked of it is to exist.
-        let is_unpaid = case.reads_fields() && case.pay.is_some() && !due.is_paid;
+        let is_unpaid = case.reads_fields() && case.pay.is_some() && !expected.is_paid;
         // An item whose deletion is no promise may stay, but then as its writes left it.
         let must_be_gone = is_promised(case.delete, shows_deletion, Defect::IgnoresDeletes);
-        if due.is_deleted && (must_be_gone || !is_live(real)) {
+        if expected.is_deleted && (must_be_gone || !is_live(real)) {
             return is_live(real) && !is_unpaid;
         }
-        if !is_live(real) || real.is_emptied || due.is_renamed != real.is_renamed {
+        if !is_live(real) || real.is_emptied || expected.is_renamed != real.is_renamed {
             return true;
         }
 
         let checks_price = case.reads_fields() && case.checks_price;
         let has_old_price =
-            due.price != real.price && is_promised(case.price, checks_price, Defect::IgnoresUpdates);
-        let is_unpaid_again =
-            due.is_paid != real.is_paid && is_promised(case.pay, case.reads_fields(), Defect::IgnoresUpdates);
+            expected.price != real.price && is_promised(case.price, checks_price, Defect::IgnoresUpdates);
+        let is_unpaid_again = expected.is_paid != real.is_paid
+            && is_promised(case.pay, case.reads_fields(), Defect::IgnoresUpdates);
         !is_unpaid && (has_old_price || is_unpaid_again)
     }
 
     fn crash(&self, state: &mut State) {
-        (state.fuse, state.crashed) = (None, Some(state.now));
+        (state.requests_until_crash, state.crashed) = (None, Some(state.now));
         state.old_items = state.items.len();
         let undone = match self.case.defect {
             Some(Defect::LosesAll) => state.journal.len(),
@@ -211,7 +217,7 @@ impl<'a> Shop<'a> {
         let request = std::str::from_utf8(request).unwrap();
 
         let mut failure = None;
-        if state.fuse == Some(0) {
+        if state.requests_until_crash == Some(0) {
             if self.case.victim != Victim::Refused {
                 self.respond(state, request, false);
             }
@@ -223,7 +229,7 @@ impl<'a> Shop<'a> {
         } else if state.crashed.is_some_and(|at| state.now < at + DOWNTIME) {
             failure = Some((SendError::Refused, Failure::Refused));
         }
-        state.fuse = state.fuse.map(|left| left - 1);
+        state.requests_until_crash = state.requests_until_crash.map(|left| left - 1);
         if let Some((error, failure)) = failure {
             (sent.error, sent.failure) = (Some(error), Some(failure));
             return Exchange { sent, response: None };

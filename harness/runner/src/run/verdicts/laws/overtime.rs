@@ -5,6 +5,7 @@ use tally_history::{FaultRecord, LONGEST_PROOF_TIME, Line, RequestRecord, Timeli
 use super::case::{Arrivals, Case};
 use super::record::MILLISECOND;
 
+/// The milliseconds between two checks of whether an outage is still undecided.
 const REVIEW_INTERVAL: u64 = 100;
 
 /// When the client stopped waiting, in milliseconds.
@@ -34,7 +35,7 @@ impl Case {
         };
         let nodes = u64::from(self.nodes);
         let senders = match self.arrivals {
-            Arrivals::Users(each) => each * nodes,
+            Arrivals::Users(users_per_node) => users_per_node * nodes,
             Arrivals::Constant | Arrivals::Poisson => nodes,
         };
         let pause = senders * 1_000 / self.rate;

@@ -28,7 +28,10 @@ impl Case {
         text += &match self.arrivals {
             Arrivals::Constant => format!("pattern = 'constant'\nrate = '{}/s'\n", self.rate),
             Arrivals::Poisson => format!("pattern = 'poisson'\nrate = '{}/s'\n", self.rate),
-            Arrivals::Users(each) => format!("users = {}\nthink = '1s'\n", each * u64::from(self.nodes)),
+            Arrivals::Users(users_per_node) => format!(
+                "users = {}\nthink = '1s'\n",
+                users_per_node * u64::from(self.nodes)
+            ),
         };
         text += match self.expects {
             Expects::Default => "",
@@ -113,16 +116,16 @@ impl Case {
 
     fn requests(&self, plan: &Plan) -> Vec<RequestRecord> {
         let mut records = Vec::new();
-        let mut turns = [0; 2];
+        let mut last_node_by_load = [0; 2];
         for shot in plan.schedule.iter() {
             let load = shot.load as u16;
-            let node = &mut turns[usize::from(load)];
+            let node = &mut last_node_by_load[usize::from(load)];
             *node = (*node + 1) % self.nodes;
             records.push(self.request(records.len(), load, *node, shot.due / MILLISECOND));
         }
 
-        if let Arrivals::Users(each) = self.arrivals {
-            let users = each * u64::from(self.nodes);
+        if let Arrivals::Users(users_per_node) = self.arrivals {
+            let users = users_per_node * u64::from(self.nodes);
             let think = users * 1_000 / self.rate;
             for user in 0..users {
                 let mut due = think * user / users;

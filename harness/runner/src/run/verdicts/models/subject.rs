@@ -142,8 +142,8 @@ impl Subject {
     /// Serves a request that is sent at `now`. It takes effect at once, so requests are served in the order of their times.
     fn serve(&self, n: u64, request: &[u8], node: u16, now: u64) -> Exchange {
         let mut nodes = self.nodes.borrow_mut();
-        let is_after = now >= self.down.end;
-        if is_after && !self.has_restarted.replace(true) {
+        let is_after_crash = now >= self.down.end;
+        if is_after_crash && !self.has_restarted.replace(true) {
             if self.has(Defect::Forgets) {
                 nodes[0].clear();
             }
@@ -175,25 +175,26 @@ impl Subject {
 
         if self.down.contains(&now) {
             return failed(SendError::Refused, Failure::Refused, end);
-        } else if is_after && self.has(Defect::Stalls) {
+        } else if is_after_crash && self.has(Defect::Stalls) {
             return failed(SendError::Unknown, Failure::Timeout, now + TIMEOUT);
         }
 
         let (head, body) = str::from_utf8(request).unwrap().split_once("\r\n\r\n").unwrap();
+        // In `PUT /FUNCTION/KEY`, word 2 is the function and word 3 the key.
         let words: Vec<_> = head.splitn(5, [' ', '/']).collect();
         let is_write = ["put", "cas", "delete", "push", "acquire", "increment", "transfer"]
             .contains(&words[2])
             || body.contains("append");
-        let (status, body) = match self.defect.filter(|_| is_after) {
+        let (status, body) = match self.defect.filter(|_| is_after_crash) {
             Some(Defect::RefusesWrites) if words[2] == "acquire" => (409, Value::Null),
             Some(Defect::RefusesWrites) if is_write => (503, Value::Null),
             Some(Defect::RefusesEverything) => (503, Value::Null),
             Some(Defect::RecoversSlowly) if now < self.down.end + 8_000 * MILLISECOND => (503, Value::Null),
             defect => {
-                let own = usize::from(node) * usize::from(defect == Some(Defect::Diverges));
+                let replica = usize::from(node) * usize::from(defect == Some(Defect::Diverges));
                 let body = serde_json::from_str(body).unwrap_or_default();
                 // A time of its own tells a transaction's appends from those of another at the same moment.
-                self.apply(&mut nodes[own], words[2], words[3], body, now + n)
+                self.apply(&mut nodes[replica], words[2], words[3], body, now + n)
             }
         };
 
