@@ -13,7 +13,7 @@ use nix::sys::time::TimeValLike as _;
 use rustix::io::Errno;
 
 /// A thread that gets a CPU at once wakes within this many nanoseconds.
-const WAKE_UP: u64 = 200_000;
+const WAKE_UP_NS: u64 = 200_000;
 
 /// Room for one control message with a `timespec`, aligned as its header must be.
 #[repr(align(8))]
@@ -46,7 +46,9 @@ pub(crate) fn read_timestamped(stream: &TcpStream, buffer: &mut [u8]) -> Result<
 /// A reading of the run's clock, with the wall-clock time of that clock's zero.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Moment {
+    /// Nanoseconds since the start of the run.
     pub(crate) at: u64,
+    /// The start of the run, in nanoseconds since the Unix epoch.
     pub(crate) wall_origin: i64,
 }
 
@@ -55,7 +57,7 @@ pub(crate) struct Moment {
 pub(crate) struct Polls {
     previous: Moment,
     latest: Moment,
-    /// How long the latest one blocked.
+    /// How many nanoseconds the latest poll blocked.
     blocked: u64,
 }
 
@@ -90,8 +92,9 @@ impl Arrivals {
         let stamped = (timestamp - previous.wall_origin.min(now.wall_origin)).max(0) as u64;
 
         let mut earliest = previous.at;
-        if blocked > WAKE_UP && stamped + WAKE_UP < latest.at {
-            // Readable bytes would have ended the poll's sleep. Only its wait for a CPU can have come after them.
+        if blocked > WAKE_UP_NS && stamped + WAKE_UP_NS < latest.at {
+            // Readable bytes wake the poll at once, so they cannot have been readable while it slept. The sleep is the time
+            // that the poll blocked, minus the time that the thread waited for a CPU.
             earliest += blocked.saturating_sub(run_delay().saturating_sub(self.run_delay));
         }
         stamped.max(earliest).min(now.at)
@@ -143,7 +146,7 @@ mod tests {
         fn waiting_for_a_retransmission_is_latency(slept in durations(), run_delay in durations(), early in durations()) {
             let readable = START + slept;
             let found = arrival((readable - early) as i64, slept, run_delay, 0);
-            prop_assert!((readable - WAKE_UP..=readable).contains(&found));
+            prop_assert!((readable - WAKE_UP_NS..=readable).contains(&found));
         }
 
         #[test]

@@ -115,13 +115,15 @@ pub struct CodecFactory {
     pub(crate) start_tls: Option<(&'static [u8], u8)>,
     /// Where connections go instead of to the server.
     via: Option<SocketAddr>,
-    /// Shared by its clones.
+    /// The current addresses of servers that have moved. All clones of the factory share them.
     pub moves: Arc<crate::moves::Moves>,
     /// Whether its codecs may have a [`Codec::cancellation`].
     pub(crate) cancels: bool,
+    /// The `Host` header of each node, if the nodes have names of their own.
     pub(crate) hosts: Option<Arc<crate::named::Hosts>>,
     /// Sent first on every connection.
     preamble: Arc<[u8]>,
+    /// See [`Self::fatal_error`].
     fatal: Arc<OnceLock<String>>,
     create: Arc<dyn Fn(Link) -> Box<dyn Codec> + Send + Sync>,
 }

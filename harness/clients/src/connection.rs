@@ -17,7 +17,7 @@ pub(crate) const UNSCHEDULED: u32 = u32::MAX;
 /// Room for the plain text of one read of the socket, and of one unfinished TLS record before it.
 pub(crate) const PLAIN_TEXT: usize = 96 * 1024;
 /// The output buffer shrinks to this size after a large upload.
-const OUTPUT_KEPT: usize = 64 * 1024;
+const RETAINED_OUTPUT_BYTES: usize = 64 * 1024;
 
 /// What a connection is doing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,7 +38,7 @@ pub(crate) struct InFlight {
     pub(crate) started: u64,
     /// When its response began.
     pub(crate) first_byte: Option<u64>,
-    /// When the latest part of it arrived, or the attempt began.
+    /// When the latest part of the response arrived; until then, when the attempt began.
     pub(crate) heard: u64,
     /// When the client ends its stream of events.
     pub(crate) ends: Option<u64>,
@@ -75,9 +75,11 @@ pub(crate) struct Connection {
     pub(crate) codec: Option<Box<dyn Codec>>,
     /// The oldest first.
     pub(crate) in_flight: VecDeque<InFlight>,
-    /// The output that has not been flushed, of which `written` bytes are with the kernel; `flushed` bytes came before it.
+    /// The output since the last complete flush.
     pub(crate) out: Vec<u8>,
+    /// How many bytes of `out` have been written.
     written: usize,
+    /// How many bytes the connection sent before those in `out`.
     flushed: u64,
     /// Whether the last flush was incomplete.
     pub(crate) is_blocked: bool,
@@ -91,6 +93,7 @@ pub(crate) struct Connection {
     pub(crate) address: usize,
     /// Counts uses of the slot, so that an event of an earlier connection is recognised.
     pub(crate) generation: u32,
+    /// When connecting began.
     pub(crate) opened: u64,
     /// When the server last sent anything.
     pub(crate) last_read: u64,
@@ -110,7 +113,7 @@ impl Connection {
         std::mem::replace(self, vacant)
     }
 
-    /// The epoll token of this connection in `slot`.
+    /// The epoll token of this connection: its generation in the high 32 bits, and `slot` in the low ones.
     pub(crate) fn token(&self, slot: u32) -> u64 {
         u64::from(self.generation) << 32 | u64::from(slot)
     }
@@ -184,7 +187,7 @@ impl Connection {
         if result.is_ok() {
             self.flushed += std::mem::take(&mut self.written) as u64;
             self.out.clear();
-            self.out.shrink_to(OUTPUT_KEPT);
+            self.out.shrink_to(RETAINED_OUTPUT_BYTES);
         }
         result
     }
@@ -226,13 +229,14 @@ fn write(stream: &TcpStream, bytes: &[u8], written: &mut usize) -> io::Result<()
     Ok(())
 }
 
+/// Encrypts and sends `bytes` from the offset `written` on, and advances that offset.
 fn encrypt(
     stream: &mut TcpStream,
     tls: &mut ClientConnection,
     bytes: &[u8],
     written: &mut usize,
 ) -> io::Result<()> {
-    let (before, mut taken) = (*written, 0);
+    let (written_before, mut bytes_sent) = (*written, 0);
     loop {
         if *written < bytes.len() {
             *written += tls.writer().write(&bytes[*written..])?;
@@ -241,10 +245,10 @@ fn encrypt(
         }
         while tls.wants_write() {
             match tls.write_tls(stream) {
-                Ok(count) => taken += count,
+                Ok(count) => bytes_sent += count,
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
                 Err(error) => {
-                    if before == 0 && taken == 0 && error.kind() != ErrorKind::WouldBlock {
+                    if written_before == 0 && bytes_sent == 0 && error.kind() != ErrorKind::WouldBlock {
                         // Nothing has left this machine.
                         *written = 0;
                     }

@@ -21,8 +21,10 @@ struct Shared {
     stop: AtomicBool,
     finish: AtomicBool,
     started: AtomicU64,
+    /// The tickets of the requests whose results have come; at most `capacity` of them.
     results: Mutex<Vec<u128>>,
     capacity: usize,
+    /// An eventfd that wakes the sending threads.
     wake: OwnedFd,
 }
 

@@ -9,21 +9,22 @@ use crate::clock::{process_cpu, thread_cpu};
 /// Above this percentage of all CPUs, the sending thread saves wake-ups by sending requests in batches.
 const BATCH_ABOVE_PERCENT: u64 = 15;
 /// The time between batches changes by this many nanoseconds in each interval, up to the longest.
-const BATCH_STEP: u64 = 10_000;
-const LONGEST_BATCH: u64 = 200_000;
-/// Above this percentage of one CPU, it gives up real-time priority, under which a server on its CPU would get only what it leaves.
+const BATCH_STEP_NS: u64 = 10_000;
+const MAX_BATCH_NS: u64 = 200_000;
+/// Above this percentage of one CPU, the sending thread gives up real-time priority, so that it cannot starve a server on
+/// the same CPU.
 const DEMOTE_ABOVE_PERCENT: u64 = 60;
-/// It gets the priority back after this many nanoseconds below that.
+/// The thread gets its priority back after this long below that percentage.
 const DEMOTION_NS: u64 = 500_000_000;
 /// Above this percentage of one CPU, responses wait for the sending thread to read them.
-const THREAD_FULL: u64 = 85;
+const THREAD_FULL_PERCENT: u64 = 85;
 /// The machine is full if less than this percentage of all CPUs is idle. What Tally uses then is taken from the service, which
 /// matters above the same percentage.
 const IDLE_MARGIN_PERCENT: u64 = 10;
 /// The machine is looked at less often than the thread, because Linux reports idle time in steps of 10 ms.
-const MACHINE_INTERVAL: u64 = 200_000_000;
+const MACHINE_INTERVAL_NS: u64 = 200_000_000;
 
-/// Wall-clock time and CPU time, in nanoseconds.
+/// The time since the start of the run (`.0`) and the CPU time used until then (`.1`), in nanoseconds.
 type Reading = (u64, u64);
 
 /// The CPU use of a sending thread and its process, interval by interval.
@@ -31,6 +32,7 @@ type Reading = (u64, u64);
 pub(crate) struct Crowding {
     cpus: u64,
     uptime: Option<File>,
+    /// The sending thread's last reading.
     thread: Option<Reading>,
     /// The process's last reading, and the machine's idle time then.
     machine: Option<(Reading, u64)>,
@@ -56,7 +58,7 @@ impl Crowding {
         self.observe_thread((now, thread_cpu()));
         let is_due = self
             .machine
-            .is_none_or(|((at, _), _)| now >= at + MACHINE_INTERVAL);
+            .is_none_or(|((at, _), _)| now >= at + MACHINE_INTERVAL_NS);
         if is_due && let Some(idle) = self.idle() {
             self.observe_machine((now, process_cpu()), idle);
         }
@@ -88,17 +90,17 @@ impl Crowding {
         let Some(last) = self.thread.replace(now) else {
             return;
         };
-        let used = cpu_percent(last, now);
-        if used > THREAD_FULL {
+        let used_percent = cpu_percent(last, now);
+        if used_percent > THREAD_FULL_PERCENT {
             self.thread_full_ns += now.0 - last.0;
         }
-        if used > DEMOTE_ABOVE_PERCENT {
+        if used_percent > DEMOTE_ABOVE_PERCENT {
             self.demoted_until = now.0 + DEMOTION_NS;
         }
-        self.batch_ns = if used > BATCH_ABOVE_PERCENT * self.cpus {
-            (self.batch_ns + BATCH_STEP).min(LONGEST_BATCH)
+        self.batch_ns = if used_percent > BATCH_ABOVE_PERCENT * self.cpus {
+            (self.batch_ns + BATCH_STEP_NS).min(MAX_BATCH_NS)
         } else {
-            self.batch_ns.saturating_sub(BATCH_STEP)
+            self.batch_ns.saturating_sub(BATCH_STEP_NS)
         };
     }
 

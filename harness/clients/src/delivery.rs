@@ -15,8 +15,8 @@ use crate::sent::{Exchange, Sent};
 const HANDOVER_AGE_NS: u64 = 10_000_000;
 /// If no response comes, it is handed over at this age.
 const MAX_BATCH_AGE_NS: u64 = 15_000_000;
-const FULL_BYTES: usize = 256 << 10;
-const FULL_ITEMS: usize = 1_024;
+const FULL_BATCH_BYTES: usize = 256 << 10;
+const FULL_BATCH_ITEMS: usize = 1_024;
 /// Capacity of the batch channel.
 const CHANNEL_CAPACITY: usize = 16;
 /// The most bytes of responses that may wait for room in that channel.
@@ -37,11 +37,14 @@ struct ResultBatch {
 /// The sending thread's end of the channel.
 #[derive(Debug)]
 pub(crate) struct Delivery {
-    to: SyncSender<ResultBatch>,
-    empty: Receiver<ResultBatch>,
+    batch_sender: SyncSender<ResultBatch>,
+    /// Emptied batches, whose memory is reused.
+    recycled: Receiver<ResultBatch>,
+    /// The batch that is being filled.
     open: ResultBatch,
     /// When the open batch got its first item.
-    since: u64,
+    opened_at: u64,
+    /// The batches for which the channel had no room.
     waiting: VecDeque<ResultBatch>,
     waiting_bytes: usize,
 }
@@ -49,27 +52,30 @@ pub(crate) struct Delivery {
 /// The end of the channel in the thread that builds responses.
 #[derive(Debug)]
 pub(crate) struct ResponseBuilder {
-    from: Receiver<ResultBatch>,
-    empty: SyncSender<ResultBatch>,
+    batch_receiver: Receiver<ResultBatch>,
+    recycled: SyncSender<ResultBatch>,
 }
 
 /// Creates both ends.
 pub(crate) fn delivery() -> (Delivery, ResponseBuilder) {
-    let (batches, from) = sync_channel(CHANNEL_CAPACITY);
-    let (back, empty) = sync_channel(CHANNEL_CAPACITY);
+    let (batch_sender, batch_receiver) = sync_channel(CHANNEL_CAPACITY);
+    let (recycler, recycled) = sync_channel(CHANNEL_CAPACITY);
     for _ in 0..4 {
         // Cannot fail: the channel has room for these batches.
-        let _ = back.try_send(ResultBatch::default());
+        let _ = recycler.try_send(ResultBatch::default());
     }
     let delivery = Delivery {
-        to: batches,
-        empty,
+        batch_sender,
+        recycled,
         open: ResultBatch::default(),
-        since: 0,
+        opened_at: 0,
         waiting: VecDeque::with_capacity(CHANNEL_CAPACITY),
         waiting_bytes: 0,
     };
-    let builder = ResponseBuilder { from, empty: back };
+    let builder = ResponseBuilder {
+        batch_receiver,
+        recycled: recycler,
+    };
     (delivery, builder)
 }
 
@@ -82,12 +88,12 @@ impl Delivery {
     /// Records a resolved request, with its response and the buffer that holds it.
     pub(crate) fn resolved(&mut self, sent: &Sent, response: Option<(Message, &[u8])>, now: u64) {
         if self.open.items.is_empty() {
-            self.since = now;
+            self.opened_at = now;
         }
         let response = response.map(|(message, bytes)| message.copy(bytes, &mut self.open.bytes));
         self.open.items.push((*sent, response));
-        let is_full = self.open.items.len() >= FULL_ITEMS || self.open.bytes.len() >= FULL_BYTES;
-        if is_full || self.since + HANDOVER_AGE_NS <= now {
+        let is_full = self.open.items.len() >= FULL_BATCH_ITEMS || self.open.bytes.len() >= FULL_BATCH_BYTES;
+        if is_full || self.opened_at + HANDOVER_AGE_NS <= now {
             self.hand_over();
         }
     }
@@ -95,24 +101,24 @@ impl Delivery {
     /// Called when the sender is idle: hands over batches that are old enough. Returns when to call again, if the open batch has
     /// items.
     pub(crate) fn on_idle(&mut self, now: u64) -> Option<u64> {
-        let is_old = !self.open.items.is_empty() && self.since + MAX_BATCH_AGE_NS <= now;
+        let is_old = !self.open.items.is_empty() && self.opened_at + MAX_BATCH_AGE_NS <= now;
         if is_old || !self.waiting.is_empty() {
             self.hand_over();
         }
-        (!self.open.items.is_empty()).then_some(self.since + MAX_BATCH_AGE_NS)
+        (!self.open.items.is_empty()).then_some(self.opened_at + MAX_BATCH_AGE_NS)
     }
 
     /// Hands over pending batches, as far as the channel has room.
     fn hand_over(&mut self) {
         if !self.open.items.is_empty() {
-            let next = self.empty.try_recv().unwrap_or_default();
+            let next = self.recycled.try_recv().unwrap_or_default();
             let full = std::mem::replace(&mut self.open, next);
             self.waiting_bytes += full.bytes.len();
             self.waiting.push_back(full);
         }
         while let Some(batch) = self.waiting.pop_front() {
             let size = batch.bytes.len();
-            match self.to.try_send(batch) {
+            match self.batch_sender.try_send(batch) {
                 Ok(()) | Err(TrySendError::Disconnected(_)) => self.waiting_bytes -= size,
                 Err(TrySendError::Full(batch)) => return self.waiting.push_front(batch),
             }
@@ -129,7 +135,7 @@ impl Delivery {
         self.hand_over();
         for batch in self.waiting {
             // This fails only if the other thread has exited, and that thread reports the reason.
-            let _ = self.to.send(batch);
+            let _ = self.batch_sender.send(batch);
         }
     }
 }
@@ -139,16 +145,16 @@ impl ResponseBuilder {
     pub(crate) fn run(self, check: &Check<'_>) -> u64 {
         crate::realtime::run_in_background();
         let mut unwanted = 0;
-        while let Ok(mut batch) = self.from.recv() {
+        while let Ok(mut batch) = self.batch_receiver.recv() {
             for (index, (sent, message)) in batch.items.drain(..).enumerate() {
                 let trail = batch.redirected.remove(&index);
                 let response = message.map(|message| Response::new(&batch.bytes, &message).with_trail(trail));
                 unwanted += u64::from(!check(Exchange { sent, response }));
             }
             batch.bytes.clear();
-            batch.bytes.shrink_to(2 * FULL_BYTES);
+            batch.bytes.shrink_to(2 * FULL_BATCH_BYTES);
             // If the recycling channel is full, the batch is simply dropped.
-            let _ = self.empty.try_send(batch);
+            let _ = self.recycled.try_send(batch);
         }
         unwanted
     }

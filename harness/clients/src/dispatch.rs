@@ -51,15 +51,16 @@ struct ThreadUsage {
     run_delay_ns: u64,
 }
 
-/// Opens the first connections, then waits for the start.
+/// Opens the first connections, then waits for the start. The thread sleeps until 0.1 to 0.2 ms before the start and spins
+/// for the rest, because a sleep may end late.
 fn warm(sender: &mut Sender<'_>, inbox: &mut Inbox) {
     sender.open_first();
     while sender.is_warming() && !sender.control.stopped() {
-        let left = sender.clock.until_start();
-        if left < 2_000_000 {
+        let until_start_ns = sender.clock.until_start();
+        if until_start_ns < 2_000_000 {
             break;
         }
-        inbox.poll(left - 1_000_000);
+        inbox.poll(until_start_ns - 1_000_000);
         sender.handle_events(inbox, None);
     }
     while !sender.control.stopped() && sender.clock.until_start() > 200_000 {
@@ -82,7 +83,7 @@ fn drive_with_standby(
 ) -> io::Result<(ThreadUsage, StandbyReport)> {
     let watch = Watch::default();
     let shares_machine = lock(shared).options.shares_machine;
-    let lag = if shares_machine {
+    let takeover_lag_ns = if shares_machine {
         SHARED_MACHINE_TAKEOVER_LAG_NS
     } else {
         TAKEOVER_LAG_NS
@@ -90,7 +91,7 @@ fn drive_with_standby(
     thread::scope(|scope| {
         let standing_by = thread::Builder::new()
             .name(format!("tally-standby-{index}"))
-            .spawn_scoped(scope, || stand_by(core, shared, &watch, clock, lag))?;
+            .spawn_scoped(scope, || stand_by(core, shared, &watch, clock, takeover_lag_ns))?;
         let standby_guard = watch.register_standby(standing_by.thread().clone());
         let usage = drive(shared, Some(&watch), inbox, clock);
         drop(standby_guard);
@@ -105,8 +106,8 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
     let mut sender = lock(shared);
     warm(&mut sender, inbox);
 
-    let cpu = thread_cpu();
-    let delay = realtime::run_delay();
+    let cpu_at_start = thread_cpu();
+    let run_delay_at_start = realtime::run_delay();
     let post = |sender: &mut Sender<'_>| {
         if let Some(watch) = watch {
             watch.post(sender.next_due());
@@ -159,8 +160,8 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
     }
 
     ThreadUsage {
-        cpu_ns: thread_cpu() - cpu,
-        run_delay_ns: realtime::run_delay().saturating_sub(delay),
+        cpu_ns: thread_cpu() - cpu_at_start,
+        run_delay_ns: realtime::run_delay().saturating_sub(run_delay_at_start),
     }
 }
 

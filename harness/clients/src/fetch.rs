@@ -81,8 +81,8 @@ pub(crate) fn open(
     timeout: Duration,
 ) -> Result<Box<dyn Stream>, String> {
     let stream = connect(endpoint.codec.destination(server), timeout).map_err(|error| error.to_string())?;
-    let end = Instant::now() + timeout;
-    let mut stream = DeadlineStream { stream, end };
+    let deadline = Instant::now() + timeout;
+    let mut stream = DeadlineStream { stream, deadline };
     let Some(security) = endpoint.tls() else {
         return Ok(Box::new(stream));
     };
@@ -160,6 +160,7 @@ impl Client {
     }
 }
 
+/// Whether `error` may mean that the server closed the connection. A timeout or a malformed response does not.
 fn may_be_stale(error: &io::Error) -> bool {
     !matches!(
         error.kind(),
@@ -230,29 +231,29 @@ impl Session {
 /// A socket whose reads and writes share one deadline.
 struct DeadlineStream {
     stream: TcpStream,
-    end: Instant,
+    deadline: Instant,
 }
 
 impl DeadlineStream {
-    fn left(&self) -> io::Result<Option<Duration>> {
-        let left = self.end.saturating_duration_since(Instant::now());
-        if left.is_zero() {
+    fn time_left(&self) -> io::Result<Option<Duration>> {
+        let time_left = self.deadline.saturating_duration_since(Instant::now());
+        if time_left.is_zero() {
             return Err(ErrorKind::TimedOut.into());
         }
-        Ok(Some(left))
+        Ok(Some(time_left))
     }
 }
 
 impl Read for DeadlineStream {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
-        self.stream.set_read_timeout(self.left()?)?;
+        self.stream.set_read_timeout(self.time_left()?)?;
         self.stream.read(bytes)
     }
 }
 
 impl Write for DeadlineStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.stream.set_write_timeout(self.left()?)?;
+        self.stream.set_write_timeout(self.time_left()?)?;
         self.stream.write(bytes)
     }
 

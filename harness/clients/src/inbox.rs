@@ -8,13 +8,15 @@ use rustix::event::{PollFd, PollFlags, epoll, poll};
 use crate::arrival::Polls;
 use crate::clock::{Clock, timespec};
 
-const EVENTS: usize = 64;
+const MAX_EVENTS_PER_POLL: usize = 64;
 
 /// Events that were fetched and not handled yet.
 pub(crate) struct Inbox {
     epoll: Arc<OwnedFd>,
     events: Vec<epoll::Event>,
+    /// How many entries of `events` the last poll filled.
     count: usize,
+    /// The index of the next event to handle.
     cursor: usize,
     clock: Clock,
     pub(crate) polls: Polls,
@@ -29,7 +31,7 @@ impl Inbox {
         };
         Self {
             epoll,
-            events: vec![empty; EVENTS],
+            events: vec![empty; MAX_EVENTS_PER_POLL],
             count: 0,
             cursor: 0,
             clock,
@@ -45,11 +47,11 @@ impl Inbox {
         let began = self.clock.now();
         self.count = 0;
         // An interrupted wait is an early wake-up, which the loop survives anyway.
-        let waited = nanos > 0 && {
+        let timed_out = nanos > 0 && {
             let mut instance = [PollFd::new(&self.epoll, PollFlags::IN)];
             poll(&mut instance, Some(&timespec(nanos))) == Ok(0)
         };
-        if !waited {
+        if !timed_out {
             self.count =
                 epoll::wait(&self.epoll, self.events.as_mut_slice(), Some(&timespec(0))).unwrap_or(0);
         }

@@ -28,7 +28,7 @@ pub struct Limits {
 #[derive(Debug)]
 struct Shared {
     /// Nanoseconds of the budget that one request spends.
-    interval: u64,
+    interval_ns: u64,
     /// The monotonic time until which the budget is spent.
     spent_until: AtomicU64,
     connections: usize,
@@ -60,7 +60,7 @@ impl Limits {
         Self {
             shared: Arc::new(Shared {
                 // An hour at most, so that sums cannot overflow.
-                interval: (1e9 / per_second).min(3.6e12).ceil() as u64,
+                interval_ns: (1e9 / per_second).min(3.6e12).ceil() as u64,
                 spent_until: AtomicU64::new(0),
                 connections,
                 pools: Mutex::default(),
@@ -82,24 +82,24 @@ impl Limits {
     /// Spends the budget for a request at the monotonic time `at`.
     pub(crate) fn spend(&self, at: u64) {
         let Shared {
-            interval,
+            interval_ns,
             spent_until,
             ..
         } = &*self.shared;
-        let spend = |until: u64| Some(until.max(at).saturating_add(*interval));
+        let spend = |until: u64| Some(until.max(at).saturating_add(*interval_ns));
         // The closure always gives a value.
         let _ = spent_until.fetch_update(Ordering::Relaxed, Ordering::Relaxed, spend);
     }
 
     /// The monotonic time from which a request of this priority may be sent.
     pub(crate) fn ready_at(&self, priority: Priority) -> u64 {
-        let credit = match priority {
+        let credit_ns = match priority {
             // Makes up for late wake-ups, which would otherwise lower the rate.
             Priority::User => 10_000_000,
             Priority::FollowUp => 1_000_000_000,
         };
         let until = self.shared.spent_until.load(Ordering::Relaxed);
-        until.saturating_sub(credit)
+        until.saturating_sub(credit_ns)
     }
 
     /// Registers a pool, whose thread `control` wakes.
@@ -114,7 +114,7 @@ impl Limits {
         Quota {
             shared: Arc::clone(&self.shared),
             waits,
-            requested: false,
+            has_waited: false,
         }
     }
 }
@@ -142,16 +142,16 @@ impl Shared {
     /// Grants free connections to waiting pools: first to those that have the fewest, and among equals in turns.
     fn grant(&self, pools: &mut [Account]) {
         while self.has_free(pools) {
-            let waiting = (0..pools.len()).filter(|place| pools[*place].waits());
-            let Some(place) = waiting.min_by_key(|place| pools[*place].held) else {
+            let waiting = (0..pools.len()).filter(|pool_index| pools[*pool_index].waits());
+            let Some(pool_index) = waiting.min_by_key(|pool_index| pools[*pool_index].held) else {
                 return;
             };
-            let pool = &mut pools[place];
+            let pool = &mut pools[pool_index];
             pool.held += 1;
             pool.granted += 1;
             self.set_waiting(pool, false);
             pool.control.wake();
-            pools[place..].rotate_left(1);
+            pools[pool_index..].rotate_left(1);
         }
     }
 }
@@ -161,17 +161,17 @@ impl Shared {
 pub(crate) struct Quota {
     shared: Arc<Shared>,
     waits: Arc<AtomicBool>,
-    /// Whether it has waited since it last withdrew.
-    requested: bool,
+    /// Whether the pool has waited for a connection since the last [`Self::withdraw`].
+    has_waited: bool,
 }
 
 impl Quota {
-    fn place(&self, pools: &[Account]) -> usize {
+    fn pool_index(&self, pools: &[Account]) -> usize {
         match pools
             .iter()
             .position(|pool| Arc::ptr_eq(&pool.waits, &self.waits))
         {
-            Some(place) => place,
+            Some(pool_index) => pool_index,
             None => unreachable!("a pool is registered until it is dropped"),
         }
     }
@@ -179,18 +179,21 @@ impl Quota {
     /// Takes the right to open a connection. If there is none and the pool `waits`, it is woken when one is granted.
     pub(crate) fn acquire(&mut self, waits: bool) -> bool {
         let mut pools = self.shared.pools();
-        let own = self.place(&pools);
-        if pools[own].granted > 0 {
-            pools[own].granted -= 1;
+        let own_index = self.pool_index(&pools);
+        if pools[own_index].granted > 0 {
+            pools[own_index].granted -= 1;
             return true;
         }
         if self.shared.has_free(&pools) {
-            pools[own].held += 1;
+            pools[own_index].held += 1;
             return true;
         }
-        if waits && self.shared.set_waiting(&pools[own], true) {
-            self.requested = true;
-            let others = pools.iter().enumerate().filter(|(place, _)| *place != own);
+        if waits && self.shared.set_waiting(&pools[own_index], true) {
+            self.has_waited = true;
+            let others = pools
+                .iter()
+                .enumerate()
+                .filter(|(pool_index, _)| *pool_index != own_index);
             others.for_each(|(_, pool)| pool.control.wake());
         }
         false
@@ -199,20 +202,20 @@ impl Quota {
     /// Returns the right to a connection that is closed.
     pub(crate) fn release(&self) {
         let mut pools = self.shared.pools();
-        let own = self.place(&pools);
-        pools[own].held -= 1;
+        let own_index = self.pool_index(&pools);
+        pools[own_index].held -= 1;
         // It goes last, so that a pool which gave a connection up does not get it straight back.
-        pools[own..].rotate_left(1);
+        pools[own_index..].rotate_left(1);
         self.shared.grant(&mut pools);
     }
 
     /// Stops waiting, and returns what was granted and not used.
     pub(crate) fn withdraw(&mut self) {
-        if std::mem::take(&mut self.requested) {
+        if std::mem::take(&mut self.has_waited) {
             let mut pools = self.shared.pools();
-            let own = self.place(&pools);
-            self.shared.set_waiting(&pools[own], false);
-            pools[own].held -= std::mem::take(&mut pools[own].granted);
+            let own_index = self.pool_index(&pools);
+            self.shared.set_waiting(&pools[own_index], false);
+            pools[own_index].held -= std::mem::take(&mut pools[own_index].granted);
             self.shared.grant(&mut pools);
         }
     }
@@ -221,23 +224,29 @@ impl Quota {
         self.waits.load(Ordering::Acquire)
     }
 
-    /// Whether to close an idle connection for another pool. A pool that `needs` it now does so only if it has more than its share.
-    pub(crate) fn should_yield(&self, needs: bool) -> bool {
+    /// Whether to close an idle connection for a pool that waits. If this pool needs the connection itself, it yields only
+    /// to a pool that has none, or at least two fewer.
+    pub(crate) fn should_yield(&self, needs_connection: bool) -> bool {
         if self.shared.waiting.load(Ordering::Acquire) <= usize::from(self.is_waiting()) {
             return false;
         }
         let pools = self.shared.pools();
-        let own = self.place(&pools);
-        let mut others = pools.iter().enumerate().filter(|(place, _)| *place != own);
-        others.any(|(_, pool)| pool.waits() && (!needs || pool.held == 0 || pool.held + 1 < pools[own].held))
+        let own_index = self.pool_index(&pools);
+        let mut others = pools
+            .iter()
+            .enumerate()
+            .filter(|(pool_index, _)| *pool_index != own_index);
+        others.any(|(_, pool)| {
+            pool.waits() && (!needs_connection || pool.held == 0 || pool.held + 1 < pools[own_index].held)
+        })
     }
 }
 
 impl Drop for Quota {
     fn drop(&mut self) {
         let mut pools = self.shared.pools();
-        let own = self.place(&pools);
-        self.shared.set_waiting(&pools.remove(own), false);
+        let own_index = self.pool_index(&pools);
+        self.shared.set_waiting(&pools.remove(own_index), false);
         self.shared.grant(&mut pools);
     }
 }

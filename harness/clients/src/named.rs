@@ -8,6 +8,7 @@ use memchr::memmem::find;
 /// The `Host` header of each node.
 #[derive(Debug, Default)]
 pub(crate) struct Hosts {
+    /// The `Host` of the first node, with which all requests are written.
     pub(crate) first: String,
     pub(crate) by_address: BTreeMap<SocketAddr, String>,
 }
@@ -15,14 +16,17 @@ pub(crate) struct Hosts {
 impl Hosts {
     /// The HTTP `request` with the `Host` of `server`; none if it needs no change. A `Host` that the user chose stays.
     pub(crate) fn rewrite(&self, request: &[u8], server: SocketAddr) -> Option<Vec<u8>> {
-        let own = self.by_address.get(&server).filter(|own| **own != self.first)?;
+        let node_host = self
+            .by_address
+            .get(&server)
+            .filter(|node_host| **node_host != self.first)?;
         let head = request[..find(request, b"\r\n\r\n")? + 2].to_ascii_lowercase();
         let line = format!("\r\nhost: {}\r\n", self.first.to_ascii_lowercase());
         let end = find(&head, line.as_bytes())? + line.len() - 2;
         Some(
             [
                 &request[..end - self.first.len()],
-                own.as_bytes(),
+                node_host.as_bytes(),
                 &request[end..],
             ]
             .concat(),

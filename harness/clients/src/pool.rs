@@ -1,4 +1,8 @@
 //! The connections of one sending thread, and which of them gets a request.
+//!
+//! A *slot* is an index into the pool's fixed table of connections. An *address* is an index into its list of server
+//! addresses. A connection that is *draining* takes no more requests, and is closed after its last response. Times are
+//! nanoseconds since the start of the run.
 
 mod owned;
 
@@ -51,7 +55,8 @@ struct Address {
     avoided_until: u64,
 }
 
-/// The list of its address that a connection is in. One with an owner is in none, and only has this state.
+/// Which list of its address a connection is in. A connection that belongs to a user is marked in the same way, but is kept
+/// out of the address's lists, so that no other user takes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum List {
     Idle,
@@ -94,7 +99,7 @@ pub(crate) struct Pool {
     owned: owned::Owned,
     codec: crate::codec::CodecFactory,
     /// The index of the address that got the last request.
-    turn: usize,
+    last_address: usize,
     /// The slots without a connection.
     vacant: Vec<u32>,
     /// [`Options::life`] in nanoseconds.
@@ -124,7 +129,7 @@ impl Pool {
             owned: owned::Owned::default(),
             endpoint_address_count: 1 + options.endpoint.others.len(),
             codec: options.endpoint.codec.clone(),
-            turn: 0,
+            last_address: 0,
             vacant: (0..max_connections as u32).rev().collect(),
             life: options.life.map(|life| life.as_nanos() as u64),
             yielded: None,
@@ -154,6 +159,7 @@ impl Pool {
         if !self.vacant.is_empty() && self.quota.acquire(false) {
             return Some(Choice::New(address));
         }
+        // No connection may be opened, so try the open ones at every address of the endpoint.
         let count = self.endpoint_address_count;
         let mut all = (0..count).map(|step| (address + step) % count);
         if let Some(slot) =
@@ -161,6 +167,7 @@ impl Pool {
         {
             return Some(Choice::Open(slot));
         }
+        // Other origins are in use, and closing one of their connections may make room.
         if self.endpoint_address_count < self.addresses.len() {
             return self.choose_at(address, now);
         }
@@ -213,10 +220,10 @@ impl Pool {
 
     fn next_address(&mut self, now: u64) -> usize {
         let count = self.endpoint_address_count;
-        let mut following = (1..=count).map(|step| (self.turn + step) % count);
+        let mut following = (1..=count).map(|step| (self.last_address + step) % count);
         let usable = following.find(|address| self.addresses[*address].avoided_until <= now);
-        self.turn = usable.unwrap_or((self.turn + 1) % count);
-        self.turn
+        self.last_address = usable.unwrap_or((self.last_address + 1) % count);
+        self.last_address
     }
 
     /// Skips an address for a while; returns whether another one is worth trying.
@@ -336,11 +343,11 @@ impl Pool {
         let Some(life) = self.life else { return false };
         let connection = &self.slots[slot as usize];
         // Fibonacci hashing (Knuth, TAOCP 3, 6.4) spreads neighbours evenly.
-        let mixed =
+        let hash =
             (connection.token(slot) ^ connection.token(slot) >> 32).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         // The top ten bits give a factor from 512/1024 to 1535/1024.
-        let share = (mixed >> 54) + 512;
-        now.saturating_sub(connection.opened) >= life / 1_024 * share
+        let factor = (hash >> 54) + 512;
+        now.saturating_sub(connection.opened) >= life / 1_024 * factor
     }
 
     /// Begins to connect; `request` is to be sent as soon as that succeeds.

@@ -34,6 +34,7 @@ pub(crate) struct Slot {
     pub(crate) queued: u64,
     /// Whether the live channel took its record.
     pub(crate) forwarded: bool,
+    /// Where the request ends in the bytes of its block.
     end: u32,
 }
 
@@ -56,7 +57,7 @@ struct Block {
     bytes: Vec<u8>,
     slots: Vec<Slot>,
     /// Requests not resolved yet.
-    open: usize,
+    unresolved: usize,
 }
 
 impl Block {
@@ -64,7 +65,7 @@ impl Block {
     fn clear(&mut self) {
         self.bytes.clear();
         self.slots.clear();
-        self.open = 0;
+        self.unresolved = 0;
     }
 
     /// Appends a request whose bytes `write` appends.
@@ -74,7 +75,7 @@ impl Block {
             end: self.bytes.len() as u32,
             ..Slot::new(sent)
         });
-        self.open += 1;
+        self.unresolved += 1;
     }
 
     /// The bytes of request `place`.
@@ -87,33 +88,39 @@ impl Block {
 /// The requests that a sending thread may touch: those of blocks it took and has not given back.
 #[derive(Debug)]
 pub(crate) struct ClaimedRequests {
-    ready: Receiver<Block>,
-    used: SyncSender<Block>,
+    ready_blocks: Receiver<Block>,
+    resolved_blocks: SyncSender<Block>,
+    /// Consecutive blocks; none in place of a block whose requests are all resolved.
     held: VecDeque<Option<Block>>,
     /// Number of the first block in `held`.
-    first: usize,
+    first_block: usize,
     /// Blocks that the other side had no room for; given back later.
     waiting: Vec<Block>,
     len: u32,
     /// A block has `1 << shift` requests; dividing instead would cost more than the lookup.
-    shift: u32,
+    block_len_log2: u32,
     /// How often the next block was not ready when it was needed.
     pub(crate) stalled: u64,
 }
 
 impl ClaimedRequests {
     /// A supply of `len` requests.
-    fn new(ready: Receiver<Block>, used: SyncSender<Block>, len: u32, block_len: usize) -> Self {
+    fn new(
+        ready_blocks: Receiver<Block>,
+        resolved_blocks: SyncSender<Block>,
+        len: u32,
+        block_len: usize,
+    ) -> Self {
         // Room for the blocks of half a million unresolved requests, so that taking one does not allocate.
         let blocks = (len as usize).div_ceil(block_len).min(1_024);
         Self {
-            ready,
-            used,
+            ready_blocks,
+            resolved_blocks,
             held: VecDeque::with_capacity(blocks),
-            first: 0,
+            first_block: 0,
             waiting: Vec::with_capacity(blocks),
             len,
-            shift: block_len.ilog2(),
+            block_len_log2: block_len.ilog2(),
             stalled: 0,
         }
     }
@@ -124,12 +131,12 @@ impl ClaimedRequests {
 
     /// Makes sure that `id` is there; waits only if nothing was prepared.
     pub(crate) fn ensure(&mut self, id: u32) {
-        while id as usize >> self.shift >= self.first + self.held.len() {
-            let block = match self.ready.try_recv() {
+        while id as usize >> self.block_len_log2 >= self.first_block + self.held.len() {
+            let block = match self.ready_blocks.try_recv() {
                 Ok(block) => Some(block),
                 Err(TryRecvError::Empty) => {
                     self.stalled += 1;
-                    self.ready.recv().ok()
+                    self.ready_blocks.recv().ok()
                 }
                 Err(TryRecvError::Disconnected) => None,
             };
@@ -147,7 +154,7 @@ impl ClaimedRequests {
     }
 
     fn block(&self, id: u32) -> &Block {
-        match &self.held[(id as usize >> self.shift) - self.first] {
+        match &self.held[(id as usize >> self.block_len_log2) - self.first_block] {
             Some(block) => block,
             None => unreachable!("a resolved request is not touched again"),
         }
@@ -155,38 +162,39 @@ impl ClaimedRequests {
 
     /// A request that was ensured and is not resolved.
     pub(crate) fn slot(&self, id: u32) -> &Slot {
-        &self.block(id).slots[id as usize & ((1 << self.shift) - 1)]
+        &self.block(id).slots[id as usize & ((1 << self.block_len_log2) - 1)]
     }
 
     /// Like `slot`, but mutable.
     pub(crate) fn slot_mut(&mut self, id: u32) -> &mut Slot {
-        match &mut self.held[(id as usize >> self.shift) - self.first] {
-            Some(block) => &mut block.slots[id as usize & ((1 << self.shift) - 1)],
+        match &mut self.held[(id as usize >> self.block_len_log2) - self.first_block] {
+            Some(block) => &mut block.slots[id as usize & ((1 << self.block_len_log2) - 1)],
             None => unreachable!("a resolved request is not touched again"),
         }
     }
 
     /// The bytes of the request.
     pub(crate) fn bytes(&self, id: u32) -> &[u8] {
-        self.block(id).bytes(id as usize & ((1 << self.shift) - 1))
+        self.block(id)
+            .bytes(id as usize & ((1 << self.block_len_log2) - 1))
     }
 
     /// `id` is resolved and will not be touched again. The last one of a block gives the block back.
     pub(crate) fn resolved(&mut self, id: u32) {
-        let place = &mut self.held[(id as usize >> self.shift) - self.first];
+        let place = &mut self.held[(id as usize >> self.block_len_log2) - self.first_block];
         let Some(block) = place else { return };
-        block.open -= 1;
-        if block.open > 0 {
+        block.unresolved -= 1;
+        if block.unresolved > 0 {
             return;
         }
         self.waiting.extend(place.take());
         while let Some(None) = self.held.front() {
             self.held.pop_front();
-            self.first += 1;
+            self.first_block += 1;
         }
         while let Some(block) = self.waiting.pop() {
             if let Err(TrySendError::Full(block) | TrySendError::Disconnected(block)) =
-                self.used.try_send(block)
+                self.resolved_blocks.try_send(block)
             {
                 return self.waiting.push(block);
             }
@@ -195,10 +203,10 @@ impl ClaimedRequests {
 
     /// Returns the remaining blocks. This may block, so call it only after sending has ended.
     pub(crate) fn close(self) {
-        drop(self.ready);
+        drop(self.ready_blocks);
         for block in self.waiting.into_iter().chain(self.held.into_iter().flatten()) {
             // If the receiver is gone, the records are not needed.
-            let _ = self.used.send(block);
+            let _ = self.resolved_blocks.send(block);
         }
     }
 }
@@ -222,41 +230,42 @@ pub(crate) struct Prefetch<'a> {
     source: &'a dyn Source,
     control: &'a Control,
     live: Option<SyncSender<Sent>>,
+    /// See [`Options::keep`].
     keep: bool,
-    part: usize,
-    of: usize,
+    thread_index: usize,
+    thread_count: usize,
     block_len: usize,
-    sorted: bool,
-    ready: SyncSender<Block>,
-    used: Receiver<Block>,
+    sorts_by_due_time: bool,
+    ready_blocks: SyncSender<Block>,
+    resolved_blocks: Receiver<Block>,
 }
 
-/// Creates a sending thread's supply and the prefetcher that fills it with every `of`-th request from `part` on.
+/// Creates a sending thread's supply and the prefetcher that fills it with every `thread_count`-th request from `thread_index` on.
 pub(crate) fn prefetch<'a>(
     options: &Options,
     source: &'a dyn Source,
     control: &'a Control,
-    part: usize,
-    of: usize,
+    thread_index: usize,
+    thread_count: usize,
 ) -> (ClaimedRequests, Prefetch<'a>) {
-    let (ready, taken) = sync_channel(BLOCKS_AHEAD);
-    let (give_back, used) = sync_channel(BLOCKS_AHEAD);
-    let len = source.len().saturating_sub(part).div_ceil(of);
+    let (ready_blocks, ready_receiver) = sync_channel(BLOCKS_AHEAD);
+    let (resolved_sender, resolved_blocks) = sync_channel(BLOCKS_AHEAD);
+    let len = source.len().saturating_sub(thread_index).div_ceil(thread_count);
     let block_len = block_len(source);
     let prefetch = Prefetch {
         source,
         control,
         live: options.live.clone(),
         keep: options.keep,
-        part,
-        of,
+        thread_index,
+        thread_count,
         block_len,
-        sorted: options.mode == Loop::Open,
-        ready,
-        used,
+        sorts_by_due_time: options.mode == Loop::Open,
+        ready_blocks,
+        resolved_blocks,
     };
     (
-        ClaimedRequests::new(taken, give_back, len as u32, block_len),
+        ClaimedRequests::new(ready_receiver, resolved_sender, len as u32, block_len),
         prefetch,
     )
 }
@@ -276,11 +285,15 @@ fn block_len(source: &dyn Source) -> usize {
 impl Prefetch<'_> {
     /// Prepares everything, in order; returns when the sending thread has given everything back.
     pub(crate) fn run(self) -> Collected {
-        let len = self.source.len().saturating_sub(self.part).div_ceil(self.of);
+        let len = self
+            .source
+            .len()
+            .saturating_sub(self.thread_index)
+            .div_ceil(self.thread_count);
         let order = self.order(len);
         let index = |place: usize| match &order {
             Some(order) => order[place] as usize,
-            None => self.part + place * self.of,
+            None => self.thread_index + place * self.thread_count,
         };
 
         let mut spare = Vec::<Block>::new();
@@ -292,19 +305,19 @@ impl Prefetch<'_> {
                 let index = index(place);
                 let request = self.source.scheduled(index);
                 // After a stop, records are still needed, but the requests' bytes are not.
-                let wanted = !self.control.stopped() && !self.control.is_finishing();
+                let needs_bytes = !self.control.stopped() && !self.control.is_finishing();
                 let sent = Sent::scheduled(request.n, request.due_ns);
                 block.push(sent, |bytes| {
-                    if wanted {
+                    if needs_bytes {
                         self.source.write(index, bytes);
                     }
                 });
             }
-            if self.ready.send(block).is_err() {
+            if self.ready_blocks.send(block).is_err() {
                 break;
             }
 
-            while let Ok(mut block) = self.used.try_recv() {
+            while let Ok(mut block) = self.resolved_blocks.try_recv() {
                 collected.take(&block, self.keep, live.is_some());
                 block.clear();
                 spare.push(block);
@@ -312,8 +325,8 @@ impl Prefetch<'_> {
             collected.forward(live);
         }
 
-        drop(self.ready);
-        while let Ok(block) = self.used.recv() {
+        drop(self.ready_blocks);
+        while let Ok(block) = self.resolved_blocks.recv() {
             collected.take(&block, self.keep, live.is_some());
             collected.forward(live);
         }
@@ -328,8 +341,8 @@ impl Prefetch<'_> {
     /// The indices of the requests sorted by due time; none if they are already in that order.
     fn order(&self, len: usize) -> Option<Vec<u32>> {
         let due = |index: u32| self.source.scheduled(index as usize).due_ns;
-        let all = || (0..len).map(|place| (self.part + place * self.of) as u32);
-        if !self.sorted || self.source.is_sorted() || all().is_sorted_by_key(due) {
+        let all = || (0..len).map(|place| (self.thread_index + place * self.thread_count) as u32);
+        if !self.sorts_by_due_time || self.source.is_sorted() || all().is_sorted_by_key(due) {
             return None;
         }
         let mut order: Vec<u32> = all().collect();

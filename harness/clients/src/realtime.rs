@@ -62,17 +62,19 @@ fn set_normal_policy(policy: NormalThreadSchedulePolicy) {
 /// Removes one core from this thread's affinity, for another thread to use, and returns it; none if only one core is available.
 /// Successive callers give up different cores, and so, usually, do callers in different processes.
 pub(crate) fn leave_a_core() -> Option<usize> {
-    static LEFT: AtomicUsize = AtomicUsize::new(0);
-    let mut mine = sched_getaffinity(None).ok()?;
-    let cores: Vec<usize> = (0..CpuSet::MAX_CPU).filter(|core| mine.is_set(*core)).collect();
+    static CORES_GIVEN_UP: AtomicUsize = AtomicUsize::new(0);
+    let mut affinity = sched_getaffinity(None).ok()?;
+    let cores: Vec<usize> = (0..CpuSet::MAX_CPU)
+        .filter(|core| affinity.is_set(*core))
+        .collect();
     if cores.len() < 2 {
         return None;
     }
-    let nth = std::process::id() as usize + LEFT.fetch_add(1, Ordering::Relaxed);
-    let left = cores[nth % cores.len()];
-    mine.unset(left);
-    sched_setaffinity(None, &mine).ok()?;
-    Some(left)
+    let nth = std::process::id() as usize + CORES_GIVEN_UP.fetch_add(1, Ordering::Relaxed);
+    let freed_core = cores[nth % cores.len()];
+    affinity.unset(freed_core);
+    sched_setaffinity(None, &affinity).ok()?;
+    Some(freed_core)
 }
 
 /// Pins this thread to `core`.

@@ -124,7 +124,9 @@ pub(crate) fn follow(
 
     let authority = other.as_ref().map_or_else(|| host.to_owned(), Origin::authority);
     if origin != last.origin {
-        let mut own = if origin == first.origin {
+        // Back at the first origin, the request gets its original headers again. At the target, it gets the target's
+        // headers.
+        let mut destination_headers = if origin == first.origin {
             Parts::of(first.bytes)?.fields
         } else if origin.is_none() {
             let headers = origins.target.headers.iter();
@@ -132,7 +134,7 @@ pub(crate) fn follow(
         } else {
             Vec::new()
         };
-        own.retain(|(name, _)| !describes_body(name) && !name.eq_ignore_ascii_case("cookie"));
+        destination_headers.retain(|(name, _)| !describes_body(name) && !name.eq_ignore_ascii_case("cookie"));
         fields.retain(|(name, _)| {
             describes_body(name)
                 || PORTABLE_HEADERS
@@ -140,8 +142,12 @@ pub(crate) fn follow(
                     .any(|known| known.eq_ignore_ascii_case(name))
         });
         fields.insert(0, ("Host", &authority));
-        fields.retain(|(name, _)| own.iter().all(|(other, _)| !other.eq_ignore_ascii_case(name)));
-        fields.extend(own);
+        fields.retain(|(name, _)| {
+            destination_headers
+                .iter()
+                .all(|(other, _)| !other.eq_ignore_ascii_case(name))
+        });
+        fields.extend(destination_headers);
     }
 
     // As browsers and curl do (RFC 9110, sections 15.4.2 to 15.4.4).
@@ -189,7 +195,7 @@ fn resolve(location: &str, path: &str, host: &str, is_secure: bool) -> Option<(O
     };
 
     let mut other = None;
-    let whole = match rest.strip_prefix("//") {
+    let path_and_query = match rest.strip_prefix("//") {
         Some(rest) => {
             let end = rest.find(['/', '?']).unwrap_or(rest.len());
             other = Some(Origin::new(leads_to_tls, &rest[..end])?);
@@ -202,35 +208,35 @@ fn resolve(location: &str, path: &str, host: &str, is_secure: bool) -> Option<(O
         None if leads_to_tls != is_secure => return None,
         None if rest.starts_with('/') => rest.to_owned(),
         None => {
-            let before = path.split('?').next()?;
+            let base_path = path.split('?').next()?;
             match rest {
                 "" => path.to_owned(),
-                query if query.starts_with('?') => format!("{before}{query}"),
-                file => format!("{}/{file}", before.rsplit_once('/')?.0),
+                query if query.starts_with('?') => format!("{base_path}{query}"),
+                file => format!("{}/{file}", base_path.rsplit_once('/')?.0),
             }
         }
     };
-    let is_clean = whole.bytes().all(|byte| byte.is_ascii_graphic());
-    is_clean.then(|| (other, without_dots(&whole)))
+    let is_clean = path_and_query.bytes().all(|byte| byte.is_ascii_graphic());
+    is_clean.then(|| (other, without_dots(&path_and_query)))
 }
 
-/// RFC 3986, section 5.2.4.
-fn without_dots(whole: &str) -> String {
-    let (path, query) = whole.split_at(whole.find('?').unwrap_or(whole.len()));
+/// Resolves `.` and `..` in a path: `/a/b/../c` becomes `/a/c` (RFC 3986, section 5.2.4).
+fn without_dots(path_and_query: &str) -> String {
+    let (path, query) = path_and_query.split_at(path_and_query.find('?').unwrap_or(path_and_query.len()));
     let mut parts: Vec<&str> = Vec::new();
-    let mut steps = path.split('/').skip(1).peekable();
-    while let Some(step) = steps.next() {
-        let is_last = steps.peek().is_none();
-        match step {
+    let mut segments = path.split('/').skip(1).peekable();
+    while let Some(segment) = segments.next() {
+        let is_last = segments.peek().is_none();
+        match segment {
             "." | ".." => {
-                if step == ".." {
+                if segment == ".." {
                     parts.pop();
                 }
                 if is_last {
                     parts.push("");
                 }
             }
-            _ => parts.push(step),
+            _ => parts.push(segment),
         }
     }
     format!("/{}{query}", parts.join("/"))

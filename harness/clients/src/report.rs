@@ -183,15 +183,20 @@ mod exactly {
     use hdrhistogram::serialization::{Deserializer as Decoder, Serializer as _, V2Serializer};
     use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 
-    pub(super) fn serialize<S: Serializer>(histogram: &Histogram<u64>, to: S) -> Result<S::Ok, S::Error> {
+    pub(super) fn serialize<S: Serializer>(
+        histogram: &Histogram<u64>,
+        serializer: S,
+    ) -> Result<S::Ok, S::Error> {
         let mut bytes = Vec::new();
         let coded = V2Serializer::new().serialize(histogram, &mut bytes);
         coded.map_err(|error| ser::Error::custom(format!("{error:?}")))?;
-        bytes.serialize(to)
+        bytes.serialize(serializer)
     }
 
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Histogram<u64>, D::Error> {
-        let bytes = Vec::<u8>::deserialize(from)?;
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(
+        deserializer: D,
+    ) -> Result<Histogram<u64>, D::Error> {
+        let bytes = Vec::<u8>::deserialize(deserializer)?;
         let decoded = Decoder::new().deserialize(&mut bytes.as_slice());
         decoded.map_err(|error| de::Error::custom(format!("no histogram: {error}")))
     }
@@ -222,6 +227,7 @@ pub(crate) struct Counters {
     /// When the requests that were sent were due, and when they were sent.
     intended: Span,
     achieved: Span,
+    /// The requests that were last counted as starved and as throttled, so that one wait is not counted repeatedly.
     last_starved: Option<u32>,
     last_throttled: Option<u32>,
 }

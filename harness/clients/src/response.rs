@@ -25,10 +25,12 @@ pub struct Response {
     error: Option<CommandError>,
     /// Head and body as received; the head is UTF-8.
     bytes: Vec<u8>,
+    /// The offset of the body in `bytes`.
     body: usize,
     chunked: bool,
     encoded: bool,
     is_json_lines: bool,
+    /// The size of a body that was too large to keep; otherwise 0.
     discarded: usize,
     /// The trailers, as lines.
     trailers: String,
@@ -80,7 +82,8 @@ impl Response {
                     .into_bytes(),
             );
         }
-        // Without branches, so that the compiler vectorises it.
+        // Looks for a folded header: a line that begins with a space or a tab. The search has no branches, so that the
+        // compiler vectorises it.
         let pairs = head.iter().zip(head.get(1..).unwrap_or_default());
         let folds = pairs.map(|(first, second)| {
             u8::from(*first == b'\n') & (u8::from(*second == b' ') | u8::from(*second == b'\t'))
@@ -119,12 +122,12 @@ impl Response {
         &self.trail
     }
 
-    /// The last of them, which this response came from.
+    /// The destination of the last redirect, which this response came from.
     pub fn redirect_target(&self) -> Option<&str> {
         self.trail.last().map(String::as_str)
     }
 
-    /// The same without its query.
+    /// [`Self::redirect_target`] without its query.
     pub fn redirected_to(&self) -> Option<&str> {
         self.redirect_target()?.split('?').next()
     }
@@ -210,7 +213,7 @@ impl Response {
             return Err(BodyError::Discarded(self.discarded));
         }
 
-        let mut body = self.whole()?;
+        let mut body = self.dechunked()?;
         if !self.encoded {
             return Ok(body);
         }
@@ -235,21 +238,21 @@ impl Response {
     }
 
     /// The body without chunks.
-    fn whole(&self) -> Result<Cow<'_, [u8]>, BodyError> {
+    fn dechunked(&self) -> Result<Cow<'_, [u8]>, BodyError> {
         if !self.chunked {
             return Ok(Cow::Borrowed(&self.bytes[self.body..]));
         }
-        let mut whole = Cow::Borrowed(&[][..]);
+        let mut dechunked = Cow::Borrowed(&[][..]);
         let mut at = self.body;
         loop {
             match chunk(&self.bytes, at) {
-                Ok(Some((data, _))) if data.is_empty() => return Ok(whole),
+                Ok(Some((data, _))) if data.is_empty() => return Ok(dechunked),
                 Ok(Some((data, next))) => {
                     // A single chunk, which is what most servers send, need not be copied.
-                    if whole.is_empty() {
-                        whole = Cow::Borrowed(&self.bytes[data]);
+                    if dechunked.is_empty() {
+                        dechunked = Cow::Borrowed(&self.bytes[data]);
                     } else {
-                        whole.to_mut().extend_from_slice(&self.bytes[data]);
+                        dechunked.to_mut().extend_from_slice(&self.bytes[data]);
                     }
                     at = next;
                 }

@@ -8,8 +8,10 @@ use crate::options::RetryPolicy;
 /// Requests by the time of their next attempt.
 #[derive(Debug)]
 pub(crate) struct Retries {
+    /// The due time, in nanoseconds since the start of the run, and the id of each request; the earliest first.
     queue: BinaryHeap<Reverse<(u64, u32)>>,
     seed: u64,
+    /// How many random numbers have been drawn for jitter.
     draws: u64,
 }
 
@@ -40,7 +42,8 @@ impl Retries {
         self.queue.pop().map(|Reverse((_, id))| id)
     }
 
-    /// Nanoseconds to wait after attempt number `attempts`: doubling, capped, half to one and a half of that.
+    /// Nanoseconds to wait after attempt number `attempts`. The pause doubles with each attempt up to the policy's cap, and
+    /// jitter then scales it by 0.5 to 1.5.
     pub(crate) fn pause(&mut self, policy: &RetryPolicy, attempts: u16) -> u64 {
         let doublings = u32::from(attempts.saturating_sub(1)).min(20);
         let pause = policy.base.saturating_mul(1 << doublings).min(policy.cap);

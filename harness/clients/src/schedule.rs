@@ -1,4 +1,7 @@
 //! Which request is due next: read off the schedule, or decided by the responses.
+//!
+//! Times are nanoseconds since the start of the run. A *ticket* identifies a request that the server has accepted and
+//! completes later; see [`crate::Options::ticket`].
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, VecDeque};
@@ -15,16 +18,20 @@ pub(crate) struct Schedule {
     /// The first request not taken yet.
     cursor: u32,
     len: u32,
+    /// None in an open loop.
     users: Option<Users>,
 }
 
+/// The virtual users of a closed loop.
 #[derive(Debug)]
 struct Users {
+    /// The due time and id of the next request of each user that is thinking; the earliest first.
     due: BinaryHeap<Reverse<(u64, u32)>>,
     wait_for_result: bool,
-    /// Accepted and without a result yet, with the time after which the user no longer waits.
+    /// The tickets that have no result yet, each with the time at which its user stops waiting.
     waiting: Vec<(u128, u64)>,
-    early: VecDeque<u128>,
+    /// The tickets whose result arrived before the response that announces the ticket.
+    early_results: VecDeque<u128>,
     /// Users with a request in flight.
     busy: u32,
 }
@@ -45,11 +52,11 @@ impl Schedule {
                 due: BinaryHeap::with_capacity(users as usize + 1),
                 wait_for_result,
                 waiting: Vec::with_capacity(users as usize),
-                early: VecDeque::with_capacity(MAX_EARLY_RESULTS),
+                early_results: VecDeque::with_capacity(MAX_EARLY_RESULTS),
                 busy: 0,
             });
             for _ in 0..users.max(1) {
-                schedule.next_of_user(supply, 0);
+                schedule.schedule_next_for_user(supply, 0);
             }
         }
         schedule
@@ -72,23 +79,23 @@ impl Schedule {
         }
     }
 
-    /// A request is resolved; `accepted` is its ticket, if it got one, `until` when its user stops waiting for the result.
+    /// A request is resolved; `ticket` is its ticket, if it got one, `result_deadline` when its user stops waiting for the result.
     pub(crate) fn resolved(
         &mut self,
         supply: &mut ClaimedRequests,
-        accepted: Option<u128>,
-        until: u64,
+        ticket: Option<u128>,
+        result_deadline: u64,
         now: u64,
     ) {
         let Some(users) = &mut self.users else { return };
         users.busy -= 1;
-        if let (Some(id), true) = (accepted, users.wait_for_result) {
-            match users.early.iter().position(|early| *early == id) {
-                Some(at) => drop(users.early.remove(at)),
-                None => return users.waiting.push((id, until)),
+        if let (Some(id), true) = (ticket, users.wait_for_result) {
+            match users.early_results.iter().position(|early| *early == id) {
+                Some(at) => drop(users.early_results.remove(at)),
+                None => return users.waiting.push((id, result_deadline)),
             }
         }
-        self.next_of_user(supply, now);
+        self.schedule_next_for_user(supply, now);
     }
 
     /// Notes that request `id` has its result.
@@ -96,24 +103,28 @@ impl Schedule {
         let Some(users) = &mut self.users else { return };
         if let Some(at) = users.waiting.iter().position(|(waiting, _)| *waiting == id) {
             users.waiting.swap_remove(at);
-            return self.next_of_user(supply, now);
+            return self.schedule_next_for_user(supply, now);
         }
-        if users.early.len() == MAX_EARLY_RESULTS {
-            users.early.pop_front();
+        if users.early_results.len() == MAX_EARLY_RESULTS {
+            users.early_results.pop_front();
         }
-        users.early.push_back(id);
+        users.early_results.push_back(id);
     }
 
     /// Releases users whose result did not come in time; returns how many.
     pub(crate) fn expire(&mut self, supply: &mut ClaimedRequests, now: u64) -> u64 {
         let mut expired = 0;
         while let Some(users) = &mut self.users {
-            let Some(at) = users.waiting.iter().position(|(_, until)| *until <= now) else {
+            let Some(at) = users
+                .waiting
+                .iter()
+                .position(|(_, result_deadline)| *result_deadline <= now)
+            else {
                 break;
             };
             users.waiting.swap_remove(at);
             expired += 1;
-            self.next_of_user(supply, now);
+            self.schedule_next_for_user(supply, now);
         }
         expired
     }
@@ -149,10 +160,16 @@ impl Schedule {
 
     /// The earliest time at which a user gives up waiting.
     pub(crate) fn earliest_expiry(&self) -> Option<u64> {
-        self.users.as_ref()?.waiting.iter().map(|(_, until)| *until).min()
+        self.users
+            .as_ref()?
+            .waiting
+            .iter()
+            .map(|(_, result_deadline)| *result_deadline)
+            .min()
     }
 
-    fn next_of_user(&mut self, supply: &mut ClaimedRequests, now: u64) {
+    /// Gives the next request to a user that has become free. In a closed loop, `supply.due` is the think time before it.
+    fn schedule_next_for_user(&mut self, supply: &mut ClaimedRequests, now: u64) {
         if let (Some(users), true) = (&mut self.users, self.cursor < self.len) {
             users
                 .due

@@ -1,6 +1,9 @@
 //! The state machine of a sending thread, which [`crate::dispatch`] drives: when to send, when to read, and how each attempt ends.
 //!
 //! Its [`Supply`] says what is due. Reading stops while a send is near, so a response cannot delay a request.
+//!
+//! Times are nanoseconds since the start of the run. An `id` names a request in the supply, and a `slot` names a connection
+//! in the pool. A *follow-up* is a retry or a redirect.
 
 mod admission;
 mod expiry;
@@ -64,7 +67,7 @@ pub(crate) enum IdleWait {
     Spin(u64),
     /// Waiting for events until the time given.
     Sleep(u64),
-    /// The same when no request is due around that time, so that waking late does no harm.
+    /// Like `Sleep`, but with a coarser timer: no request is due around that time, so waking late does no harm.
     Doze(u64),
     /// Sleeping until the time given, whatever arrives. That saves a wake-up for each response.
     SleepThrough(u64),
@@ -91,6 +94,7 @@ pub(crate) struct Sender<'a> {
     pub(crate) in_flight: u32,
     retries: Retries,
     redirects: BTreeMap<u32, redirects::Redirected>,
+    /// The requests that a Redis Cluster has sent to another node, by id.
     moved: BTreeMap<u32, slots::Moved>,
     pub(crate) pool: Pool,
     /// Passes responses on for checking.
@@ -106,6 +110,7 @@ pub(crate) struct Sender<'a> {
     unflushed: Option<u32>,
     /// When a connection last failed to open; 0 if none has.
     last_refused: u64,
+    /// Whether the warm-up is over and the run has begun.
     pub(crate) started: bool,
     /// Since when due requests have been waiting for connections without a break.
     blocked_since: Option<u64>,
@@ -123,7 +128,9 @@ pub(crate) struct Sender<'a> {
     spin_window: Window,
     arrivals: Arrivals,
     urgency: Urgency,
+    /// When to check next for attempts that have timed out.
     next_sweep: u64,
+    /// A reused buffer for the tickets that [`Control::on_result`] reports.
     results: Vec<u128>,
 }
 

@@ -17,21 +17,22 @@ use crate::response::{Response, error_code};
 
 const SLOTS: usize = 16_384;
 /// The pause between two queries of a node. A failover is noticed up to this much later.
-const REFRESH: Duration = Duration::from_millis(200);
+const REFRESH_INTERVAL: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The low bits of an entry of the table. They hold the index of the owner plus one, and the others its configuration epoch.
-const OWNER: u64 = 0xff;
+const OWNER_MASK: u64 = 0xff;
 
 /// The slots and shards of a cluster.
 #[derive(Debug)]
 pub struct Shards {
+    /// The owner of each hash slot, packed as [`OWNER_MASK`] describes; 0 if it is unknown.
     slots: Box<[AtomicU64]>,
-    known: Mutex<Known>,
+    known: Mutex<Topology>,
 }
 
 #[derive(Debug, Default)]
-struct Known {
-    /// By index: the node's id, and that of its primary, or its own again.
+struct Topology {
+    /// By node index: the node's cluster id and the id of its primary. A primary has its own id in both places.
     nodes: BTreeMap<usize, (String, String)>,
     /// By id: the `ip:port` and the `hostname:port` that a redirect may name.
     advertised: BTreeMap<String, [String; 2]>,
@@ -76,7 +77,7 @@ impl Shards {
         Some(shards)
     }
 
-    fn known(&self) -> MutexGuard<'_, Known> {
+    fn known(&self) -> MutexGuard<'_, Topology> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -87,19 +88,19 @@ impl Shards {
             let [id, address, flags, primary, _, _, epoch, _, ref slots @ ..] = fields[..] else {
                 continue;
             };
-            let has = |flag: &str| flags.split(',').any(|own| own == flag);
+            let has_flag = |flag: &str| flags.split(',').any(|own| own == flag);
             // `ip:port@bus-port,hostname`. A node may not know its own IP address.
             let (direct, rest) = address.split_once('@').unwrap_or((address, ""));
             if let Some((_, port)) = direct
                 .rsplit_once(':')
-                .filter(|(ip, _)| !ip.is_empty() && !has("handshake"))
+                .filter(|(ip, _)| !ip.is_empty() && !has_flag("handshake"))
             {
                 let named = format!("{}:{port}", rest.split(',').nth(1).unwrap_or_default());
                 self.known()
                     .advertised
                     .insert(id.to_owned(), [direct.to_owned(), named]);
             }
-            if has("myself") {
+            if has_flag("myself") {
                 let primary = if primary == "-" { id } else { primary };
                 self.known()
                     .nodes
@@ -109,8 +110,9 @@ impl Shards {
         }
     }
 
+    /// Makes `node` the owner of the slots in `ranges`, such as `0-5460`, except those claimed with a higher epoch.
     fn claim(&self, node: usize, epoch: u64, ranges: &[&str]) {
-        let entry = epoch << OWNER.count_ones() | (node as u64 + 1);
+        let entry = epoch << OWNER_MASK.count_ones() | (node as u64 + 1);
         // Slots that are being migrated are listed again in brackets, which are skipped here.
         let ranges = ranges.iter().filter_map(|range| {
             let (first, last) = range.split_once('-').unwrap_or((range, range));
@@ -118,7 +120,7 @@ impl Shards {
         });
         for slot in ranges
             .flatten()
-            .filter(|slot| slot.load(Ordering::Relaxed) & !OWNER < entry)
+            .filter(|slot| slot.load(Ordering::Relaxed) & !OWNER_MASK < entry)
         {
             slot.store(entry, Ordering::Relaxed);
         }
@@ -127,7 +129,7 @@ impl Shards {
     /// The node that serves the key of `request`, if it has one.
     pub(crate) fn owner(&self, request: &[u8]) -> Option<usize> {
         let entry = self.slots[slot::of_request(request)?].load(Ordering::Relaxed);
-        ((entry & OWNER) as usize).checked_sub(1)
+        ((entry & OWNER_MASK) as usize).checked_sub(1)
     }
 
     /// Reads `MOVED` and `ASK`; none for any other response, and for a node that is not among Tally's.
@@ -139,7 +141,7 @@ impl Shards {
         if !is_once {
             let slot = self.slots.get(slot.parse::<usize>().ok()?)?;
             slot.store(
-                slot.load(Ordering::Relaxed) & !OWNER | (node as u64 + 1),
+                slot.load(Ordering::Relaxed) & !OWNER_MASK | (node as u64 + 1),
                 Ordering::Relaxed,
             );
         }
@@ -220,7 +222,7 @@ fn refresh(shards: &Weak<Shards>, index: usize, node: &Endpoint) {
         if let Some(shards) = shards.upgrade() {
             shards.learn(index, &description);
         }
-        std::thread::sleep(REFRESH);
+        std::thread::sleep(REFRESH_INTERVAL);
     }
 }
 

@@ -1,9 +1,13 @@
 //! How long to spin before a due time, and how much of a CPU that may cost.
+//!
+//! A sleep may end late, so the sending thread wakes early and busy-waits until the due time. The *window* is how early it
+//! wakes.
 
 use crate::options::Spin;
 
 /// Beyond 95 % of a second the kernel takes a real-time thread off its CPU for 50 ms; this keeps clear of that.
 const MAX_BUSY_PERCENT: u64 = 88;
+/// While the thread is less busy than this, the cap on the window grows back.
 const WIDEN_BELOW_BUSY_PERCENT: u64 = 75;
 /// Short enough that a forced nap is short too.
 const TIME_SLICE_NS: u64 = 10_000_000;
@@ -13,26 +17,29 @@ const MIN_LEARNED_WINDOW_NS: u64 = 8_000;
 #[derive(Debug)]
 pub(crate) struct Window {
     spin: Spin,
-    learned: u64,
-    cap: u64,
-    widest: u64,
+    /// The window that would cover recent late wake-ups.
+    learned_ns: u64,
+    /// The current limit on the window. It is halved after each time slice in which the thread was too busy.
+    cap_ns: u64,
+    configured_ns: u64,
     slice_start: u64,
-    asleep: u64,
+    /// How long the thread has slept in the current time slice.
+    asleep_ns: u64,
 }
 
 impl Window {
     pub(crate) fn new(spin: Spin) -> Self {
-        let widest = match spin {
+        let configured_ns = match spin {
             Spin::Off => 0,
             Spin::Fixed(window) | Spin::Adaptive(window) => window.as_nanos() as u64,
         };
         Self {
             spin,
-            learned: widest,
-            cap: widest,
-            widest,
+            learned_ns: configured_ns,
+            cap_ns: configured_ns,
+            configured_ns,
             slice_start: 0,
-            asleep: 0,
+            asleep_ns: 0,
         }
     }
 
@@ -40,20 +47,20 @@ impl Window {
     pub(crate) fn nanos(&self) -> u64 {
         match self.spin {
             Spin::Off => 0,
-            Spin::Fixed(_) => self.cap,
-            Spin::Adaptive(_) => self.learned.min(self.cap),
+            Spin::Fixed(_) => self.cap_ns,
+            Spin::Adaptive(_) => self.learned_ns.min(self.cap_ns),
         }
     }
 
     /// A sleep of `slept` ended; `overshoot` is how far past its time, if it was the timer that ended it.
     pub(crate) fn woke(&mut self, slept: u64, overshoot: Option<u64>) {
-        self.asleep += slept;
+        self.asleep_ns += slept;
         if let Some(late) = overshoot {
             // Rises at once, falls by 1/512 per wake-up: about the p99.8 of recent wake-ups.
-            let faded = self.learned - self.learned / 512;
-            self.learned = faded
+            let decayed = self.learned_ns - self.learned_ns / 512;
+            self.learned_ns = decayed
                 .max(late + late / 8)
-                .clamp(MIN_LEARNED_WINDOW_NS.min(self.widest), self.widest);
+                .clamp(MIN_LEARNED_WINDOW_NS.min(self.configured_ns), self.configured_ns);
         }
     }
 
@@ -63,17 +70,17 @@ impl Window {
         if elapsed < TIME_SLICE_NS {
             return None;
         }
-        let busy = 100 - (self.asleep.min(elapsed) * 100 / elapsed);
+        let busy_percent = 100 - (self.asleep_ns.min(elapsed) * 100 / elapsed);
         self.slice_start = now;
-        self.asleep = 0;
-        if busy > MAX_BUSY_PERCENT {
+        self.asleep_ns = 0;
+        if busy_percent > MAX_BUSY_PERCENT {
             // Spin less first. The thread naps only when there is no spinning left to give up.
-            let exhausted = self.cap < 1_000;
-            self.cap /= 2;
+            let exhausted = self.cap_ns < 1_000;
+            self.cap_ns /= 2;
             return exhausted.then_some(elapsed * (100 - MAX_BUSY_PERCENT) / 100);
         }
-        if busy < WIDEN_BELOW_BUSY_PERCENT {
-            self.cap = (self.cap + self.cap / 4 + 500).min(self.widest);
+        if busy_percent < WIDEN_BELOW_BUSY_PERCENT {
+            self.cap_ns = (self.cap_ns + self.cap_ns / 4 + 500).min(self.configured_ns);
         }
         None
     }

@@ -20,9 +20,9 @@ pub(crate) const SHARED_MACHINE_TAKEOVER_LAG_NS: u64 = 200_000;
 /// The least time between two checks that find nothing to do, so that the cost of standing by does not grow with the rate.
 /// It keeps the lag below [what invalidates a trial](crate::LAG_FLOOR).
 const CHECK_INTERVAL_NS: u64 = 3_500_000;
-/// The same for [`ALERT_PERIOD`] after the first thread was late, because stalls come in series.
+/// The same for [`ALERT_PERIOD_NS`] after the first thread was late, because stalls come in series.
 const ALERT_CHECK_INTERVAL_NS: u64 = 800_000;
-const ALERT_PERIOD: u64 = 100_000_000;
+const ALERT_PERIOD_NS: u64 = 100_000_000;
 /// While the first thread is busy, the standby thread backs off between checks, up to this interval.
 const MAX_BACKOFF_NS: u64 = 1_000_000;
 /// No request is to be sent.
@@ -42,6 +42,7 @@ pub(crate) struct StandbyReport {
 /// The due time that the second thread watches.
 #[derive(Debug)]
 pub(crate) struct Watch {
+    /// Nanoseconds since the start of the run, or [`NOTHING_DUE`] or [`RUN_OVER`].
     due: AtomicU64,
     thread: OnceLock<Thread>,
 }
@@ -77,12 +78,12 @@ impl Watch {
     }
 
     /// Due times only increase, so a thread that sleeps until one need not be woken for the next. `RUN_OVER` is final.
-    fn change(&self, to: u64) {
-        let change = |from| (from != RUN_OVER).then_some(to);
+    fn change(&self, new_due: u64) {
+        let change = |old_due| (old_due != RUN_OVER).then_some(new_due);
         let changed = self.due.fetch_update(Ordering::AcqRel, Ordering::Acquire, change);
-        if let (Ok(from), Some(thread)) = (changed, self.thread.get())
-            && (from == NOTHING_DUE || to == RUN_OVER)
-            && from != to
+        if let (Ok(old_due), Some(thread)) = (changed, self.thread.get())
+            && (old_due == NOTHING_DUE || new_due == RUN_OVER)
+            && old_due != new_due
         {
             thread.unpark();
         }
@@ -102,7 +103,7 @@ pub(crate) fn stand_by(
     realtime::stay_on(core);
 
     let mut sent = 0;
-    let mut seen = NOTHING_DUE;
+    let mut last_due = NOTHING_DUE;
     let mut backoff = TAKEOVER_LAG_NS;
     let mut next_try = 0;
     let mut alert_until = 0;
@@ -115,16 +116,17 @@ pub(crate) fn stand_by(
             thread::park();
             continue;
         }
-        if due != seen {
-            seen = due;
+        if due != last_due {
+            last_due = due;
             backoff = TAKEOVER_LAG_NS;
         }
 
         let now = clock.now();
-        let until = next_try.max(due.saturating_add(takeover_lag));
-        if now < until {
-            thread::park_timeout(Duration::from_nanos(until - now));
+        let check_at = next_try.max(due.saturating_add(takeover_lag));
+        if now < check_at {
+            thread::park_timeout(Duration::from_nanos(check_at - now));
             let woke = clock.now();
+            // No request is overdue, so the sending thread is keeping up and the next check can wait.
             if watch.due.load(Ordering::Acquire).saturating_add(takeover_lag) > woke {
                 next_try = woke
                     + if woke < alert_until {
@@ -136,7 +138,7 @@ pub(crate) fn stand_by(
             continue;
         }
 
-        alert_until = now + ALERT_PERIOD;
+        alert_until = now + ALERT_PERIOD_NS;
         // Never block on the lock: if the first thread holds it, that thread is running.
         match shared.try_lock() {
             Ok(mut sender) if !sender.control.stopped() => {
@@ -148,8 +150,8 @@ pub(crate) fn stand_by(
         }
 
         // It rests at least as long as it worked, so that it cannot starve a server on its core.
-        let done = clock.now();
-        next_try = done + backoff.max(done - now);
+        let finished_at = clock.now();
+        next_try = finished_at + backoff.max(finished_at - now);
     }
 
     StandbyReport {

@@ -24,7 +24,7 @@ pub(crate) struct Scripted<'a> {
     pub(crate) script: &'a mut dyn Script,
     /// By user: its request, whose bytes are there while it is in flight.
     slots: Vec<(Slot, Vec<u8>)>,
-    spare: Vec<Vec<u8>>,
+    spare_buffers: Vec<Vec<u8>>,
     unresolved: u32,
 }
 
@@ -45,7 +45,7 @@ impl<'a> Supply<'a> {
         Self::Scripted(Scripted {
             script,
             slots: Vec::new(),
-            spare: Vec::new(),
+            spare_buffers: Vec::new(),
             unresolved: 0,
         })
     }
@@ -96,7 +96,7 @@ impl<'a> Supply<'a> {
             Self::Planned(planned) => planned.schedule.pop(),
             Self::Scripted(scripted) => {
                 let (slot, bytes) = &mut scripted.slots[id as usize];
-                *bytes = scripted.spare.pop().unwrap_or_default();
+                *bytes = scripted.spare_buffers.pop().unwrap_or_default();
                 slot.sent.n = scripted.script.take(bytes);
                 scripted.unresolved += 1;
             }
@@ -126,14 +126,14 @@ impl<'a> Supply<'a> {
         }
     }
 
-    /// `id` is resolved; if it was `redirected`, that has its last request and its trail. Its user waits for a ticket's result
-    /// `until` then.
+    /// Releases the resolved request `id`. After redirects, `redirected` holds the last request sent and the destinations
+    /// visited. If the response gave a ticket, the user waits for its result until `result_deadline`.
     pub(crate) fn resolved(
         &mut self,
         id: u32,
         redirected: Option<(Vec<u8>, Vec<String>)>,
         response: Option<(Message, &[u8])>,
-        until: u64,
+        result_deadline: u64,
         now: u64,
     ) {
         match self {
@@ -143,26 +143,28 @@ impl<'a> Supply<'a> {
                 planned.requests.resolved(id);
                 planned
                     .schedule
-                    .resolved(&mut planned.requests, ticket, until, now);
+                    .resolved(&mut planned.requests, ticket, result_deadline, now);
             }
             Self::Scripted(scripted) => {
                 let vacant = (Slot::new(Sent::scheduled(0, 0)), Vec::new());
                 let (Slot { sent, .. }, mut bytes) =
                     std::mem::replace(&mut scripted.slots[id as usize], vacant);
-                let (last, trail) = redirected.unzip();
+                let (last_request, trail) = redirected.unzip();
                 let response =
                     response.map(|(message, bytes)| Response::new(bytes, &message).with_trail(trail));
-                scripted
-                    .script
-                    .on_resolved(id, last.as_ref().unwrap_or(&bytes), Exchange { sent, response });
+                scripted.script.on_resolved(
+                    id,
+                    last_request.as_ref().unwrap_or(&bytes),
+                    Exchange { sent, response },
+                );
                 scripted.unresolved -= 1;
                 bytes.clear();
-                scripted.spare.push(bytes);
+                scripted.spare_buffers.push(bytes);
             }
         }
     }
 
-    /// Whether no further request will be due.
+    /// Whether no further request will be due. Unlike with [`Self::is_over`], some may still be in flight.
     pub(crate) fn finished(&self) -> bool {
         match self {
             Self::Planned(planned) => planned.schedule.finished(),

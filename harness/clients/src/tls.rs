@@ -25,10 +25,10 @@ use verifier::{InsecureVerifier, TrustedVerifier};
 const MAX_PEM_BYTES: u64 = 16 << 20;
 /// The header of an encrypted key in OpenSSL's traditional format (RFC 1421, section 4.6.1.1).
 const OLD_ENCRYPTION: &str = "Proc-Type: 4,ENCRYPTED";
-const WRONG_VERSION: &str = "the server does not support the required version of HTTP";
-const VERSION_1: &str = "the server's certificate is X.509 version 1, which cannot be verified; issue it again with a \
+const WRONG_HTTP_VERSION: &str = "the server does not support the required version of HTTP";
+const X509_VERSION_1: &str = "the server's certificate is X.509 version 1, which cannot be verified; issue it again with a \
     `subjectAltName`, or set `insecure = true`";
-const DAMAGED: &str = "its PEM is damaged: a block is cut off, or is not base64";
+const DAMAGED_PEM: &str = "its PEM is damaged: a block is cut off, or is not base64";
 
 /// Files that https may need, all in PEM.
 #[derive(Clone, Debug, Default)]
@@ -115,7 +115,7 @@ impl Tls {
                 named.push(certificate.clone());
                 roots
                     .add(certificate)
-                    .map_err(|error| file(path, error.to_string()))?;
+                    .map_err(|error| file_error(path, error.to_string()))?;
             }
         }
         if files.authorities.is_empty() {
@@ -128,7 +128,7 @@ impl Tls {
         let authorities = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider())
             .build()
             .map_err(|_| TlsError::NoAuthorities)?;
-        let known = TrustedVerifier {
+        let trusted_verifier = TrustedVerifier {
             authorities,
             named,
             checks_name,
@@ -136,7 +136,7 @@ impl Tls {
         Self::build(name, files, |builder| {
             builder
                 .dangerous()
-                .with_custom_certificate_verifier(Arc::new(known))
+                .with_custom_certificate_verifier(Arc::new(trusted_verifier))
         })
     }
 
@@ -152,7 +152,11 @@ impl Tls {
         })
     }
 
-    fn build(name: &str, files: &TlsFiles, trust: impl FnOnce(Start) -> Trusting) -> Result<Self, TlsError> {
+    fn build(
+        name: &str,
+        files: &TlsFiles,
+        trust: impl FnOnce(BuilderWithoutVerifier) -> BuilderWithVerifier,
+    ) -> Result<Self, TlsError> {
         let bare = name.strip_prefix('[').and_then(|name| name.strip_suffix(']'));
         let server = ServerName::try_from(bare.unwrap_or(name).to_owned())
             .map_err(|_| TlsError::Name(name.to_owned()))?;
@@ -168,7 +172,7 @@ impl Tls {
                 let identity = CertifiedKey::new(certificates(path)?, signer.map_err(TlsError::Certificate)?);
                 match identity.keys_match() {
                     Err(Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) => {
-                        return Err(file(
+                        return Err(file_error(
                             path,
                             "the key does not belong to this certificate".to_owned(),
                         ));
@@ -229,7 +233,7 @@ impl Tls {
     pub(crate) fn disagrees(&self, connection: &rustls::ClientConnection) -> Option<&'static str> {
         let agreed = connection.alpn_protocol().unwrap_or(b"http/1.1");
         let required = self.config.alpn_protocols.first()?;
-        (required != agreed).then_some(WRONG_VERSION)
+        (required != agreed).then_some(WRONG_HTTP_VERSION)
     }
 
     /// A new TLS client session, before its handshake.
@@ -250,8 +254,8 @@ impl Tls {
     }
 }
 
-type Start = rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier>;
-type Trusting = rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert>;
+type BuilderWithoutVerifier = rustls::ConfigBuilder<ClientConfig, rustls::WantsVerifier>;
+type BuilderWithVerifier = rustls::ConfigBuilder<ClientConfig, rustls::client::WantsClientCert>;
 
 /// The cheapest key exchange first: later versions of the library prefer one that takes ten times as long.
 fn provider() -> Arc<CryptoProvider> {
@@ -264,7 +268,7 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(provider)
 }
 
-fn file(path: &Path, problem: String) -> TlsError {
+fn file_error(path: &Path, problem: String) -> TlsError {
     TlsError::File {
         path: path.to_owned(),
         problem,
@@ -275,7 +279,7 @@ fn file(path: &Path, problem: String) -> TlsError {
 fn read_pem(path: &Path) -> Result<String, TlsError> {
     let mut bytes = Vec::new();
     let read = File::open(path).and_then(|opened| opened.take(MAX_PEM_BYTES + 1).read_to_end(&mut bytes));
-    read.map_err(|error| file(path, error.to_string()))?;
+    read.map_err(|error| file_error(path, error.to_string()))?;
     let problem = match bytes[..] {
         _ if bytes.len() as u64 > MAX_PEM_BYTES => "it is larger than 16 MiB, too large for a PEM file",
         [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "it is UTF-16; save it as UTF-8",
@@ -289,7 +293,7 @@ fn read_pem(path: &Path) -> Result<String, TlsError> {
             return Ok(lines.flat_map(|line| [line.trim(), "\n"]).collect());
         }
     };
-    Err(file(path, problem.to_owned()))
+    Err(file_error(path, problem.to_owned()))
 }
 
 fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
@@ -302,25 +306,25 @@ fn private_key(path: &Path) -> Result<PrivateKeyDer<'static>, TlsError> {
         } else if matches!(error, pem::Error::NoItemsFound) {
             "no private key in it (PEM)"
         } else {
-            DAMAGED
+            DAMAGED_PEM
         };
-        file(path, problem.to_owned())
+        file_error(path, problem.to_owned())
     })
 }
 
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let text = read_pem(path)?;
     match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>() {
-        Ok(found) if found.is_empty() => Err(file(path, "no certificate in it (PEM)".to_owned())),
+        Ok(found) if found.is_empty() => Err(file_error(path, "no certificate in it (PEM)".to_owned())),
         Ok(found) => Ok(found),
-        Err(_) => Err(file(path, DAMAGED.to_owned())),
+        Err(_) => Err(file_error(path, DAMAGED_PEM.to_owned())),
     }
 }
 
 /// Describes the error; for a TLS error, its underlying cause.
 pub(crate) fn cause(error: &io::Error) -> String {
-    let secure = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
-    match secure {
+    let tls_error = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
+    match tls_error {
         Some(error) => explain(error),
         None if matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => "timed out".to_owned(),
         None => error.to_string(),
@@ -336,7 +340,7 @@ fn is_version_1(error: &Error) -> bool {
 /// Explains a failed handshake in terms that the user can act on.
 pub(crate) fn explain(error: &Error) -> String {
     match error {
-        error if is_version_1(error) => VERSION_1.to_owned(),
+        error if is_version_1(error) => X509_VERSION_1.to_owned(),
         Error::InvalidCertificate(problem) => match problem {
             // `BadSignature` occurs when an authority was recreated under its old name, `Other` when the certificate is its own
             // authority.
@@ -348,7 +352,7 @@ pub(crate) fn explain(error: &Error) -> String {
         Error::AlertReceived(AlertDescription::CertificateRequired | AlertDescription::BadCertificate) => {
             format!("the server wants another certificate of this client, or one at all ({error})")
         }
-        Error::AlertReceived(AlertDescription::NoApplicationProtocol) => WRONG_VERSION.to_owned(),
+        Error::AlertReceived(AlertDescription::NoApplicationProtocol) => WRONG_HTTP_VERSION.to_owned(),
         Error::InvalidMessage(_) => format!("the server does not speak TLS here ({error}); is it http?"),
         error => error.to_string(),
     }

@@ -1,11 +1,15 @@
 //! Learns from the responses so far how promptly the sending thread must act. Most of its CPU time goes into waking up and spinning.
+//!
+//! A *prompt* read happens as soon as a response arrives. A *deferred* read waits until the thread wakes for its next send,
+//! and takes the response's time from the kernel's timestamp.
 
-/// Reads are deferred only after this many in a row that could have waited.
+/// At the start, reads are deferred only after this many consecutive reads that could have waited.
 const FIRST_PROMPT_READS: u32 = 64;
-/// The same after one that could not. So deferring delays at most one request in a thousand, which moves no p99.
+/// After a read that could not have waited, this many are prompt again. So deferring delays at most one request in a
+/// thousand, which moves no p99.
 const PROMPT_READS: u32 = 1_000;
 /// A response time, in nanoseconds, below which some tens of microseconds of lag would show.
-const FAST_RESPONSE: u64 = 1_000_000;
+const FAST_RESPONSE_NS: u64 = 1_000_000;
 /// A service counts as slow after this many responses in a row that took longer.
 const SLOW_RESPONSES: u32 = 64;
 
@@ -40,7 +44,7 @@ impl Urgency {
 
     /// A response came this many nanoseconds after its request was sent.
     pub(crate) const fn on_response(&mut self, service_time: u64) {
-        self.slow_responses = if service_time < FAST_RESPONSE {
+        self.slow_responses = if service_time < FAST_RESPONSE_NS {
             0
         } else {
             self.slow_responses.saturating_add(1)
@@ -80,10 +84,10 @@ mod tests {
         let mut urgency = Urgency::new();
         for _ in 0..SLOW_RESPONSES {
             assert!(urgency.is_service_fast());
-            urgency.on_response(FAST_RESPONSE);
+            urgency.on_response(FAST_RESPONSE_NS);
         }
         assert!(!urgency.is_service_fast());
-        urgency.on_response(FAST_RESPONSE - 1);
+        urgency.on_response(FAST_RESPONSE_NS - 1);
         assert!(urgency.is_service_fast());
     }
 }

@@ -174,15 +174,15 @@ impl Check {
 
     /// The variables that are certainly set if it holds.
     pub fn required_variables(&self) -> Vec<String> {
-        let (mut found, mut open) = (Vec::new(), vec![&self.root]);
-        while let Some(node) = open.pop() {
+        let (mut found, mut unvisited) = (Vec::new(), vec![&self.root]);
+        while let Some(node) = unvisited.pop() {
             match node {
-                Node::And(left, right) => open.extend([&**left, right]),
+                Node::And(left, right) => unvisited.extend([&**left, right]),
                 Node::Compare { left, right, .. } => {
-                    open.extend([&**left, right].into_iter().filter(|side| !side.is_condition()));
+                    unvisited.extend([&**left, right].into_iter().filter(|side| !side.is_condition()));
                 }
                 Node::Matches { left: inner, .. }
-                | Node::Apply(Function::Field(_) | Function::Count, inner) => open.push(inner),
+                | Node::Apply(Function::Field(_) | Function::Count, inner) => unvisited.push(inner),
                 Node::Name { name, .. } => found.extend(name.as_variable().map(str::to_owned)),
                 _ => {}
             }
@@ -301,7 +301,7 @@ impl BoundCheck {
         })
     }
 
-    /// If no response to `call` can have what the condition refers to, the reason.
+    /// Why no response to the gRPC `call` can have a field that the condition reads; none if its type allows them all.
     pub fn never(&self, call: &Call) -> Option<String> {
         let mut why = None;
         self.root.any(&mut |node| {
@@ -431,6 +431,7 @@ enum Node<N> {
     Status,
     Body,
     Size,
+    /// The duration of the response, written `duration`.
     Took,
     Header(String),
     /// The first group of a match in the body.
@@ -478,17 +479,17 @@ impl<N> Node<N> {
         )
     }
 
-    /// Whether `see` is true for this node or any node below it.
-    fn any(&self, see: &mut dyn FnMut(&Self) -> bool) -> bool {
-        see(self)
+    /// Whether `predicate` is true for this node or any node below it.
+    fn any(&self, predicate: &mut dyn FnMut(&Self) -> bool) -> bool {
+        predicate(self)
             || match self {
                 Self::And(left, right) | Self::Or(left, right) | Self::Compare { left, right, .. } => {
-                    left.any(see) || right.any(see)
+                    left.any(predicate) || right.any(predicate)
                 }
                 Self::Not(inner)
                 | Self::Base64(inner)
                 | Self::Apply(_, inner)
-                | Self::Matches { left: inner, .. } => inner.any(see),
+                | Self::Matches { left: inner, .. } => inner.any(predicate),
                 _ => false,
             }
     }
@@ -517,7 +518,7 @@ impl Node<Name> {
     }
 
     fn singles_out_a_request(&self) -> bool {
-        let mut is_own = |node: &Self| {
+        let mut is_per_request = |node: &Self| {
             matches!(
                 node,
                 Self::Name {
@@ -531,7 +532,7 @@ impl Node<Name> {
             Self::Compare {
                 operator: Operator::Equal,
                 ..
-            } => self.any(&mut is_own),
+            } => self.any(&mut is_per_request),
             _ => false,
         }
     }

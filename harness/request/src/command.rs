@@ -73,6 +73,7 @@ pub(crate) fn context(argument: &Template) -> Within {
     if Within::guess(text) != Some(Within::Json) || argument.names().next().is_none() {
         return Within::Text;
     }
+    // With `1` in place of each placeholder, the text can be tested for being valid JSON.
     let (mut sample, mut at) = (String::new(), 0);
     while let Some(next) = unit(&text[at..]) {
         sample.push_str(if next.starts_with("{{") { "1" } else { next });

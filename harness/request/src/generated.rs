@@ -29,9 +29,9 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// Uniform over `0..=most`.
-    pub const fn up_to(&mut self, most: u64) -> u64 {
-        ((self.word() as u128 * (most as u128 + 1)) >> 64) as u64
+    /// Uniform over `0..=highest`.
+    pub const fn up_to(&mut self, highest: u64) -> u64 {
+        ((self.word() as u128 * (highest as u128 + 1)) >> 64) as u64
     }
 
     /// One of `items`, if there are any.
@@ -40,8 +40,8 @@ impl Random {
         Some(items.swap_remove(self.up_to(last as u64) as usize))
     }
 
-    const fn between(&mut self, least: i64, most: i64) -> i64 {
-        least.wrapping_add_unsigned(self.up_to(most.abs_diff(least)))
+    const fn between(&mut self, lowest: i64, highest: i64) -> i64 {
+        lowest.wrapping_add_unsigned(self.up_to(highest.abs_diff(lowest)))
     }
 }
 
@@ -49,6 +49,7 @@ impl Random {
 #[derive(Clone, Debug, Default)]
 pub struct Draws {
     seed: u64,
+    /// How many seeds have been handed out.
     bound: Arc<AtomicU64>,
 }
 
@@ -88,7 +89,8 @@ pub enum Generator {
     Text(i64, i64),
     /// This many characters of an alphabet.
     Characters(i64, Vec<char>),
-    /// A number in this inclusive range, whose ends are in units of its last decimal, and its number of decimals.
+    /// A decimal number: the lowest value, the highest value and the number of decimals. `random(0.5, 9.99)` is
+    /// `Decimal(50, 999, 2)`.
     Decimal(i64, i64, usize),
     /// The present time plus this offset.
     Time(TimeFormat, SignedDuration),
@@ -121,7 +123,7 @@ impl Generator {
             .unwrap_or_default();
         let numbers: Option<Vec<i64>> = arguments.iter().map(|text| text.parse().ok()).collect();
         Some(match (function.trim_end(), numbers.as_deref()) {
-            ("random", Some(&[least, most])) if least <= most => Ok(Self::Integer(least, most)),
+            ("random", Some(&[lowest, highest])) if lowest <= highest => Ok(Self::Integer(lowest, highest)),
             ("random", _) => {
                 decimal_generator(&arguments).ok_or("give two numbers, the lower one first: `random(1, 100)`")
             }
@@ -129,8 +131,8 @@ impl Generator {
                 text_generator(&arguments).ok_or("give a length and the characters: `text(6, '0123456789')`")
             }
             ("text", Some(&[length @ 0..=MAX_TEXT])) => Ok(Self::Text(length, length)),
-            ("text", Some(&[least @ 0..=MAX_TEXT, most @ 0..=MAX_TEXT])) if least <= most => {
-                Ok(Self::Text(least, most))
+            ("text", Some(&[lowest @ 0..=MAX_TEXT, highest @ 0..=MAX_TEXT])) if lowest <= highest => {
+                Ok(Self::Text(lowest, highest))
             }
             ("text", _) => Err("give a length of at most 16777216, or a range: `text(12)`, `text(5, 20)`"),
             ("choice", _) if !arguments.is_empty() => Ok(Self::Choice(arguments)),
@@ -159,14 +161,14 @@ impl Generator {
                     low << 16 >> 16
                 )
             }
-            Self::Integer(least, most) => write!(out, "{}", random.between(*least, *most)),
+            Self::Integer(lowest, highest) => write!(out, "{}", random.between(*lowest, *highest)),
             Self::Choice(all) => out.write_str(&all[random.up_to(all.len() as u64 - 1) as usize]),
-            Self::Text(least, most) => (0..random.between(*least, *most))
+            Self::Text(lowest, highest) => (0..random.between(*lowest, *highest))
                 .try_for_each(|_| out.write_char(char::from(b'a' + random.up_to(25) as u8))),
             Self::Characters(length, all) => (0..*length)
                 .try_for_each(|_| out.write_char(all[random.up_to(all.len() as u64 - 1) as usize])),
-            Self::Decimal(least, most, places) => {
-                let number = random.between(*least, *most);
+            Self::Decimal(lowest, highest, places) => {
+                let number = random.between(*lowest, *highest);
                 let digits = format!("{:01$}", number.unsigned_abs(), places + 1);
                 let (whole, fraction) = digits.split_at(digits.len() - places);
                 write!(out, "{}{whole}.{fraction}", if number < 0 { "-" } else { "" })
@@ -213,11 +215,11 @@ fn parse_time(word: &str) -> Option<Result<Generator, &'static str>> {
 
 /// `random(0.5, 9.99)`, with as many decimals as the more precise end.
 fn decimal_generator(arguments: &[String]) -> Option<Generator> {
-    let [least, most] = arguments else { return None };
-    let ends = [least, most].map(|end| end.split_once('.').unwrap_or((end, "")));
+    let [lowest, highest] = arguments else { return None };
+    let ends = [lowest, highest].map(|end| end.split_once('.').unwrap_or((end, "")));
     let places = Some(ends[0].1.len().max(ends[1].1.len())).filter(|places| (1..=18).contains(places))?;
-    let [least, most] = ends.map(|(whole, fraction)| format!("{whole}{fraction:0<places$}").parse().ok());
-    (least <= most).then_some(Generator::Decimal(least?, most?, places))
+    let [lowest, highest] = ends.map(|(whole, fraction)| format!("{whole}{fraction:0<places$}").parse().ok());
+    (lowest <= highest).then_some(Generator::Decimal(lowest?, highest?, places))
 }
 
 /// `text(6, '0123456789')`.

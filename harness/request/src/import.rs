@@ -86,22 +86,22 @@ pub struct ConnectionOptions {
 
 /// Adds a header. Several of a name are one list, however many lines they were written in (RFC 9110, section 5.3).
 fn put(headers: &mut Vec<(String, Text)>, name: &str, value: Text) {
-    let same = headers
+    let existing = headers
         .iter_mut()
         .find(|(known, _)| known.eq_ignore_ascii_case(name));
-    match same {
+    match existing {
         Some(_) if value.is_empty() => {}
-        Some((_, before)) if before.is_empty() => *before = value,
-        Some((_, before)) => {
+        Some((_, existing_value)) if existing_value.is_empty() => *existing_value = value,
+        Some((_, existing_value)) => {
             let is_cookie = name.eq_ignore_ascii_case("cookie");
-            before.push_str(if is_cookie { "; " } else { ", " });
-            before.append(value);
+            existing_value.push_str(if is_cookie { "; " } else { ", " });
+            existing_value.append(value);
         }
         None => headers.push((name.to_owned(), value)),
     }
 }
 
-/// A request without secrets.
+/// Builds an imported request, with its secrets and the values that the server issued replaced by placeholders.
 fn recorded(
     method: Method,
     url: url::Parts,
@@ -110,7 +110,7 @@ fn recorded(
     secrets: &mut Secrets,
 ) -> Result<Recorded, ParseError> {
     let template = |text: &Text| Template::parse(&text.template());
-    let kind = headers
+    let content_type = headers
         .iter()
         .find(|(name, _)| name.eq_ignore_ascii_case("content-type"))
         .map_or(String::new(), |(_, value)| value.start().to_ascii_lowercase());
@@ -127,7 +127,7 @@ fn recorded(
         request.headers.push((name, value));
     }
     if let Some(body) = body {
-        request.body = Some(template(&secrets.body(body, &kind))?);
+        request.body = Some(template(&secrets.body(body, &content_type))?);
     }
     Ok(Recorded {
         captures: Vec::new(),
@@ -143,8 +143,11 @@ fn recorded(
 fn has_static_extension(target: &str) -> bool {
     const EXTENSIONS: &str = "js mjs css map png jpg jpeg gif svg ico webp avif woff woff2 ttf otf eot mp3 mp4 webm wasm webmanifest";
     let path = target.split('?').next().unwrap_or_default();
-    path.rsplit_once('.')
-        .is_some_and(|(_, own)| EXTENSIONS.split(' ').any(|known| known.eq_ignore_ascii_case(own)))
+    path.rsplit_once('.').is_some_and(|(_, extension)| {
+        EXTENSIONS
+            .split(' ')
+            .any(|known| known.eq_ignore_ascii_case(extension))
+    })
 }
 
 /// Reduces `Accept-Encoding` to the codings that Tally can decode.
@@ -164,7 +167,7 @@ fn decodable(codings: &str) -> String {
 
 /// Whether a header belongs to the recorded connection or is generated for each request.
 fn is_of_the_connection(name: &str) -> bool {
-    const THEM: [&str; 10] = [
+    const CONNECTION_HEADERS: [&str; 10] = [
         "host",
         "connection",
         "keep-alive",
@@ -176,7 +179,9 @@ fn is_of_the_connection(name: &str) -> bool {
         "upgrade",
         "expect",
     ];
-    THEM.iter().any(|known| known.eq_ignore_ascii_case(name))
+    CONNECTION_HEADERS
+        .iter()
+        .any(|known| known.eq_ignore_ascii_case(name))
 }
 
 /// Whether a text is a HAR file: JSON with a log of entries near its beginning.

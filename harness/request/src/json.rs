@@ -28,7 +28,8 @@ pub(crate) enum Kind<'a> {
     Object,
 }
 
-/// `text`, which is valid JSON, with each string value that holds a JSON object or array replaced by it; none if there is none.
+/// Replaces each string value of the valid JSON `text` that holds an object or an array with that document: `["[1]"]`
+/// becomes `[[1]]`. Returns none if there is no such string.
 pub(crate) fn unquote_documents(text: &str) -> Option<String> {
     let (mut out, mut rest, mut is_changed) = (String::new(), text, false);
     while let Some(start) = rest.find('"') {
@@ -246,6 +247,7 @@ impl<'de> Deserialize<'de> for Text<'de> {
     }
 }
 
+/// A visitor that finds the member of an object with this name.
 struct Member<'n>(&'n str);
 
 impl<'de> Visitor<'de> for Member<'_> {
@@ -268,6 +270,7 @@ impl<'de> Visitor<'de> for Member<'_> {
     }
 }
 
+/// A visitor that finds the element of an array at this index.
 struct Element(usize);
 
 impl<'de> Visitor<'de> for Element {

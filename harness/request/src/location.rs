@@ -28,13 +28,14 @@ pub(crate) fn encode_illegal(text: &str) -> Cow<'_, str> {
 /// Splits a URL into its origin (empty if it begins with `/`) and the rest, which begins with `/` and is otherwise unchanged.
 pub(crate) fn split_origin(url: &str) -> (String, String) {
     let scheme = url.find("://").filter(|at| !url[..*at].contains(['/', '?', '#']));
-    let host = scheme.map_or(0, |at| at + 3);
-    let end = url[host..]
+    let host_start = scheme.map_or(0, |at| at + 3);
+    let end = url[host_start..]
         .find(['/', '?', '#'])
-        .map_or(url.len(), |at| host + at);
-    let (name, port) = url[host..end].split_at(url[host..end].find(':').unwrap_or(end - host));
+        .map_or(url.len(), |at| host_start + at);
+    let (name, port) =
+        url[host_start..end].split_at(url[host_start..end].find(':').unwrap_or(end - host_start));
     let origin = match Host::parse(name) {
-        Ok(punycode) if !name.is_ascii() => format!("{}{punycode}{port}", &url[..host]),
+        Ok(punycode) if !name.is_ascii() => format!("{}{punycode}{port}", &url[..host_start]),
         _ => url[..end].to_owned(),
     };
     let slash = if url[end..].starts_with('/') { "" } else { "/" };
@@ -50,16 +51,17 @@ pub fn split_url(url: &str) -> (String, String) {
 
 /// See [`split_url`]; `target` begins with `/`.
 pub(crate) fn normalize(target: &str) -> String {
-    let taken: BTreeSet<&str> = target
+    // Picks a marker, `_slotN_`, that does not occur in `target`.
+    let used_numbers: BTreeSet<&str> = target
         .split("slot")
         .skip(1)
         .filter_map(|rest| rest.split('_').next())
         .collect();
-    let free = (0..=taken.len())
+    let unused_number = (0..=used_numbers.len())
         .map(|number| number.to_string())
-        .find(|number| !taken.contains(number.as_str()));
-    let marker = format!("_slot{}_", free.unwrap_or_default());
-    // Template values hide behind markers while the URL is parsed.
+        .find(|number| !used_numbers.contains(number.as_str()));
+    let marker = format!("_slot{}_", unused_number.unwrap_or_default());
+    // The URL parser would encode placeholders, so each is replaced by the marker and its index, and put back afterwards.
     let (mut masked, mut values, mut rest) = (String::new(), Vec::new(), target);
     while let Some(open) = rest.find("{{") {
         let end = rest[open..].find("}}").map_or(rest.len(), |at| open + at + 2);
@@ -116,8 +118,8 @@ fn is_among(url: &Url, authorities: &[String]) -> bool {
     })
 }
 
-/// Whether `reference` is `https`, and its host and port, if it is a URL on another server than `authorities` name. One without a
-/// scheme `is_secure` like that server.
+/// If `reference` is a URL on a server that is not among `authorities`: whether it is `https`, and its host and port. A
+/// reference such as `//host/path` is `https` if `is_secure` is set.
 pub(crate) fn foreign_origin(
     reference: &str,
     authorities: &[String],

@@ -73,7 +73,9 @@ impl Form {
 pub struct Path {
     text: String,
     form: Form,
+    /// The steps, if the path has only keys and indices.
     plain: Option<Vec<Step>>,
+    /// The path as the library parsed it, which is used if `plain` is none.
     full: JsonPath,
 }
 
@@ -163,20 +165,20 @@ impl Path {
 impl Call {
     /// Why no response has anything at `path`, if its type says so. Paths with wildcards or filters are not looked at.
     pub(crate) fn lacks(&self, path: &Path) -> Option<String> {
-        let mut inside = self.output.clone();
+        let mut message_type = self.output.clone();
         for step in path.plain.as_ref()? {
             // A list index leaves the message type unchanged.
             let Step::Key(key) = step else { continue };
-            if inside.full_name().starts_with("google.protobuf.") {
+            if message_type.full_name().starts_with("google.protobuf.") {
                 // Most well-known types have a special JSON form.
                 return None;
             }
-            let Some(field) = inside.get_field_by_json_name(key) else {
-                return Some(missing_field_message(&inside, key));
+            let Some(field) = message_type.get_field_by_json_name(key) else {
+                return Some(missing_field_message(&message_type, key));
             };
             match field.kind() {
                 // A map can have any key.
-                Kind::Message(next) if !field.is_map() => inside = next,
+                Kind::Message(next) if !field.is_map() => message_type = next,
                 _ => return None,
             }
         }
@@ -184,16 +186,20 @@ impl Call {
     }
 }
 
-fn missing_field_message(inside: &MessageDescriptor, key: &str) -> String {
-    let help = match inside.get_field_by_name(key) {
+fn missing_field_message(message_type: &MessageDescriptor, key: &str) -> String {
+    let help = match message_type.get_field_by_name(key) {
         Some(field) => format!("in JSON it is `{}`", field.json_name()),
         None => {
-            let fields: Vec<_> = inside.fields().collect();
+            let fields: Vec<_> = message_type.fields().collect();
             let names: Vec<&str> = fields.iter().map(|field| field.json_name()).collect();
             suggest(key, &names, "it has no fields")
         }
     };
-    format!("`{}` has no `{}`: {help}", inside.full_name(), key.escape_debug())
+    format!(
+        "`{}` has no `{}`: {help}",
+        message_type.full_name(),
+        key.escape_debug()
+    )
 }
 
 fn undecoded_error() -> Unreadable {
@@ -208,8 +214,8 @@ fn parse_plain_steps(text: &str) -> Option<Vec<Step>> {
         if let Some(after) = rest.strip_prefix('.') {
             let end = after.find(['.', '[']).unwrap_or(after.len());
             let (key, left) = after.split_at(end);
-            let fits = |c: char| c.is_ascii_alphanumeric() || c == '_';
-            if key.is_empty() || !key.chars().all(fits) {
+            let is_key_char = |c: char| c.is_ascii_alphanumeric() || c == '_';
+            if key.is_empty() || !key.chars().all(is_key_char) {
                 return None;
             }
             steps.push(Step::Key(key.to_owned()));

@@ -32,9 +32,9 @@ pub struct Method(String);
 impl Method {
     /// The method of that name; any case is taken.
     pub fn new(name: &str) -> Option<Self> {
-        let fits =
+        let is_valid =
             (1..=20).contains(&name.len()) && name.bytes().all(|b| b.is_ascii_alphabetic() || b == b'-');
-        fits.then(|| Self(name.to_ascii_uppercase()))
+        is_valid.then(|| Self(name.to_ascii_uppercase()))
     }
 
     pub(crate) fn get() -> Self {
@@ -113,7 +113,7 @@ impl Request {
     /// The first mistake in it.
     pub fn parse(line: &str) -> Result<Self, ParseError> {
         let text = line.trim_start();
-        let lead = line.len() - text.len();
+        let indent = line.len() - text.len();
         let (method, path) = match text.split_once(char::is_whitespace) {
             _ if text.starts_with(['/', '{']) => ("GET", text),
             _ if is_grpc_method(text.trim_end()) => (GRPC, text),
@@ -124,9 +124,9 @@ impl Request {
         let path = path.trim();
 
         let Some(method) = Method::new(method) else {
-            let end = lead + method.len();
+            let end = indent + method.len();
             return Err(ParseError::new(
-                lead,
+                indent,
                 end,
                 "this is no method",
                 "write `POST /orders`",
@@ -190,8 +190,8 @@ impl Request {
     /// Parses a gRPC call whose method name is at `start` in the line.
     fn parse_call(method: Method, path: &str, start: usize) -> Result<Self, ParseError> {
         let name = path.trim_start_matches('/');
-        let fits = |c: char| c.is_alphanumeric() || "_./".contains(c);
-        if !name.contains(['/', '.']) || !name.chars().all(fits) {
+        let is_valid = |c: char| c.is_alphanumeric() || "_./".contains(c);
+        if !name.contains(['/', '.']) || !name.chars().all(is_valid) {
             return Err(ParseError::new(
                 start,
                 start + path.len(),
@@ -254,7 +254,8 @@ fn is_grpc_method(word: &str) -> bool {
     let is_name = |name: &str| !name.is_empty() && name.chars().all(|c| c.is_alphanumeric() || c == '_');
     word.rsplit_once(['/', '.']).is_some_and(|(service, method)| {
         let last = service.rsplit('.').next().unwrap_or_default();
-        // `GET/orders` lacks a blank.
+        // Without a package, the method needs a capital too. Otherwise `GET/orders`, which only lacks a space, would be a
+        // call.
         let is_service = last.starts_with(char::is_uppercase)
             && (last != service || method.starts_with(char::is_uppercase));
         is_service && is_name(method) && service.split('.').all(is_name)
@@ -269,15 +270,15 @@ pub(crate) fn is_header_name(name: &str) -> bool {
 
 /// The first blank of a path that is not between braces.
 fn literal_blank(path: &str) -> Option<usize> {
-    let mut inside = false;
+    let mut in_placeholder = false;
     let bytes = path.as_bytes();
     (0..bytes.len()).find(|at| {
         match &bytes[*at..] {
-            [b'{', b'{', ..] => inside = true,
-            [b'}', b'}', ..] => inside = false,
+            [b'{', b'{', ..] => in_placeholder = true,
+            [b'}', b'}', ..] => in_placeholder = false,
             _ => {}
         }
-        !inside && bytes[*at].is_ascii_whitespace()
+        !in_placeholder && bytes[*at].is_ascii_whitespace()
     })
 }
 

@@ -27,7 +27,7 @@ pub struct ResponseView<'a> {
     headers: &'a Headers<'a>,
     /// The decoded body, or why it cannot be decoded.
     body: Result<&'a [u8], String>,
-    /// The gRPC call that this responses, if the body is a protobuf message.
+    /// The gRPC call that this is the response to, if the body is a protobuf message.
     call: Option<&'a Call>,
     took: Duration,
     json: OnceCell<Result<Cow<'a, str>, Unreadable>>,

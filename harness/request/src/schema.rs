@@ -49,14 +49,14 @@ impl Files {
         let bytes = STANDARD.decode(file).map_err(|error| wrong(error.to_string()))?;
         let file = editions::file(&bytes).map_err(wrong)?;
         let known = DescriptorPool::global();
-        let mut open = vec![file];
-        while let Some(file) = open.pop() {
+        let mut pending = vec![file];
+        while let Some(file) = pending.pop() {
             if !self.has(file.name()) {
-                let own = file
+                let well_known = file
                     .dependency
                     .iter()
                     .filter_map(|name| known.get_file_by_name(name));
-                open.extend(own.map(|own| own.file_descriptor_proto().clone()));
+                pending.extend(well_known.map(|well_known| well_known.file_descriptor_proto().clone()));
                 self.all.push(file);
             }
         }
@@ -129,7 +129,7 @@ impl std::fmt::Display for SchemaError {
 impl std::error::Error for SchemaError {}
 
 fn is_malformed_map(entry: &MessageDescriptor) -> bool {
-    let single = |number| {
+    let singular_field = |number| {
         entry
             .get_field(number)
             .filter(|field| !field.is_list() && !field.is_map())
@@ -140,7 +140,8 @@ fn is_malformed_map(entry: &MessageDescriptor) -> bool {
             Kind::Double | Kind::Float | Kind::Bytes | Kind::Message(_) | Kind::Enum(_)
         )
     };
-    entry.is_map_entry() && !(single(1).is_some_and(|key| is_key(key.kind())) && single(2).is_some())
+    entry.is_map_entry()
+        && !(singular_field(1).is_some_and(|key| is_key(key.kind())) && singular_field(2).is_some())
 }
 
 impl Schema {
@@ -274,15 +275,15 @@ impl Call {
             .clone()
             .deserialize(Deserializer::new(&mut reader, &mut track));
         let path = track.path();
-        let (place, inside) = self.walk(&path);
+        let (place, message_type) = self.walk(&path);
         let unknown = why
             .strip_prefix("unrecognized field name '")
             .and_then(|rest| rest.strip_suffix('\''));
         if let Some(name) = unknown {
-            let fields: Vec<_> = inside.fields().collect();
+            let fields: Vec<_> = message_type.fields().collect();
             let names: Vec<&str> = fields.iter().map(|field| field.json_name()).collect();
             let help = suggest(name, &names, "it has no fields");
-            return format!("`{}` has no field `{name}`: {help}", inside.full_name());
+            return format!("`{}` has no field `{name}`: {help}", message_type.full_name());
         }
         if place.is_empty() {
             format!("it is no `{}`: {why}", self.input.full_name())
@@ -293,7 +294,7 @@ impl Call {
 
     /// The path in words, and the message that it ends in.
     fn walk(&self, path: &Path) -> (String, MessageDescriptor) {
-        let (mut place, mut inside) = (String::new(), self.input.clone());
+        let (mut place, mut message_type) = (String::new(), self.input.clone());
         for segment in path {
             match segment {
                 Segment::Seq { index } => {
@@ -301,17 +302,17 @@ impl Call {
                 }
                 Segment::Map { key } => {
                     place.extend([if place.is_empty() { "" } else { "." }, key]);
-                    let field = inside
+                    let field = message_type
                         .get_field_by_json_name(key)
-                        .or_else(|| inside.get_field_by_name(key));
+                        .or_else(|| message_type.get_field_by_name(key));
                     if let Some(Kind::Message(next)) = field.map(|field| field.kind()) {
-                        inside = next;
+                        message_type = next;
                     }
                 }
                 Segment::Enum { .. } | Segment::Unknown => {}
             }
         }
-        (place, inside)
+        (place, message_type)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::schema::Schema;
 /// A name as written: `id`, `row.user`, `env.TOKEN`, `port`, `port.redis`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Name {
-    /// Unique to the request, the same whenever it is asked again: letters, digits and `-`.
+    /// The request's unique id, which is the same wherever the request uses it: letters, digits and `-`.
     Id,
     /// The request's number in the trial, from 0.
     Number,

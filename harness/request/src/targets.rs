@@ -31,9 +31,9 @@ pub fn targets(text: &str, read: Read<'_>) -> Result<Vec<Target>, String> {
     let first = text.lines().find(|line| has_content(line));
     let is_json = first.is_some_and(|line| line.trim_start().starts_with(['{', '[']));
     let all = if is_json {
-        objects(text)
+        parse_json_lines(text)
     } else {
-        blocks(text, read)
+        parse_blocks(text, read)
     }?;
     if all.is_empty() {
         return Err("there is no request in it".to_owned());
@@ -46,21 +46,21 @@ fn has_content(line: &str) -> bool {
     !line.trim().is_empty() && !line.trim_start().starts_with('#')
 }
 
-fn blocks(text: &str, read: Read<'_>) -> Result<Vec<Target>, String> {
+fn parse_blocks(text: &str, read: Read<'_>) -> Result<Vec<Target>, String> {
     let mut all: Vec<Target> = Vec::new();
     // Whether lines may still belong to the last request.
-    let mut open = false;
-    for (place, line) in text.lines().enumerate() {
-        let (number, line) = (place + 1, line.trim());
+    let mut in_block = false;
+    for (index, line) in text.lines().enumerate() {
+        let (number, line) = (index + 1, line.trim());
         let wrong = |what: &str| Err(format!("line {number}: {what}"));
         if line.is_empty() {
-            open = false;
+            in_block = false;
         } else if line.starts_with('#') {
-        } else if let (Some(file), Some(last), true) = (line.strip_prefix('@'), all.last_mut(), open) {
+        } else if let (Some(file), Some(last), true) = (line.strip_prefix('@'), all.last_mut(), in_block) {
             let body = read(file.trim()).map_err(|why| format!("line {number}: {why}"))?;
             set_body(&mut last.request, body);
-            open = false;
-        } else if let (Some((name, value)), Some(last), true) = (header(line), all.last_mut(), open) {
+            in_block = false;
+        } else if let (Some((name, value)), Some(last), true) = (header(line), all.last_mut(), in_block) {
             last.request
                 .headers
                 .push((name.to_owned(), Template::literal(value)));
@@ -74,7 +74,7 @@ fn blocks(text: &str, read: Read<'_>) -> Result<Vec<Target>, String> {
                 Some(target) => all.push(target),
                 None => return wrong("a request is `METHOD URL`, a header `Name: value`"),
             }
-            open = true;
+            in_block = true;
         }
     }
     Ok(all)
@@ -107,7 +107,7 @@ fn target(line: usize, method: &str, url: &str) -> Option<Target> {
     })
 }
 
-fn objects(text: &str) -> Result<Vec<Target>, String> {
+fn parse_json_lines(text: &str) -> Result<Vec<Target>, String> {
     let lines = text.lines().zip(1..).filter(|(line, _)| has_content(line));
     lines
         .map(|(line, number)| object(line, number).map_err(|why| format!("line {number}: {why}")))

@@ -158,11 +158,11 @@ impl Template {
             at = inner + length + 2;
 
             if let Some(Part::Value {
-                name: Name::Generated(Generator::Text(_, most) | Generator::Characters(most, _)),
+                name: Name::Generated(Generator::Text(_, max_length) | Generator::Characters(max_length, _)),
                 ..
             }) = parts.last()
             {
-                generated += most;
+                generated += max_length;
             }
             if generated > MAX_GENERATED {
                 let message = "a template generates at most 64 MiB of text";
@@ -338,20 +338,20 @@ fn quoted(inside: &str) -> Option<&str> {
     (!text.contains(quote)).then_some(text)
 }
 
-/// What stands between the braces, at `start` of the text.
+/// Parses `inner`, the text between the braces of a placeholder, which is at the offset `start` of the template.
 fn value(inner: &str, start: usize) -> Result<Part, ParseError> {
     let mut words = Vec::new();
     let mut at = start;
     for word in inner.split('|') {
-        let lead = word.len() - word.trim_start().len();
+        let indent = word.len() - word.trim_start().len();
         if words.len() > MAX_FILTERS {
             let message = format!("a placeholder has at most {MAX_FILTERS} filters");
             return Err(ParseError::new(at, at + word.len(), message, "leave some out"));
         }
-        words.push((at + lead, word.trim()));
+        words.push((at + indent, word.trim()));
         at += word.len() + 1;
     }
-    let (place, word) = words[0];
+    let (offset, word) = words[0];
     if word.is_empty() {
         return Err(ParseError::new(
             start - 2,
@@ -363,29 +363,29 @@ fn value(inner: &str, start: usize) -> Result<Part, ParseError> {
     let (word, path) = Name::split_field(word);
     let name = match quoted(word) {
         Some(text) => Name::Quoted(text.to_owned()),
-        None => Name::parse(word, place)?,
+        None => Name::parse(word, offset)?,
     };
     let mut filters = Vec::from_iter(path.map(Filter::field));
-    for (place, word) in &words[1..] {
-        filters.push(Filter::parse(word, *place)?);
+    for (offset, word) in &words[1..] {
+        filters.push(Filter::parse(word, *offset)?);
     }
     // Checkers rely on a value with `n` in it being unique.
     if name == Name::Number && filters.iter().any(|filter| filter.operation == Operation::Mod) {
         return Err(ParseError::new(
-            place,
-            place + 1,
+            offset,
+            offset + 1,
             "`n` has gaps, so its remainders are uneven",
             "use `iteration`",
         ));
     }
-    // The same goes for `id`; and a part of a secret would not be masked.
+    // A part of `id` or `n` would not be unique either, and a part of a secret would not be masked.
     let is_cut = filters
         .iter()
         .any(|filter| matches!(filter.operation, Operation::Slice(..) | Operation::Date));
     if is_cut && matches!(name, Name::Id | Name::Number | Name::Environment(_)) {
         return Err(ParseError::new(
-            place,
-            place + word.len(),
+            offset,
+            offset + word.len(),
             format!("`{word}` has to stay whole"),
             "use a variable, `uuid` or `text(8)`",
         ));
@@ -395,8 +395,8 @@ fn value(inner: &str, start: usize) -> Result<Part, ParseError> {
         && matches!(&name, Name::Environment(own) if tally_secrets::is_credential_header(own))
     {
         return Err(ParseError::new(
-            place,
-            place + word.len(),
+            offset,
+            offset + word.len(),
             "the default of a credential would be stored with the run",
             "remove it, and set the variable",
         ));
@@ -405,8 +405,8 @@ fn value(inner: &str, start: usize) -> Result<Part, ParseError> {
     Ok(Part::Value {
         name,
         filters,
-        start: place,
-        end: place + word.len(),
+        start: offset,
+        end: offset + word.len(),
     })
 }
 

@@ -8,7 +8,7 @@ use super::{Decoded, Message};
 /// Each argument is preceded by its length. These two lengths stand for a null argument and for the end of a command.
 const NULL: u32 = u32::MAX;
 const END: u32 = u32::MAX - 1;
-/// Put before a request that follows an `ASK` of Redis Cluster. It is a command without arguments, which nobody can write.
+/// Marks a request that is resent after an `ASK` of Redis Cluster. The marker is an empty command before the request.
 pub(crate) const ASKED: [u8; 4] = END.to_le_bytes();
 /// The header that carries the name of an error.
 pub(crate) const CODE: &str = "code";
@@ -88,9 +88,9 @@ impl std::fmt::Debug for Login {
 /// What an error says about the effect of its request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommandError {
-    /// It had none.
+    /// The request had no effect.
     Definite,
-    /// It may have had one.
+    /// The request may have had an effect.
     Indefinite,
 }
 

@@ -15,32 +15,35 @@ const CAPACITY: usize = 1_024;
 
 #[derive(Debug, Default)]
 pub(super) struct Driver {
-    limit: usize,
+    max_response_bytes: usize,
     /// What follows the arguments of each operation.
-    end: String,
+    request_suffix: String,
+    /// The serial number of the latest operation.
     serial: u64,
-    /// By serial number, because a request keeps its id when it is retried.
+    /// The id of each request in flight, by serial number. The id cannot be the key, because a retry has the same id.
     in_flight: BTreeMap<u64, u32>,
+    /// The part of the next response line that has arrived.
     line: Vec<u8>,
-    fatal: Arc<OnceLock<String>>,
+    fatal_error: Arc<OnceLock<String>>,
 }
 
 impl Driver {
     /// `has_server` says whether the driver is a client of the link's server.
-    pub(super) fn new(link: Link, has_server: bool, fatal: Arc<OnceLock<String>>) -> Self {
-        let end = if has_server {
+    pub(super) fn new(link: Link, has_server: bool, fatal_error: Arc<OnceLock<String>>) -> Self {
+        let request_suffix = if has_server {
             format!(",\"address\":\"{}\"}}\n", link.server)
         } else {
             "}\n".to_owned()
         };
         Self {
-            limit: link.response_limit,
-            end,
-            fatal,
+            max_response_bytes: link.response_limit,
+            request_suffix,
+            fatal_error,
             ..Self::default()
         }
     }
 
+    /// Reports the response in `self.line`, unless its request was cancelled. Returns none if the line is malformed.
     fn on_line(&mut self, decoded: &mut Decoded) -> Option<()> {
         let mut fields = str::from_utf8(&self.line).ok()?.trim_end().splitn(4, ' ');
         let Some(id) = self.in_flight.remove(&fields.next()?.parse().ok()?) else {
@@ -48,11 +51,13 @@ impl Driver {
         };
         match (fields.next()?, fields.next()?, fields.next()?) {
             ("invalid", _, why) => {
-                self.fatal
+                self.fatal_error
                     .get_or_init(|| serde_json::from_str(why).unwrap_or_default());
                 decoded.event(id, Event::Invalid(MALFORMED.into()));
             }
-            (.., json) if json.len() > self.limit => decoded.event(id, Event::Invalid(DecodeError::TooLarge)),
+            (.., json) if json.len() > self.max_response_bytes => {
+                decoded.event(id, Event::Invalid(DecodeError::TooLarge));
+            }
             ("ok", _, value) => decoded.response(id, value.as_bytes()),
             (outcome @ ("fail" | "unknown"), code, message) => {
                 ErrorReply::new(
@@ -105,7 +110,7 @@ impl Codec for Driver {
             out.extend_from_slice(br#""transaction","args":"#);
             push_list(Commands(request), push_arguments, out);
         }
-        out.extend_from_slice(self.end.as_bytes());
+        out.extend_from_slice(self.request_suffix.as_bytes());
         Ok(())
     }
 
@@ -123,7 +128,7 @@ impl Codec for Driver {
 
     fn cancel(&mut self, id: u32, _: &mut Vec<u8>) -> bool {
         self.in_flight
-            .extract_if(.., |_, open| *open == id)
+            .extract_if(.., |_, request_id| *request_id == id)
             .next()
             .is_some()
     }

@@ -21,9 +21,9 @@ pub struct StreamEnd {
 /// The events of one response. Times are in nanoseconds, on the run's clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Events {
-    /// How many were complete.
+    /// The number of complete events.
     pub count: u32,
-    /// When the first was.
+    /// When the first event was complete.
     pub first_ns: u64,
     /// The longest time from one to the next, or from the last until the client stopped waiting.
     pub longest_gap_ns: u64,
@@ -72,7 +72,7 @@ fn missing_space(line: &[u8]) -> Option<usize> {
     (line.get(field.len()) != Some(&b' ')).then_some(field.len())
 }
 
-/// `text` with that space in each of its lines.
+/// Adds the optional space after each field name: `data:[DONE]` becomes `data: [DONE]`.
 fn with_spaces(text: &str) -> Vec<u8> {
     let mut spaced = Vec::new();
     for line in text.as_bytes().split_inclusive(|byte| *byte == b'\n') {
@@ -85,22 +85,25 @@ fn with_spaces(text: &str) -> Vec<u8> {
     spaced
 }
 
+/// Splits the body of a stream into events, piece by piece.
 #[derive(Debug, Default)]
 pub(super) struct Scanner {
     syntax: StreamSyntax,
     end: StreamEnd,
-    /// The text of the last event as `pending` would have it, if it begins with a field.
+    /// [`StreamEnd::last`] with the spaces that `pending` has after field names; none if it lacks no space.
     spaced_last: Option<Vec<u8>>,
     pub(super) events: Events,
-    latest_ns: u64,
+    latest_event_ns: u64,
     /// When the latest input arrived.
     input_ns: u64,
     /// The lines of the unfinished event, without comments, and with a space after the name of each field.
     pub(super) pending: Vec<u8>,
-    /// Where its unfinished line begins.
-    line: usize,
+    /// The offset of the unfinished line in `pending`.
+    line_start: usize,
+    /// Whether the unfinished event has data. An event without data is not counted.
     has_data: bool,
-    follows_return: bool,
+    /// Whether the last byte was CR, so that a following LF belongs to the same line break.
+    follows_carriage_return: bool,
 }
 
 impl Scanner {
@@ -140,9 +143,10 @@ impl Scanner {
             }
             used += piece.len();
 
-            let follows_return = std::mem::replace(&mut self.follows_return, piece.ends_with(b"\r"));
+            let follows_carriage_return =
+                std::mem::replace(&mut self.follows_carriage_return, piece.ends_with(b"\r"));
             match piece {
-                b"\n" if follows_return => {}
+                b"\n" if follows_carriage_return => {}
                 [line @ .., b'\r' | b'\n'] => {
                     self.pending.extend_from_slice(line);
                     self.end_line(now);
@@ -156,7 +160,10 @@ impl Scanner {
     /// The client stops waiting for the next event.
     pub(super) fn stop_waiting(&mut self, now: u64) {
         if self.events.count > 0 {
-            self.events.longest_gap_ns = self.events.longest_gap_ns.max(now.saturating_sub(self.latest_ns));
+            self.events.longest_gap_ns = self
+                .events
+                .longest_gap_ns
+                .max(now.saturating_sub(self.latest_event_ns));
         }
     }
 
@@ -166,23 +173,25 @@ impl Scanner {
             return self.dispatch(now);
         }
 
-        if self.pending[self.line..].starts_with(BYTE_ORDER_MARK) {
-            self.pending.drain(self.line..self.line + BYTE_ORDER_MARK.len());
+        if self.pending[self.line_start..].starts_with(BYTE_ORDER_MARK) {
+            self.pending
+                .drain(self.line_start..self.line_start + BYTE_ORDER_MARK.len());
         }
-        match &self.pending[self.line..] {
+        match &self.pending[self.line_start..] {
             [] => self.dispatch(now),
-            [b':', ..] => self.pending.truncate(self.line),
+            [b':', ..] => self.pending.truncate(self.line_start),
             line => {
                 self.has_data |= line == b"data" || line.starts_with(b"data:");
                 if let Some(at) = missing_space(line) {
-                    self.pending.insert(self.line + at, b' ');
+                    self.pending.insert(self.line_start + at, b' ');
                 }
                 self.pending.push(b'\n');
             }
         }
-        self.line = self.pending.len();
+        self.line_start = self.pending.len();
     }
 
+    /// Completes the pending event, and checks whether the stream ends with it.
     fn dispatch(&mut self, now: u64) {
         if std::mem::take(&mut self.has_data) {
             self.stop_waiting(now);
@@ -190,7 +199,7 @@ impl Scanner {
                 self.events.first_ns = now;
             }
             self.events.count = self.events.count.saturating_add(1);
-            self.latest_ns = now;
+            self.latest_event_ns = now;
         }
 
         let spellings = [

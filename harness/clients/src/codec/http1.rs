@@ -18,17 +18,18 @@ const MAX_HEADERS: usize = 128;
 /// One connection, with one request at a time.
 #[derive(Debug)]
 pub(super) struct Http1 {
+    /// The most bytes of one response to keep.
     limit: usize,
     /// The request in flight, and whether it is a HEAD, whose response has no body.
     request: Option<(u32, bool)>,
     parser: Parser,
     /// The start of a response that did not arrive in one piece.
     pending: Vec<u8>,
-    /// In place of `pending`, for a response that is not buffered as it came.
+    /// Replaces `pending` for a stream of events or an oversized body, which are processed piece by piece.
     framing: Option<Box<Framing>>,
     stream_end: StreamEnd,
     /// Whether the server sent bytes without a request. They must not be taken for the next response.
-    is_dirty: bool,
+    has_unsolicited_bytes: bool,
 }
 
 impl Http1 {
@@ -40,7 +41,7 @@ impl Http1 {
             pending: Vec::new(),
             framing: None,
             stream_end: StreamEnd::default(),
-            is_dirty: false,
+            has_unsolicited_bytes: false,
         }
     }
 
@@ -72,7 +73,7 @@ impl Http1 {
 
 impl Codec for Http1 {
     fn capacity(&self) -> usize {
-        usize::from(!self.is_dirty)
+        usize::from(!self.has_unsolicited_bytes)
     }
 
     fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
@@ -95,8 +96,8 @@ impl Codec for Http1 {
     }
 
     fn decode(&mut self, input: &[u8], decoded: &mut Decoded, _: &mut Vec<u8>) -> Result<(), DecodeError> {
-        let Some((id, headless)) = self.request else {
-            self.is_dirty = true;
+        let Some((id, is_head_request)) = self.request else {
+            self.has_unsolicited_bytes = true;
             return Ok(());
         };
         if self.framing.is_some() {
@@ -104,20 +105,21 @@ impl Codec for Http1 {
             return self.read_framed(id, input, decoded);
         }
 
-        let is_first = self.pending.is_empty();
-        if !is_first {
+        let is_first_piece = self.pending.is_empty();
+        if !is_first_piece {
             self.pending.extend_from_slice(input);
         }
-        let received = if is_first { input } else { &self.pending };
-        let parsed = self.parser.read(received, headless, self.limit);
+        let received = if is_first_piece { input } else { &self.pending };
+        let parsed = self.parser.read(received, is_head_request, self.limit);
         let is_large = matches!(parsed, Parsed::Refused(DecodeError::TooLarge));
+        // The head fits the limit, but the body cannot simply be buffered: it is too large, or its events must be timed.
         let needs_framing = self.parser.head.is_some_and(|(head, _)| {
             head.body <= self.limit && (is_large || head.scanned_syntax(&self.stream_end).is_some())
         });
 
         match parsed {
             _ if needs_framing => {
-                if is_first {
+                if is_first_piece {
                     self.pending.extend_from_slice(input);
                     decoded.event(id, Event::Partial);
                 }
@@ -126,7 +128,7 @@ impl Codec for Http1 {
                     self.read_framed(id, &body, decoded)?;
                 }
             }
-            Parsed::Partial if is_first => {
+            Parsed::Partial if is_first_piece => {
                 self.pending.extend_from_slice(input);
                 decoded.event(id, Event::Partial);
             }
@@ -137,7 +139,7 @@ impl Codec for Http1 {
             }
             Parsed::Complete(message) => {
                 self.request = None;
-                if is_first {
+                if is_first_piece {
                     decoded.message(id, input, message);
                 } else {
                     decoded.take_message(id, &mut self.pending, message);
@@ -162,7 +164,7 @@ impl Codec for Http1 {
         None
     }
 
-    /// RFC 9110, section 9.2.1.
+    /// Whether the method is safe, as RFC 9110, section 9.2.1, defines it.
     fn is_safe(&self, request: &[u8]) -> bool {
         let methods: [&[u8]; 3] = [b"GET ", b"HEAD ", b"OPTIONS "];
         methods.iter().any(|method| request.starts_with(method))
@@ -180,6 +182,7 @@ pub(crate) enum Parsed {
     Refused(DecodeError),
 }
 
+/// How the end of a body is recognised.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ending {
     Length(usize),
@@ -198,12 +201,12 @@ pub(crate) struct Parser {
 }
 
 impl Parser {
-    /// Continues parsing. `bytes` are all received since the request, of which at most `limit` may be needed; `headless` says
+    /// Continues parsing. `bytes` are all received since the request, of which at most `limit` may be needed; `is_head_request` says
     /// that a response to HEAD is awaited.
-    pub(crate) fn read(&mut self, bytes: &[u8], headless: bool, limit: usize) -> Parsed {
+    pub(crate) fn read(&mut self, bytes: &[u8], is_head_request: bool, limit: usize) -> Parsed {
         let (mut message, ending) = match self.head {
             Some(head) => head,
-            None => match self.read_head(bytes, headless) {
+            None => match self.read_head(bytes, is_head_request) {
                 Ok(Some(head)) => head,
                 Ok(None) if bytes.len() < limit => return Parsed::Partial,
                 Ok(None) => return Parsed::Refused(DecodeError::TooLarge),
@@ -240,7 +243,11 @@ impl Parser {
     }
 
     /// The first head that is not only informational.
-    fn read_head(&mut self, bytes: &[u8], headless: bool) -> Result<Option<(Message, Ending)>, &'static str> {
+    fn read_head(
+        &mut self,
+        bytes: &[u8],
+        is_head_request: bool,
+    ) -> Result<Option<(Message, Ending)>, &'static str> {
         loop {
             let mut headers = [const { MaybeUninit::uninit() }; MAX_HEADERS];
             let mut head = httparse::Response::new(&mut []);
@@ -257,7 +264,7 @@ impl Parser {
                 Err(httparse::Error::TooManyHeaders) => return Err("more than 128 headers"),
                 Err(_) => return Err("not an HTTP/1.x response"),
             };
-            let found = interpret_head(&head, self.at, self.at + length, headless)?;
+            let found = interpret_head(&head, self.at, self.at + length, is_head_request)?;
             // 101 is final: the connection no longer speaks HTTP (RFC 9110, section 15.2.2).
             if matches!(found.0.status, 100 | 102..=199) {
                 self.at += length;
@@ -320,7 +327,7 @@ fn interpret_head(
     head: &httparse::Response<'_, '_>,
     start: usize,
     body: usize,
-    headless: bool,
+    is_head_request: bool,
 ) -> Result<(Message, Ending), &'static str> {
     let status = head.code.unwrap_or(0);
     let mut length = None;
@@ -359,7 +366,7 @@ fn interpret_head(
     }
 
     let ending = match (coding, length) {
-        _ if headless || matches!(status, 100..=199 | 204 | 304) => Ending::Length(0),
+        _ if is_head_request || matches!(status, 100..=199 | 204 | 304) => Ending::Length(0),
         (Some(coding), _) if coding.eq_ignore_ascii_case(b"chunked") => Ending::Chunked,
         (None, Some(length)) => Ending::Length(length),
         _ => Ending::Close,
@@ -377,7 +384,7 @@ fn interpret_head(
         keep_alive: keep_alive && ending != Ending::Close && status != 101,
         retry_after,
         discarded: 0,
-        syntax: if headless { None } else { syntax },
+        syntax: if is_head_request { None } else { syntax },
         coding: content_coding,
         events: None,
     };

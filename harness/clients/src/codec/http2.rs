@@ -26,7 +26,7 @@ const MAX_STREAMS: usize = 1_024;
 /// The largest flow-control window, so that the client never slows a response down.
 const WINDOW: u32 = 0x7fff_ffff;
 /// The length of a frame header.
-const FRAME_HEADER: usize = 9;
+const FRAME_HEADER_BYTES: usize = 9;
 /// Connection-specific headers, which HTTP/2 does not allow (section 8.2.2).
 const CONNECTION_HEADERS: [&str; 6] = [
     "connection",
@@ -201,7 +201,7 @@ impl Codec for Http2 {
     }
 }
 
-/// The connection is polled after everything that could wake it.
+/// A context whose waker does nothing. None is needed, because the connection is polled after every input and request.
 fn no_wake() -> Context<'static> {
     Context::from_waker(Waker::noop())
 }
@@ -217,7 +217,7 @@ struct Stream {
     /// The response so far, in HTTP/1.1 format.
     incoming: Incoming,
     end: StreamEnd,
-    /// Whether the server has sent all of it.
+    /// Whether the server has sent the whole response.
     is_closed: bool,
 }
 
@@ -257,7 +257,7 @@ impl Stream {
             State::Body(body) => body,
             State::Head(response) => {
                 let (head, body) = ready!(Pin::new(response).poll(cx))
-                    .map_err(before_response)?
+                    .map_err(event_for_error_before_response)?
                     .into_parts();
                 let (bytes, message) = translate_head(&head);
                 if bytes.len() > limit {
@@ -318,7 +318,7 @@ fn translate_head(head: &http::response::Parts) -> (Vec<u8>, Message) {
 
 /// The server has not processed a stream that it refuses, or one above the last that its GOAWAY names (section 8.7). `h2` fails
 /// only the latter with the GOAWAY; the others go on.
-fn before_response(error: h2::Error) -> Event {
+fn event_for_error_before_response(error: h2::Error) -> Event {
     if error.is_remote() && (error.is_go_away() || error.reason() == Some(Reason::REFUSED_STREAM)) {
         Event::Unprocessed
     } else {
@@ -407,7 +407,7 @@ impl FrameFilter {
             let (payload, rest) = input.split_at(self.payload.min(input.len()));
             out.extend(payload);
             self.payload -= payload.len();
-            let (header, rest) = rest.split_at((FRAME_HEADER - self.header.len()).min(rest.len()));
+            let (header, rest) = rest.split_at((FRAME_HEADER_BYTES - self.header.len()).min(rest.len()));
             self.header.extend_from_slice(header);
             input = rest;
             if let [high, middle, low, kind, flags, _, _, _, _] = self.header[..] {
@@ -415,6 +415,7 @@ impl FrameFilter {
                     return Err("the server responds in HTTP/1.1, but HTTP/2 is required");
                 }
                 self.payload = u32::from_be_bytes([0, high, middle, low]) as usize;
+                // Frame type 0 is DATA.
                 if (self.payload, kind, flags) != (0, 0, 0) {
                     out.extend(&self.header);
                 }

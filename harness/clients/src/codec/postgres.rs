@@ -31,7 +31,7 @@ const MALFORMED: &str = "the response does not follow PostgreSQL's protocol";
 const MAX_PREPARED: usize = 256;
 /// SQLSTATEs that may come after a commit: connection exceptions, `statement_completion_unknown`, operator intervention, system and
 /// internal errors.
-const INDEFINITE: [&str; 5] = ["08", "40003", "57", "58", "XX"];
+const INDEFINITE_SQLSTATES: [&str; 5] = ["08", "40003", "57", "58", "XX"];
 /// The SQLSTATE of a prepared statement whose result type has changed. Only a new connection helps.
 const OUTDATED: &str = "0A000";
 /// The SQLSTATE of a prepared statement that the session does not have.
@@ -48,18 +48,22 @@ struct Prepared {
 #[derive(Debug, Default)]
 struct Progress {
     id: Option<u32>,
-    /// The offset of its next statement.
+    /// The offset of the next statement in the request.
     next: usize,
+    /// The bytes of the response so far.
     received: usize,
+    /// Whether the server has begun to respond.
     has_begun: bool,
+    /// Whether Sync was sent, after the last statement or after an error.
     is_synced: bool,
     may_have_committed: bool,
     /// Whether the statement in flight may commit, and so wait for a standby.
     may_be_committing: bool,
     /// Whether that statement was prepared by an earlier request, and the server has not found it yet.
     awaits_binding: bool,
-    /// Whether it starts over after the rollback, because its prepared statement was lost.
+    /// Whether the request starts over after the rollback, because its prepared statement was lost.
     restarts: bool,
+    /// Whether the request ended inside a transaction, so that `ROLLBACK` was sent.
     is_left_open: bool,
     error: Option<ErrorReply>,
 }
@@ -71,12 +75,13 @@ pub(super) struct Postgres {
     /// None once the login is complete.
     authentication: Option<Authentication>,
     /// Whether the result of [`Server::STANDBY_QUERY`] is awaited, which follows the login.
-    is_inquiring: bool,
+    awaits_standby_setting: bool,
     /// The process id and secret key that a CancelRequest needs.
     key: Option<(i32, i32)>,
     is_closing: bool,
     input: BytesMut,
     output: BytesMut,
+    /// The prepared statements, by their SQL text.
     prepared: BTreeMap<Vec<u8>, Arc<Prepared>>,
     /// The text and name of the statement whose description is awaited.
     preparing: (Vec<u8>, String),
@@ -98,7 +103,7 @@ impl Postgres {
 
     /// Whether requests still have to wait.
     const fn is_starting(&self) -> bool {
-        self.authentication.is_some() || self.is_inquiring
+        self.authentication.is_some() || self.awaits_standby_setting
     }
 
     fn send_statement(&mut self) -> io::Result<()> {
@@ -139,16 +144,16 @@ impl Postgres {
             .split(|byte| !byte.is_ascii_alphabetic())
             .next()
             .unwrap_or_default();
-        let is = |keywords: &[&str]| {
+        let starts_with_any = |keywords: &[&str]| {
             keywords
                 .iter()
                 .any(|known| keyword.eq_ignore_ascii_case(known.as_bytes()))
         };
-        self.progress.may_have_committed |= is(&["CALL", "DO"]);
+        self.progress.may_have_committed |= starts_with_any(&["CALL", "DO"]);
         self.progress.next = self.request.len() - commands.0.len();
         self.progress.is_synced = commands.0.is_empty();
         self.progress.may_be_committing =
-            self.progress.is_synced || is(&["CALL", "DO", "COMMIT", "END", "PREPARE"]);
+            self.progress.is_synced || starts_with_any(&["CALL", "DO", "COMMIT", "END", "PREPARE"]);
 
         if self.progress.is_synced {
             frontend::sync(out);
@@ -166,16 +171,18 @@ impl Postgres {
             (Message::NoticeResponse(body), _) => self.on_notice(|kind| field(body.fields(), kind))?,
             (Message::ErrorResponse(body), _) => self.on_error(&body, decoded)?,
             (Message::ReadyForQuery(_), Some(_)) if self.server.needs_inquiry() => {
-                (self.authentication, self.is_inquiring) = (None, true);
+                (self.authentication, self.awaits_standby_setting) = (None, true);
                 frontend::query(Server::STANDBY_QUERY, &mut self.output)?;
             }
-            (Message::ReadyForQuery(_), authentication) if authentication.is_some() || self.is_inquiring => {
-                (self.authentication, self.is_inquiring) = (None, false);
+            (Message::ReadyForQuery(_), authentication)
+                if authentication.is_some() || self.awaits_standby_setting =>
+            {
+                (self.authentication, self.awaits_standby_setting) = (None, false);
                 if self.progress.id.is_some() {
                     self.send_statement()?;
                 }
             }
-            (Message::DataRow(row), _) if self.is_inquiring => {
+            (Message::DataRow(row), _) if self.awaits_standby_setting => {
                 self.server.set_standby(
                     row.ranges()
                         .next()?
@@ -183,7 +190,7 @@ impl Postgres {
                         .is_some_and(|names| !names.is_empty()),
                 );
             }
-            _ if self.is_inquiring => {}
+            _ if self.awaits_standby_setting => {}
             (message, Some(authentication)) => {
                 if let Err(why) = authentication.reply(&message, &mut self.output) {
                     self.close_with(&ErrorReply::new("28000", why.to_string(), true), decoded);
@@ -201,6 +208,7 @@ impl Postgres {
             (Message::DataRow(row), _) => self.results.row(&self.statement.columns, &row)?,
             (Message::CommandComplete(body), _) => self.on_complete(body.tag()?)?,
             (Message::EmptyQueryResponse, _) => self.on_complete("")?,
+            // Status `I` is idle: no transaction is open.
             (Message::ReadyForQuery(body), _) if body.status() == b'I' => self.finish(decoded)?,
             (Message::ReadyForQuery(_), _) if !self.progress.is_left_open => {
                 self.progress.is_left_open = true;
@@ -255,7 +263,7 @@ impl Postgres {
             self.close_with(&error, decoded);
             return Ok(());
         }
-        if self.is_inquiring {
+        if self.awaits_standby_setting {
             // Other databases speak this protocol too, and lack the setting.
             return Ok(());
         }
@@ -264,7 +272,9 @@ impl Postgres {
             self.progress.restarts = true;
         }
         error.is_definite = !self.progress.may_have_committed
-            && !INDEFINITE.iter().any(|class| error.code.starts_with(class));
+            && !INDEFINITE_SQLSTATES
+                .iter()
+                .any(|class| error.code.starts_with(class));
         self.progress.error.get_or_insert(error);
         if !std::mem::replace(&mut self.progress.is_synced, true) {
             frontend::sync(&mut self.output);
@@ -307,7 +317,8 @@ impl Postgres {
     }
 }
 
-/// A field of an error or a notice; empty if it is missing.
+/// A field of an error or a notice; empty if it is missing. The kinds used here are `C` (SQLSTATE), `M` (message), `R` (the
+/// routine that raised it), `S` (severity) and `V` (severity, untranslated).
 fn field(mut fields: ErrorFields<'_>, kind: u8) -> io::Result<String> {
     let found = fields.find(|field| Ok(field.type_() == kind))?;
     Ok(found
@@ -331,6 +342,7 @@ impl Codec for Postgres {
         request.clone_into(&mut self.request);
         self.results.clear();
         self.progress = Progress::default();
+        // During the login, the request is only stored. `on_message` sends it once the server is ready.
         if self.is_closing || !self.is_starting() && self.send_statement().is_err() {
             self.output.clear();
             return Err("a statement or the login has a NUL character, or there are too many parameters");
@@ -342,6 +354,7 @@ impl Codec for Postgres {
 
     fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), DecodeError> {
         self.input.extend_from_slice(input);
+        // A message begins with a type byte and a four-byte length, which does not count the type byte.
         while let (Some(&[_, a, b, c, d]), false) = (self.input.first_chunk(), self.is_closing) {
             // Checked first, because the parser reserves as much as a message claims.
             let length = u32::from_be_bytes([a, b, c, d]) as usize + 1;

@@ -67,24 +67,25 @@ impl Kind {
     fn of(command: Arguments<'_>, in_multi: &mut bool) -> Self {
         let mut words = command.map(Option::unwrap_or_default);
         let name = words.next().unwrap_or_default();
-        let is = |names: &[&str]| {
+        let is_one_of = |names: &[&str]| {
             names
                 .iter()
                 .any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
         };
         let mut number = || words.next().and_then(integer).unwrap_or(0);
-        *in_multi = is(&["MULTI"]) || *in_multi && !is(&["EXEC", "DISCARD"]);
-        if *in_multi && is(&["WAIT", "WAITAOF"]) {
+        // `MULTI` opens a transaction, which stays open until `EXEC` or `DISCARD`.
+        *in_multi = is_one_of(&["MULTI"]) || *in_multi && !is_one_of(&["EXEC", "DISCARD"]);
+        if *in_multi && is_one_of(&["WAIT", "WAITAOF"]) {
             Self::QueuedWait
         } else if *in_multi {
             Self::Preparation
-        } else if is(&["WATCH"]) {
+        } else if is_one_of(&["WATCH"]) {
             Self::Watch
-        } else if is(&["EXEC"]) {
+        } else if is_one_of(&["EXEC"]) {
             Self::Exec
-        } else if is(&["EVAL", "EVALSHA", "FCALL"]) {
+        } else if is_one_of(&["EVAL", "EVALSHA", "FCALL"]) {
             Self::Script
-        } else if is(&["WAIT", "WAITAOF"]) {
+        } else if is_one_of(&["WAIT", "WAITAOF"]) {
             Self::Wait([number(), number()])
         } else {
             Self::Plain
@@ -98,20 +99,22 @@ pub(super) struct Resp {
     login: Arc<Login>,
     /// The replies to `AUTH` and `SELECT` that are still to come.
     login_replies: usize,
-    /// The request that waits for them. Sent earlier, it could run as the wrong user or in the wrong database.
-    held: Vec<u8>,
-    is_rejected: bool,
+    /// The request that waits for the login. Sent earlier, it could run as the wrong user or in the wrong database.
+    held_request: Vec<u8>,
+    is_connection_rejected: bool,
     /// The start of an incomplete element.
     input: Vec<u8>,
-    /// Its whole length, if its first line is complete.
-    awaited: Option<usize>,
+    /// The whole length of that element, once its first line is complete.
+    awaited_length: Option<usize>,
+    /// The request in flight.
     id: Option<u32>,
+    /// The kind of each command of that request.
     kinds: Vec<Kind>,
     /// How many commands have their reply, and how many bytes have come for the request.
-    replied: usize,
-    received: usize,
+    replied_commands: usize,
+    received_bytes: usize,
     /// How many elements each open array still lacks.
-    arrays: Vec<i64>,
+    open_arrays: Vec<i64>,
     json: Vec<u8>,
     /// The first error.
     error: Option<ErrorReply>,
@@ -217,10 +220,10 @@ impl Resp {
         out: &mut Vec<u8>,
     ) -> Result<(), &'static str> {
         match (element, self.id) {
-            _ if self.is_rejected => {}
-            (Element::Array(_), _) if self.arrays.len() == MAX_DEPTH => return Err(TOO_DEEP),
-            (_, Some(_)) if self.login_replies == 0 && self.kinds[self.replied] == Kind::Asking => {
-                self.kinds.remove(self.replied);
+            _ if self.is_connection_rejected => {}
+            (Element::Array(_), _) if self.open_arrays.len() == MAX_DEPTH => return Err(TOO_DEEP),
+            (_, Some(_)) if self.login_replies == 0 && self.kinds[self.replied_commands] == Kind::Asking => {
+                self.kinds.remove(self.replied_commands);
             }
             (_, Some(id)) if self.login_replies == 0 => {
                 self.judge(element);
@@ -229,7 +232,7 @@ impl Resp {
                 }
             }
             (Element::Error(line), _) => {
-                self.is_rejected = true;
+                self.is_connection_rejected = true;
                 if let Some(id) = self.id.take() {
                     ErrorReply {
                         is_definite: true,
@@ -241,7 +244,7 @@ impl Resp {
             (Element::Text(_), _) if self.login_replies > 0 => {
                 self.login_replies -= 1;
                 if self.login_replies == 0 {
-                    out.append(&mut self.held);
+                    out.append(&mut self.held_request);
                 }
             }
             _ => return Err("a reply came without a command"),
@@ -251,14 +254,15 @@ impl Resp {
 
     /// The outcome rule: a request has failed only if none of its commands can have written.
     fn judge(&mut self, element: Element<'_>) {
-        let kind = self.kinds[self.replied];
+        let kind = self.kinds[self.replied_commands];
         let error = match (element, kind) {
             (Element::Error(line), _) => Some(error_reply(line)),
-            (Element::Null, Kind::Exec) if self.arrays.is_empty() => {
+            (Element::Null, Kind::Exec) if self.open_arrays.is_empty() => {
                 Some(ErrorReply::new("ABORTED", "a watched key has changed", true))
             }
             (Element::Integer(confirmed), Kind::Wait(least)) => {
-                let wanted = least[usize::from(self.arrays == [1])];
+                // `WAITAOF` replies with an array of two numbers. With one element left, this is the second.
+                let wanted = least[usize::from(self.open_arrays == [1])];
                 (confirmed < wanted).then(|| {
                     ErrorReply::new(
                         "UNCONFIRMED",
@@ -297,18 +301,18 @@ impl Resp {
             Element::Array(0) => self.json.extend_from_slice(b"[]"),
             Element::Array(length) => {
                 self.json.push(b'[');
-                self.arrays.push(length);
+                self.open_arrays.push(length);
                 return false;
             }
         }
-        while self.arrays.pop_if(|left| *left == 1).is_some() {
+        while self.open_arrays.pop_if(|left| *left == 1).is_some() {
             self.json.push(b']');
         }
-        match self.arrays.last_mut() {
+        match self.open_arrays.last_mut() {
             Some(left) => *left -= 1,
-            None => self.replied += 1,
+            None => self.replied_commands += 1,
         }
-        let is_complete = self.replied == self.kinds.len();
+        let is_complete = self.replied_commands == self.kinds.len();
         self.json.push(if is_complete { b']' } else { b',' });
         is_complete
     }
@@ -320,7 +324,7 @@ impl Resp {
                 ..error
             }
             .report(id, decoded),
-            None if self.replied == 1 => decoded.response(id, &self.json[1..self.json.len() - 1]),
+            None if self.replied_commands == 1 => decoded.response(id, &self.json[1..self.json.len() - 1]),
             None => decoded.response(id, &self.json),
         }
         self.id = None;
@@ -352,7 +356,7 @@ impl Codec for Resp {
     }
 
     fn capacity(&self) -> usize {
-        usize::from(!self.is_rejected)
+        usize::from(!self.is_connection_rejected)
     }
 
     fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
@@ -382,7 +386,7 @@ impl Codec for Resp {
         }
 
         let out = if self.login_replies > 0 {
-            &mut self.held
+            &mut self.held_request
         } else {
             out
         };
@@ -399,8 +403,8 @@ impl Codec for Resp {
         }
 
         self.id = Some(id);
-        self.replied = 0;
-        self.received = 0;
+        self.replied_commands = 0;
+        self.received_bytes = 0;
         self.may_have_written = false;
         self.json.clear();
         self.json.push(b'[');
@@ -408,13 +412,13 @@ impl Codec for Resp {
     }
 
     fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), DecodeError> {
-        self.received += input.len();
-        if self.received > self.limit {
+        self.received_bytes += input.len();
+        if self.received_bytes > self.limit {
             return Err(DecodeError::TooLarge);
         }
         let is_reply = self.login_replies == 0;
         // An incomplete element is parsed again only when it can be complete, or a long one would take quadratic time.
-        let may_complete = match self.awaited {
+        let may_complete = match self.awaited_length {
             Some(length) => self.input.len() + input.len() >= length,
             None => self.input.is_empty() || input.contains(&b'\n'),
         };
@@ -422,7 +426,7 @@ impl Codec for Resp {
         if may_complete {
             let mut buffer = std::mem::take(&mut self.input);
             let mut rest = &buffer[..];
-            self.awaited = loop {
+            self.awaited_length = loop {
                 match parse(rest, self.limit)? {
                     Parsed::Complete(element, after) => {
                         self.on_element(element, decoded, out)?;

@@ -6,12 +6,12 @@ use super::{Choice, List, Pool};
 pub(super) struct Owned {
     /// The slots of each owner's connections.
     slots: Vec<Vec<u32>>,
-    /// How many of all those can take a request.
+    /// How many owned connections can take a request.
     pub(super) with_room: usize,
 }
 
 impl Owned {
-    fn of(&self, owner: u32) -> &[u32] {
+    fn slots_of(&self, owner: u32) -> &[u32] {
         self.slots.get(owner as usize).map_or(&[], Vec::as_slice)
     }
 
@@ -41,10 +41,12 @@ impl Pool {
     }
 
     fn owned_with_room(&self, owner: u32, address: Option<usize>) -> Option<u32> {
-        self.owned.of(owner).iter().copied().find(|slot| {
-            let at = self.slots[*slot as usize].address;
+        self.owned.slots_of(owner).iter().copied().find(|slot| {
+            let connected_to = self.slots[*slot as usize].address;
             self.listed[*slot as usize].is_some()
-                && address.map_or(at < self.endpoint_address_count, |wanted| at == wanted)
+                && address.map_or(connected_to < self.endpoint_address_count, |wanted| {
+                    connected_to == wanted
+                })
         })
     }
 
@@ -69,7 +71,7 @@ impl Pool {
 
     /// Closes the connections of `owner`. One that is still being read is closed by its next [`Self::update`].
     pub(crate) fn close_owned(&mut self, owner: u32) {
-        for slot in self.owned.of(owner).to_vec() {
+        for slot in self.owned.slots_of(owner).to_vec() {
             if self.listed[slot as usize] == Some(List::Idle) {
                 self.close(slot);
             } else {

@@ -8,7 +8,7 @@ use crate::sent::Failure;
 use crate::supply::Supply;
 
 /// How long a reset may take to follow a close.
-const RESET_DELAY: u64 = 250_000_000;
+const RESET_DELAY_NS: u64 = 250_000_000;
 
 impl Sender<'_> {
     /// Ends attempts that take too long and requests past their deadline.
@@ -17,7 +17,7 @@ impl Sender<'_> {
             let connection = &self.pool.slots[slot as usize];
             match connection.phase {
                 Phase::Open => self.cancel_expired(slot, now),
-                Phase::HalfClosed(since) if now >= since + RESET_DELAY => {
+                Phase::HalfClosed(since) if now >= since + RESET_DELAY_NS => {
                     self.on_connection_lost(slot, Failure::Reset);
                 }
                 Phase::Connecting

@@ -1,4 +1,7 @@
 //! Decides after each attempt whether the request is resolved, retried or given up.
+//!
+//! A request is *exposed* once an attempt may have taken effect on the server. If an exposed request is given up, its
+//! outcome is unknown.
 
 use std::ops::Range;
 
@@ -137,6 +140,7 @@ impl Sender<'_> {
             self.disconnect(slot, false, Failure::Stopped);
         }
         let options = self.options;
+        // If nobody reads the records, the unsent requests of a closed loop, or of a very long schedule, are only counted.
         if !options.keep
             && options.live.is_none()
             && let Supply::Planned(planned) = &mut self.supply

@@ -10,7 +10,7 @@ use crate::shards::Shards;
 /// Two nodes may send a request back and forth until they agree. After this many redirects, the last one is its response.
 const MAX_HOPS: u8 = 16;
 /// From the third redirect on, each is followed this many nanoseconds later than the one before.
-const BACKOFF: u64 = 2_000_000;
+const BACKOFF_STEP_NS: u64 = 2_000_000;
 
 /// A request that was redirected.
 #[derive(Debug, Default)]
@@ -41,7 +41,7 @@ impl<'a> Sender<'a> {
         }
         let redirect = shards.redirect(&Response::new(bytes, message), self.supply.slot(id).sent.node)?;
         let hops = self.moved.get(&id).map_or(0, |moved| moved.hops) + 1;
-        let at = now + u64::from(hops.saturating_sub(2)) * BACKOFF;
+        let at = now + u64::from(hops.saturating_sub(2)) * BACKOFF_STEP_NS;
         if hops > MAX_HOPS || at >= self.deadline(id) {
             return None;
         }

@@ -24,7 +24,7 @@ const CLOSE_RACE_WINDOW_NS: u64 = 100_000_000;
 /// Keep-alive timeouts are a second or more; the client sees a little less.
 const MIN_KEEP_ALIVE_NS: u64 = 900_000_000;
 /// A response of up to this many bytes fits TCP's first receive window, so its server does not wait for it to be read.
-const SMALL_RESPONSE: usize = 16 << 10;
+const SMALL_RESPONSE_BYTES: usize = 16 << 10;
 
 impl Sender<'_> {
     /// Opens a connection for `id`, as `Pool::choose` allowed.
@@ -270,7 +270,7 @@ impl Sender<'_> {
             // A read has one timestamp, which cannot time several responses, or the parts of one.
             let is_one_response = connection.in_flight.len() == 1
                 && matches!(self.decoded.events[..], [(_, Event::Response(_))]);
-            if !is_one_response || count > SMALL_RESPONSE {
+            if !is_one_response || count > SMALL_RESPONSE_BYTES {
                 self.urgency.require_prompt_reads();
             } else if timestamp.is_some() {
                 self.urgency.on_deferrable_read();
@@ -307,9 +307,9 @@ impl Sender<'_> {
 
             connection.in_flight.remove(index);
             // The server may have responded before it had all of the request.
-            let is_cut = connection.is_blocked && !connection.cancel(id);
-            let is_last = matches!(event, Event::Response(message) if !message.keep_alive);
-            connection.is_draining |= is_old || is_cut || is_last;
+            let is_upload_cut_off = connection.is_blocked && !connection.cancel(id);
+            let server_will_close = matches!(event, Event::Response(message) if !message.keep_alive);
+            connection.is_draining |= is_old || is_upload_cut_off || server_will_close;
 
             let failure = match event {
                 Event::Invalid(reason) => self.reject(reason),
@@ -361,16 +361,16 @@ impl Sender<'_> {
         self.disconnect(slot, is_unread, Failure::Reset);
     }
 
-    /// Whether the last request raced with the close of a connection that had been idle for `idle` nanoseconds or more, as far as
+    /// Whether the last request raced with the close of a connection that had been idle for `min_idle_ns` nanoseconds or more, as far as
     /// timing can tell. That is no proof, so it applies only to safe requests (RFC 9110, section 9.2.2). A reset shows unread
     /// bytes. An orderly close usually means that the server read the request and dropped it; only after a keep-alive timeout can
     /// it be a proxy passing on the server's close.
-    fn raced_with_close(&self, slot: u32, idle: u64) -> bool {
+    fn raced_with_close(&self, slot: u32, min_idle_ns: u64) -> bool {
         let connection = &self.pool.slots[slot as usize];
         let (Some(request), Some(codec)) = (connection.in_flight.back(), &connection.codec) else {
             return false;
         };
-        request.idled.is_some_and(|idled| idled >= idle)
+        request.idled.is_some_and(|idled| idled >= min_idle_ns)
             && self.clock.now() <= request.started + connection.round_trip + CLOSE_RACE_WINDOW_NS
             && codec.is_safe(Self::bytes(
                 self.options,

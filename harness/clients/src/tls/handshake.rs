@@ -2,6 +2,8 @@
 //!
 //! A handshake takes a third of a millisecond of CPU, as much as thirty requests. The sending thread connects, hands the socket
 //! over, and gets it back when the handshake is done.
+//!
+//! Both channels identify a connection by its epoll token, a `u64`.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -28,9 +30,10 @@ pub(crate) type HandshakeResult = Result<(TcpStream, Option<Box<ClientConnection
 /// The sending thread's end of the channel.
 #[derive(Debug)]
 pub(crate) struct Handshakes {
-    to: SyncSender<(u64, Arc<Tls>, TcpStream)>,
-    from: Receiver<(u64, HandshakeResult)>,
-    requested: Arc<OwnedFd>,
+    socket_sender: SyncSender<(u64, Arc<Tls>, TcpStream)>,
+    result_receiver: Receiver<(u64, HandshakeResult)>,
+    /// An eventfd that wakes the handshake thread.
+    new_socket_event: Arc<OwnedFd>,
     done_event: Arc<OwnedFd>,
 }
 
@@ -39,52 +42,62 @@ pub(crate) struct Handshakes {
 pub(crate) struct HandshakeWorker {
     timeout: Duration,
     epoll: OwnedFd,
-    from: Receiver<(u64, Arc<Tls>, TcpStream)>,
-    to: SyncSender<(u64, HandshakeResult)>,
+    socket_receiver: Receiver<(u64, Arc<Tls>, TcpStream)>,
+    result_sender: SyncSender<(u64, HandshakeResult)>,
     /// Kept open for as long as it is watched.
-    _requested: Arc<OwnedFd>,
+    _new_socket_event: Arc<OwnedFd>,
     /// Wakes the sending thread.
     done_event: Arc<OwnedFd>,
-    /// With whether the server has agreed to start TLS, and the deadline.
-    open: BTreeMap<u64, (TcpStream, Box<ClientConnection>, Arc<Tls>, bool, Instant)>,
+    /// By token: the socket, its TLS session, the TLS settings, whether the server has agreed to start TLS, and the
+    /// deadline.
+    in_progress: BTreeMap<u64, (TcpStream, Box<ClientConnection>, Arc<Tls>, bool, Instant)>,
 }
 
-/// Both ends, for at most `most` connections at once.
+/// Both ends, for at most `max_connections` connections at once.
 ///
 /// # Errors
 /// When the process may open no more files.
-pub(crate) fn handshakes(timeout: Duration, most: usize) -> io::Result<(Handshakes, HandshakeWorker)> {
+pub(crate) fn handshakes(
+    timeout: Duration,
+    max_connections: usize,
+) -> io::Result<(Handshakes, HandshakeWorker)> {
     let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
-    let (requested, done_event) = (Arc::new(eventfd(0, flags)?), Arc::new(eventfd(0, flags)?));
+    let (new_socket_event, done_event) = (Arc::new(eventfd(0, flags)?), Arc::new(eventfd(0, flags)?));
     let epoll = epoll::create(epoll::CreateFlags::CLOEXEC)?;
-    watch(&epoll, &requested, NEW_SOCKET)?;
-    let (to, from) = sync_channel(most);
-    let (done, finished) = sync_channel(most);
+    watch(&epoll, &new_socket_event, NEW_SOCKET)?;
+    let (socket_sender, socket_receiver) = sync_channel(max_connections);
+    let (result_sender, result_receiver) = sync_channel(max_connections);
     let handshakes = Handshakes {
-        to,
-        from: finished,
-        requested: Arc::clone(&requested),
+        socket_sender,
+        result_receiver,
+        new_socket_event: Arc::clone(&new_socket_event),
         done_event: Arc::clone(&done_event),
     };
     let worker = HandshakeWorker {
         timeout,
         epoll,
-        from,
-        to: done,
-        _requested: requested,
+        socket_receiver,
+        result_sender,
+        _new_socket_event: new_socket_event,
         done_event,
-        open: BTreeMap::new(),
+        in_progress: BTreeMap::new(),
     };
     Ok((handshakes, worker))
 }
 
 /// Edge-triggered, so that a counter need never be read.
-fn watch(epoll: &OwnedFd, what: impl std::os::fd::AsFd, token: u64) -> io::Result<()> {
+fn watch(epoll: &OwnedFd, descriptor: impl std::os::fd::AsFd, token: u64) -> io::Result<()> {
     let flags = epoll::EventFlags::IN | epoll::EventFlags::OUT | epoll::EventFlags::ET;
-    Ok(epoll::add(epoll, what, epoll::EventData::new_u64(token), flags)?)
+    Ok(epoll::add(
+        epoll,
+        descriptor,
+        epoll::EventData::new_u64(token),
+        flags,
+    )?)
 }
 
-/// It fails only when 2^64 - 2 wake-ups are outstanding, and then the other side is awake anyway.
+/// Signals an eventfd. The write fails only when 2^64 - 2 wake-ups are outstanding, and then the other thread is awake
+/// anyway.
 fn wake(counter: &OwnedFd) {
     let _ = rustix::io::write(counter, &1u64.to_ne_bytes());
 }
@@ -100,22 +113,22 @@ impl Handshakes {
 
     /// Hands a connected socket to the handshake thread; returns false if its queue is full.
     pub(crate) fn begin(&self, token: u64, security: Arc<Tls>, stream: TcpStream) -> bool {
-        let given = self.to.try_send((token, security, stream)).is_ok();
-        wake(&self.requested);
-        given
+        let is_queued = self.socket_sender.try_send((token, security, stream)).is_ok();
+        wake(&self.new_socket_event);
+        is_queued
     }
 
     /// The next finished handshake, if any.
     pub(crate) fn next(&self) -> Option<(u64, HandshakeResult)> {
-        self.from.try_recv().ok()
+        self.result_receiver.try_recv().ok()
     }
 }
 
 impl Drop for Handshakes {
     fn drop(&mut self) {
         // The channels must be closed before the handshake thread is woken to check them.
-        self.to = sync_channel(0).0;
-        wake(&self.requested);
+        self.socket_sender = sync_channel(0).0;
+        wake(&self.new_socket_event);
     }
 }
 
@@ -129,10 +142,10 @@ impl HandshakeWorker {
         let mut events = [empty; 64];
         loop {
             // Find the earliest deadline by a linear scan; there are few open handshakes.
-            let end = self.open.values().map(|(.., end)| *end).min();
-            let left = end.map(|end| end.saturating_duration_since(Instant::now()));
-            let left = left.map(|left| timespec(left.as_nanos() as u64 + 1_000_000));
-            let count = epoll::wait(&self.epoll, &mut events, left.as_ref()).unwrap_or(0);
+            let deadline = self.in_progress.values().map(|(.., deadline)| *deadline).min();
+            let time_left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
+            let time_left = time_left.map(|time_left| timespec(time_left.as_nanos() as u64 + 1_000_000));
+            let count = epoll::wait(&self.epoll, &mut events, time_left.as_ref()).unwrap_or(0);
             for event in &events[..count] {
                 match event.data.u64() {
                     NEW_SOCKET => {
@@ -144,14 +157,14 @@ impl HandshakeWorker {
                 }
             }
             let now = Instant::now();
-            let late: Vec<u64> = self
-                .open
+            let timed_out: Vec<u64> = self
+                .in_progress
                 .iter()
-                .filter(|(_, (.., end))| *end <= now)
+                .filter(|(_, (.., deadline))| *deadline <= now)
                 .map(|(token, _)| *token)
                 .collect();
-            for token in late {
-                self.open.remove(&token);
+            for token in timed_out {
+                self.in_progress.remove(&token);
                 self.report(
                     token,
                     Err("the server did not finish the TLS handshake in time".to_owned()),
@@ -163,8 +176,8 @@ impl HandshakeWorker {
     /// Starts the queued handshakes; returns false once the sending thread has closed the channel.
     fn take_new(&mut self) -> bool {
         loop {
-            let (token, security, stream) = match self.from.try_recv() {
-                Ok(requested) => requested,
+            let (token, security, stream) = match self.socket_receiver.try_recv() {
+                Ok(queued) => queued,
                 Err(TryRecvError::Empty) => return true,
                 Err(TryRecvError::Disconnected) => return false,
             };
@@ -177,9 +190,9 @@ impl HandshakeWorker {
                 .map_err(|error| error.to_string());
             match connection.and_then(|connection| watched.map(|()| connection)) {
                 Ok(connection) => {
-                    let end = Instant::now() + self.timeout;
-                    self.open
-                        .insert(token, (stream, Box::new(connection), security, false, end));
+                    let deadline = Instant::now() + self.timeout;
+                    self.in_progress
+                        .insert(token, (stream, Box::new(connection), security, false, deadline));
                     self.advance(token);
                 }
                 Err(reason) => self.report(token, Err(reason)),
@@ -189,7 +202,8 @@ impl HandshakeWorker {
 
     /// Advances the handshake of `token` as far as possible without blocking.
     fn advance(&mut self, token: u64) {
-        let Some((mut stream, mut connection, security, mut is_started, end)) = self.open.remove(&token)
+        let Some((mut stream, mut connection, security, mut is_started, deadline)) =
+            self.in_progress.remove(&token)
         else {
             return;
         };
@@ -209,8 +223,8 @@ impl HandshakeWorker {
                 Ok(true) => is_started = true,
                 Ok(false) => break Ok(None),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    self.open
-                        .insert(token, (stream, connection, security, is_started, end));
+                    self.in_progress
+                        .insert(token, (stream, connection, security, is_started, deadline));
                     return;
                 }
                 Err(error) => break Err(cause(&error)),
@@ -226,7 +240,7 @@ impl HandshakeWorker {
 
     fn report(&self, token: u64, outcome: HandshakeResult) {
         // This fails only if the run is over.
-        let _ = self.to.send((token, outcome));
+        let _ = self.result_sender.send((token, outcome));
         wake(&self.done_event);
     }
 }

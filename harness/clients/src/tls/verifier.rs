@@ -13,6 +13,7 @@ use rustls::{CertificateError, DigitallySignedStruct, Error, SignatureScheme};
 #[derive(Debug)]
 pub(super) struct TrustedVerifier {
     pub(super) authorities: Arc<WebPkiServerVerifier>,
+    /// The certificates in the files that the user listed as trusted.
     pub(super) named: Vec<CertificateDer<'static>>,
     pub(super) checks_name: bool,
 }
@@ -26,18 +27,21 @@ impl ServerCertVerifier for TrustedVerifier {
         ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let found =
+        let verification =
             self.authorities
                 .verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now);
         // `openssl req -x509` creates CA certificates, which the library rejects as server certificates. Other clients accept one
         // that they were given explicitly.
-        let is_authority = matches!(&found, Err(Error::InvalidCertificate(CertificateError::Other(_))));
-        let found = if is_authority && self.named.iter().any(|named| named == end_entity) {
+        let is_authority = matches!(
+            &verification,
+            Err(Error::InvalidCertificate(CertificateError::Other(_)))
+        );
+        let verification = if is_authority && self.named.iter().any(|named| named == end_entity) {
             verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)
         } else {
-            found.map(drop)
+            verification.map(drop)
         };
-        match found {
+        match verification {
             Ok(()) => {}
             // The name is checked last, so the chain is valid.
             Err(Error::InvalidCertificate(

@@ -15,7 +15,7 @@ const MAX_LISTED_KEYS: usize = 8;
 #[derive(Debug)]
 pub struct JsonField {
     path: Path,
-    /// The paths that it begins with, the longest first.
+    /// The prefixes of the path, the longest first: `$.a` and `$` for `$.a.b`.
     parents: Vec<Path>,
 }
 
@@ -123,15 +123,15 @@ fn fails_on_known_values(
     view: &ResponseView<'_>,
     values: &Values<'_>,
 ) -> bool {
-    let side = |side| fails_on_known_values(side, unknown, view, values);
+    let side_fails = |side| fails_on_known_values(side, unknown, view, values);
     let mut is_unknown = |node: &Node<Bound>| match node {
         Node::Header(name) => unknown.contains(name),
         Node::Json(path) | Node::Count(path) => unknown.iter().any(|text| text == path.text()),
         _ => false,
     };
     match node {
-        Node::And(left, right) => side(left) || side(right),
-        Node::Or(left, right) => side(left) && side(right),
+        Node::And(left, right) => side_fails(left) || side_fails(right),
+        Node::Or(left, right) => side_fails(left) && side_fails(right),
         _ if node.any(&mut is_unknown) => false,
         _ => matches!(
             judge(node, view, values),

@@ -8,26 +8,30 @@ use crate::response::{Headers, ResponseView};
 use crate::scope::{Bound, Values};
 use crate::{Code, Meaning, Status};
 
-/// What a condition says about one status.
+/// What a condition says about one status, from the least to the most favourable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stance {
-    /// It cannot hold with this status.
+    /// The condition cannot hold with this status: `status == 200` for 404.
     Excludes,
-    /// It may hold, without asking for this status.
+    /// The condition may hold, but does not ask for this status: `status != 500` for 404.
     Allows,
+    /// The condition asks for this status: `status == 404` for 404.
     Names,
 }
 
-/// Without `values`, a comparison with a per-request value names no status.
+/// Whether the condition `root` asks for `status`. Without `values`, a comparison with a per-request value asks for none.
 pub(super) fn expects(root: &Node<Bound>, status: Status, values: Option<&Values<'_>>) -> bool {
     stance(root, false, status, values) == Stance::Names
 }
 
+/// What `node` says about `status`. `negated` is set below an odd number of `!`.
 fn stance(node: &Node<Bound>, negated: bool, status: Status, values: Option<&Values<'_>>) -> Stance {
+    // Whether the node only rules statuses out, as `status != 500` does.
     let is_exclusion = match node {
         Node::Not(inner) => return stance(inner, !negated, status, values),
         Node::And(left, right) | Node::Or(left, right) => {
             let [a, b] = [left, right].map(|side| stance(side, negated, status, values));
+            // Under a negation, `&&` and `||` swap roles (De Morgan's laws).
             let needs_both = matches!(node, Node::And(..)) != negated;
             return if needs_both && a.min(b) == Stance::Excludes {
                 Stance::Excludes
@@ -58,7 +62,7 @@ fn stance(node: &Node<Bound>, negated: bool, status: Status, values: Option<&Val
     };
 
     // `status >= 200` holds for every status, so it singles out none.
-    let extremes = match status {
+    let sample_statuses = match status {
         Status::Http(_) => [200, 399, 400, 599].map(Status::Http),
         Status::Named(..) => ["00000", "ERR", "OK", "XX000"].map(|name| Status::named(name, Meaning::Done)),
         Status::Grpc(_) => [0, 1, 15, 16].map(|code| Status::Grpc(Code::numbered(code))),
@@ -66,13 +70,14 @@ fn stance(node: &Node<Bound>, negated: bool, status: Status, values: Option<&Val
 
     if !holds(status) {
         Stance::Excludes
-    } else if is_exclusion || extremes.into_iter().all(holds) {
+    } else if is_exclusion || sample_statuses.into_iter().all(holds) {
         Stance::Allows
     } else {
         Stance::Names
     }
 }
 
+/// Whether the value of `node` is known without a response.
 fn is_known(node: &Node<Bound>, values: Option<&Values<'_>>) -> bool {
     let varies =
         |node: &Node<Bound>| matches!(node, Node::Name { name, .. } if !matches!(name, Bound::Text(_)));

@@ -165,14 +165,16 @@ pub(super) fn is_keyword(word: &str) -> bool {
 
 fn call(function: &str, span: Span, argument: &Expr<'_>) -> Parsed {
     Ok(match (function, &argument.kind) {
-        ("header", _) => Node::Header(string(argument, "header", "header('content-type')")?.to_owned()),
+        ("header", _) => {
+            Node::Header(string_argument(argument, "header", "header('content-type')")?.to_owned())
+        }
         ("json" | "jsonpath", _) => Node::Json(path(argument)?),
         ("count", Kind::Call("json" | "jsonpath", inner)) => Node::Count(path(inner)?),
         ("count", Kind::Call(..) | Kind::Name(_)) => Node::Apply(Function::Count, Box::new(node(argument)?)),
         ("count", _) => Node::Count(path(argument)?),
         ("regex", _) => Node::Regex(pattern(argument, "regex")?),
         ("cookie", _) => Node::Name {
-            name: Name::Cookie(string(argument, "cookie", "cookie('session')")?.to_owned()),
+            name: Name::Cookie(string_argument(argument, "cookie", "cookie('session')")?.to_owned()),
             start: span.start,
             end: span.end,
         },
@@ -201,21 +203,22 @@ fn call(function: &str, span: Span, argument: &Expr<'_>) -> Parsed {
     })
 }
 
-fn string<'a>(expr: &'a Expr<'_>, of: &str, example: &str) -> Result<&'a str, ParseError> {
+fn string_argument<'a>(expr: &'a Expr<'_>, function: &str, example: &str) -> Result<&'a str, ParseError> {
     match &expr.kind {
         Kind::Text(text) => Ok(text),
         _ => Err(invalid(
             expr.span,
-            format!("`{of}` needs a string"),
+            format!("`{function}` needs a string"),
             format!("write {example}"),
         )),
     }
 }
 
 /// The error for a placeholder in `what`, which is compiled once.
-fn placeholder(expr: &Expr<'_>, what: &str, example: &str) -> Option<ParseError> {
-    let is_meant = matches!(&expr.kind, Kind::Text(text) if text.contains("{{") && text.contains("}}"));
-    is_meant.then(|| {
+fn placeholder_error(expr: &Expr<'_>, what: &str, example: &str) -> Option<ParseError> {
+    let has_placeholder =
+        matches!(&expr.kind, Kind::Text(text) if text.contains("{{") && text.contains("}}"));
+    has_placeholder.then(|| {
         invalid(
             expr.span,
             format!("{what} cannot have a placeholder"),
@@ -225,8 +228,8 @@ fn placeholder(expr: &Expr<'_>, what: &str, example: &str) -> Option<ParseError>
 }
 
 fn path(expr: &Expr<'_>) -> Result<Path, ParseError> {
-    Path::parse(string(expr, "json", "json('$.key')")?).map_err(|why| {
-        placeholder(expr, "a JSONPath", "json('$.items[*].id') contains item").unwrap_or_else(|| {
+    Path::parse(string_argument(expr, "json", "json('$.key')")?).map_err(|why| {
+        placeholder_error(expr, "a JSONPath", "json('$.items[*].id') contains item").unwrap_or_else(|| {
             invalid(
                 expr.span,
                 "invalid JSONPath",
@@ -236,9 +239,9 @@ fn path(expr: &Expr<'_>) -> Result<Path, ParseError> {
     })
 }
 
-fn pattern(expr: &Expr<'_>, of: &str) -> Result<regex::Regex, ParseError> {
-    super::patterns::compile(string(expr, of, "'^[0-9]+$'")?).map_err(|why| {
-        placeholder(
+fn pattern(expr: &Expr<'_>, function: &str) -> Result<regex::Regex, ParseError> {
+    super::patterns::compile(string_argument(expr, function, "'^[0-9]+$'")?).map_err(|why| {
+        placeholder_error(
             expr,
             "a regular expression",
             "all(regex('<b>(.*?)</b>')) contains row.name",

@@ -5,25 +5,27 @@ use std::sync::{Mutex, PoisonError};
 
 use regex::{Error, Regex, RegexBuilder};
 
-/// Compiled sizes in bytes. A pattern is charged the first that it fits, and nothing below [`SMALL`].
-const SMALL: usize = 16 << 10;
-const CLASSES: [usize; 2] = [128 << 10, 1 << 20];
-const BUDGET: usize = 256 << 20;
+/// A pattern that compiles to at most this size costs nothing of the budget, and is not cached.
+const FREE_BYTES: usize = 16 << 10;
+/// The size limits, in bytes, with which a larger pattern is tried in turn. Each try is charged to the budget in full.
+const SIZE_CLASSES: [usize; 2] = [128 << 10, 1 << 20];
+const BUDGET_BYTES: usize = 256 << 20;
 
-/// The patterns above [`SMALL`].
-static LARGE: Mutex<Compiled> = Mutex::new(Compiled {
+/// The patterns above [`FREE_BYTES`].
+static LARGE_PATTERNS: Mutex<Compiled> = Mutex::new(Compiled {
     by_text: BTreeMap::new(),
-    budget: BUDGET,
+    budget: BUDGET_BYTES,
 });
 
 struct Compiled {
     by_text: BTreeMap<String, Regex>,
+    /// The bytes that are left of the budget.
     budget: usize,
 }
 
-/// The error is the reason, in words.
+/// Compiles `pattern`, or takes it from the cache. The error is a message for the user.
 pub(super) fn compile(pattern: &str) -> Result<Regex, String> {
-    LARGE
+    LARGE_PATTERNS
         .lock()
         .unwrap_or_else(PoisonError::into_inner)
         .compile(pattern)
@@ -36,8 +38,8 @@ impl Compiled {
         }
 
         let build = |limit| RegexBuilder::new(pattern).size_limit(limit).build();
-        let mut built = build(SMALL);
-        for limit in CLASSES {
+        let mut built = build(FREE_BYTES);
+        for limit in SIZE_CLASSES {
             if !matches!(built, Err(Error::CompiledTooBig(_))) {
                 break;
             }
@@ -69,7 +71,7 @@ mod tests {
     fn only_new_large_patterns_use_the_budget() {
         let mut compiled = Compiled {
             by_text: BTreeMap::new(),
-            budget: CLASSES[0],
+            budget: SIZE_CLASSES[0],
         };
         let results = [r"a\w", r"a\w", r"b\w", "[a-z]+"].map(|pattern| compiled.compile(pattern).is_ok());
         assert_eq!(results, [true, true, false, true]);

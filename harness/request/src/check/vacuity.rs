@@ -1,4 +1,6 @@
 //! Rejects conditions that are always true or always false, before a run.
+//!
+//! A *problem* is a pair of an error message and its help text.
 
 use super::{Node, Operator};
 use crate::Code;
@@ -17,15 +19,15 @@ pub(super) enum Statuses {
 }
 
 pub(super) fn check(root: &Node<Name>, text: &str, statuses: Statuses) -> Result<(), ParseError> {
-    let whole = |message: &str, help: &str| Err(ParseError::new(0, text.len(), message, help));
-    if !is_of_the_answer(root) {
-        return whole(
+    let reject = |message: &str, help: &str| Err(ParseError::new(0, text.len(), message, help));
+    if !depends_on_response(root) {
+        return reject(
             "this does not depend on the response",
             "compare `status`, `body`, `header('x')` or `json('$.x')`",
         );
     }
     if matches!(statuses, Statuses::Named(_)) && root.any(&mut |node| matches!(node, Node::Header(_))) {
-        return whole(
+        return reject(
             "this protocol has no headers",
             "use `status`, `body` or `json('$.x')`",
         );
@@ -33,26 +35,26 @@ pub(super) fn check(root: &Node<Name>, text: &str, statuses: Statuses) -> Result
     if matches!(statuses, Statuses::Grpc | Statuses::Named(_))
         && root.any(&mut |node| matches!(node, Node::Url))
     {
-        return whole(
+        return reject(
             "only an HTTP response has a URL",
             "use `status`, `body` or `json('$.x')`",
         );
     }
     if let Some((message, help)) = find_constant_comparison(root, statuses) {
-        return whole(&message, &help);
+        return reject(&message, &help);
     }
     Ok(())
 }
 
-fn is_of_the_answer(node: &Node<Name>) -> bool {
+fn depends_on_response(node: &Node<Name>) -> bool {
     match node {
         Node::And(left, right) | Node::Or(left, right) | Node::Compare { left, right, .. } => {
-            is_of_the_answer(left) || is_of_the_answer(right)
+            depends_on_response(left) || depends_on_response(right)
         }
         Node::Not(inner)
         | Node::Base64(inner)
         | Node::Apply(_, inner)
-        | Node::Matches { left: inner, .. } => is_of_the_answer(inner),
+        | Node::Matches { left: inner, .. } => depends_on_response(inner),
         Node::Status
         | Node::Body
         | Node::Size
@@ -90,7 +92,7 @@ fn find_constant_comparison(node: &Node<Name>, statuses: Statuses) -> Option<(St
             operator,
             right,
         } => {
-            let one = |left: &Node<Name>, operator, right: &Node<Name>| match left {
+            let problem = |left: &Node<Name>, operator, right: &Node<Name>| match left {
                 Node::Status if statuses == Statuses::Grpc => grpc_status_problem(right),
                 Node::Status if matches!(statuses, Statuses::Named(_)) => command_status_problem(right),
                 Node::Status
@@ -107,7 +109,7 @@ fn find_constant_comparison(node: &Node<Name>, statuses: Statuses) -> Option<(St
                 }
                 _ => comparison_problem(left, operator, right),
             };
-            one(left, *operator, right).or_else(|| one(right, operator.flipped(), left))
+            problem(left, *operator, right).or_else(|| problem(right, operator.flipped(), left))
         }
         _ => None,
     }
@@ -141,14 +143,14 @@ fn status(node: &Node<Name>) -> Option<f64> {
     }
 }
 
-/// Whether `x OPERATOR wanted` is false for every x from `least` to `most`.
-fn is_beyond(operator: Operator, wanted: f64, least: f64, most: f64) -> bool {
+/// Whether `x OPERATOR wanted` is false for every x from `lowest` to `highest`.
+fn never_holds(operator: Operator, wanted: f64, lowest: f64, highest: f64) -> bool {
     match operator {
-        Operator::Equal => !(least..=most).contains(&wanted),
-        Operator::Less => wanted <= least,
-        Operator::AtMost => wanted < least,
-        Operator::More => wanted >= most,
-        Operator::AtLeast => wanted > most,
+        Operator::Equal => !(lowest..=highest).contains(&wanted),
+        Operator::Less => wanted <= lowest,
+        Operator::AtMost => wanted < lowest,
+        Operator::More => wanted >= highest,
+        Operator::AtLeast => wanted > highest,
         Operator::Unequal | Operator::Contains => false,
     }
 }
@@ -185,27 +187,33 @@ fn grpc_status_problem(wanted: &Node<Name>) -> Option<(String, String)> {
 }
 
 fn comparison_problem(left: &Node<Name>, operator: Operator, right: &Node<Name>) -> Option<(String, String)> {
-    let same = matches!(operator, Operator::Equal | Operator::Unequal);
+    let is_equality = matches!(operator, Operator::Equal | Operator::Unequal);
     match (left, right) {
         // 101 is final too: it ends the handshake of a WebSocket.
-        (Node::Status, Node::Number(number)) if same && number.to_f64() == 101.0 => None,
-        (Node::Status, Node::Number(number)) if same && !(200.0..600.0).contains(&number.to_f64()) => Some((
-            format!("no response has the status {number}"),
-            "a final status is 101, or from 200 to 599".into(),
-        )),
-        (Node::Status, Node::Number(number)) if is_beyond(operator, number.to_f64(), 200.0, 599.0) => Some((
-            "no response has such a status".into(),
-            "a final status is from 200 to 599".into(),
-        )),
+        (Node::Status, Node::Number(number)) if is_equality && number.to_f64() == 101.0 => None,
+        (Node::Status, Node::Number(number)) if is_equality && !(200.0..600.0).contains(&number.to_f64()) => {
+            Some((
+                format!("no response has the status {number}"),
+                "a final status is 101, or from 200 to 599".into(),
+            ))
+        }
+        (Node::Status, Node::Number(number)) if never_holds(operator, number.to_f64(), 200.0, 599.0) => {
+            Some((
+                "no response has such a status".into(),
+                "a final status is from 200 to 599".into(),
+            ))
+        }
         (Node::Size | Node::Count(_), Node::Number(number))
-            if is_beyond(operator, number.to_f64(), 0.0, f64::INFINITY) =>
+            if never_holds(operator, number.to_f64(), 0.0, f64::INFINITY) =>
         {
             Some((
                 "a size or count is never below 0".into(),
                 "compare it with a number from 0 on".into(),
             ))
         }
-        (Node::Took, Node::Duration(time)) if is_beyond(operator, time.as_secs_f64(), 0.0, f64::INFINITY) => {
+        (Node::Took, Node::Duration(time))
+            if never_holds(operator, time.as_secs_f64(), 0.0, f64::INFINITY) =>
+        {
             Some((
                 "a duration is never negative".into(),
                 "write `duration < 300ms`".into(),

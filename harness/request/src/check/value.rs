@@ -111,7 +111,7 @@ impl<'a> Value<'a> {
 
     /// Two texts are equal only as text: `007` is not `7`, and version `1.10` is not `1.1`.
     pub(super) fn equals(&self, other: &Self) -> Result<bool, Unreadable> {
-        let deep = |a: Json<'_>, b: Json<'_>| {
+        let json_equals = |a: Json<'_>, b: Json<'_>| {
             a.equals(b).ok_or_else(|| {
                 Unreadable::Undecided(format!("the JSON is nested more than {MAX_DEPTH} levels deep"))
             })
@@ -123,9 +123,9 @@ impl<'a> Value<'a> {
             (Self::Missing, _) | (_, Self::Missing) => false,
             (Self::Null, Self::Null) => true,
             (Self::Null, Self::Cell(text)) | (Self::Cell(text), Self::Null) => text == "null",
-            (Self::Json(a), Self::Json(b)) => deep(*a, *b)?,
+            (Self::Json(a), Self::Json(b)) => json_equals(*a, *b)?,
             (Self::Json(a), text) | (text, Self::Json(a)) => match text.as_str().and_then(Json::parse) {
-                Some(b) => deep(*a, b)?,
+                Some(b) => json_equals(*a, b)?,
                 None => false,
             },
             (Self::Flag(a), b) | (b, Self::Flag(a)) => b.text() == a.to_string(),
@@ -142,7 +142,8 @@ impl<'a> Value<'a> {
 
     /// Numbers are ordered as numbers even if both are text, other texts by code point. A number and other text have no order.
     pub(super) fn order(&self, other: &Self) -> Option<Ordering> {
-        let number = |value: &Self, beside: &Self| match (value.code(), beside) {
+        // A gRPC status name counts as its number only when it is compared with a gRPC status.
+        let number = |value: &Self, counterpart: &Self| match (value.code(), counterpart) {
             (Some(code), Self::Code(_)) => Self::Code(code).number(),
             _ => value.number(),
         };
@@ -171,11 +172,15 @@ impl<'a> Value<'a> {
 
     /// For messages: short, and on one line.
     pub(super) fn shown(&self) -> String {
-        const LONGEST: usize = 60;
+        const MAX_CHARACTERS: usize = 60;
         let text = self.text();
         let text = tally_secrets::mask(&text);
-        let mut short: String = text.chars().take(LONGEST).flat_map(char::escape_debug).collect();
-        if text.chars().nth(LONGEST).is_some() {
+        let mut short: String = text
+            .chars()
+            .take(MAX_CHARACTERS)
+            .flat_map(char::escape_debug)
+            .collect();
+        if text.chars().nth(MAX_CHARACTERS).is_some() {
             short.push_str("...");
         }
         match self {

@@ -9,7 +9,7 @@ const BEFORE_EXPRESSION: &str = "all and as asymmetric between both by case cont
     for from groups having ilike in is key leading like limit next not of offset on or passing path placing range ref return \
     returning rows select similar symmetric then to trailing using value variadic version when where zone";
 /// The statements that take no parameters.
-const UTILITIES: &str = "abort alter analyze begin comment commit copy do drop end grant listen lock notify prepare release reset \
+const UTILITY_STATEMENTS: &str = "abort alter analyze begin comment commit copy do drop end grant listen lock notify prepare release reset \
     revoke rollback savepoint set show start truncate unlisten vacuum";
 const INTERVAL_FIELDS: &str = "year month day hour minute second";
 /// Twice the longest identifier, and room for modifiers. Looking no further back keeps the splitter linear.
@@ -39,7 +39,7 @@ fn first_word(text: &str) -> &str {
 
 /// Whether the statement `sql` can have parameters at all.
 pub(super) fn are_allowed(sql: &str) -> bool {
-    !is_among(UTILITIES, first_word(sql))
+    !is_among(UTILITY_STATEMENTS, first_word(sql))
 }
 
 /// Removes the type of a constant such as `interval '1 day'` from the end of `sql`, and returns the type to cast to instead.
@@ -52,18 +52,18 @@ pub(super) fn take_type(sql: &mut String) -> Option<String> {
     if is_among(BEFORE_EXPRESSION, word) || is_among("b e n x", word) {
         return None;
     }
-    // Unlike in a constant, these mean a length of one in a cast.
-    let target = match name.as_str() {
+    // In a cast, `char` and `bit` have a length of one and would cut the value, so types of any length replace them.
+    let cast_type = match name.as_str() {
         name if is_among("char character", name) => "bpchar",
         name if is_among("bit", name) => "varbit",
         name => name,
     };
-    let (target, length) = (target.to_owned(), from + name.start());
+    let (cast_type, length) = (cast_type.to_owned(), from + name.start());
     sql.truncate(length);
-    Some(target)
+    Some(cast_type)
 }
 
 /// Whether `rest` begins with the unit of a constant such as `interval '5' day`, which a cast would read as seconds.
-pub(super) fn has_interval_field(target: &str, rest: &str) -> bool {
-    is_among("interval", target) && is_among(INTERVAL_FIELDS, first_word(rest))
+pub(super) fn has_interval_field(cast_type: &str, rest: &str) -> bool {
+    is_among("interval", cast_type) && is_among(INTERVAL_FIELDS, first_word(rest))
 }

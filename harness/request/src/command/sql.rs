@@ -35,6 +35,8 @@ impl Statement {
     }
 
     fn bind(&mut self, template: String) -> Result<(), Problem> {
+        // A parameter cannot continue a word, or be in a statement such as `SET`. The latter is checked at the first
+        // parameter.
         if self.is_in_word() || self.parameters.is_empty() && !parameter::are_allowed(&self.sql) {
             return Err(MISPLACED);
         }
@@ -75,6 +77,7 @@ impl Statement {
         Ok(())
     }
 
+    /// The statement followed by its parameters; none if the statement is empty.
     fn finish(mut self) -> Option<Vec<String>> {
         let sql = self.sql.trim();
         self.parameters.insert(0, sql.to_owned());
@@ -160,7 +163,7 @@ fn quoted<'a>(text: &'a str, quote: &str, has_escapes: bool) -> Option<(&'a str,
     }
 }
 
-/// Block comments nest.
+/// The length of the comment that `text` begins with; none if it is not closed. Block comments nest.
 fn comment_length(text: &str) -> Option<usize> {
     if text.starts_with("--") {
         return Some(text.find('\n').unwrap_or(text.len()));

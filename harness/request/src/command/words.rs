@@ -62,6 +62,7 @@ fn quoted(text: &str, at: &mut usize, quote: &str) -> Result<String, ParseError>
         if next == quote {
             return Ok(word);
         }
+        // Within single quotes, a backslash escapes only a single quote.
         if next != "\\" || (quote == "'" && !text[*at..].starts_with('\'')) {
             word.push_str(next);
             continue;

@@ -5,23 +5,23 @@ use std::str::CharIndices;
 
 /// Text that is assembled from characters, raw bytes and UTF-16 surrogates.
 #[derive(Debug, Default)]
-struct Mixed {
+struct Unescaped {
     text: String,
     /// Bytes above 127, which may be UTF-8.
     bytes: Vec<u8>,
     /// A pending high surrogate.
-    half: Option<u16>,
+    high_surrogate: Option<u16>,
 }
 
-impl Mixed {
+impl Unescaped {
     fn push(&mut self, character: char) {
-        self.settle();
+        self.flush_pending();
         self.text.push(character);
     }
 
     /// Decodes the pending bytes. `\xe9` is a byte to a shell, but Firefox means that code point; the bytes are then not valid
     /// UTF-8.
-    fn settle(&mut self) {
+    fn flush_pending(&mut self) {
         if !self.bytes.is_empty() {
             match std::str::from_utf8(&self.bytes) {
                 Ok(text) => self.text.push_str(text),
@@ -29,7 +29,7 @@ impl Mixed {
             }
             self.bytes.clear();
         }
-        if self.half.take().is_some() {
+        if self.high_surrogate.take().is_some() {
             self.text.push(char::REPLACEMENT_CHARACTER);
         }
     }
@@ -43,16 +43,16 @@ impl Mixed {
     }
 
     /// Adds the number after `\u`: a character or a surrogate.
-    fn unit(&mut self, number: u32) {
-        match (number, self.half) {
+    fn push_code_point(&mut self, number: u32) {
+        match (number, self.high_surrogate) {
             (0xdc00..=0xdfff, Some(high)) => {
-                self.half = None;
+                self.high_surrogate = None;
                 let both = char::decode_utf16([high, number as u16]).next();
                 self.push(both.and_then(Result::ok).unwrap_or(char::REPLACEMENT_CHARACTER));
             }
             (0xd800..=0xdbff, _) => {
-                self.settle();
-                self.half = Some(number as u16);
+                self.flush_pending();
+                self.high_surrogate = Some(number as u16);
             }
             _ => self.push(char::from_u32(number).unwrap_or(char::REPLACEMENT_CHARACTER)),
         }
@@ -61,11 +61,11 @@ impl Mixed {
 
 /// Reads what stands between the quotes, and the closing one; none if there is no closing one.
 pub(super) fn read(characters: &mut Peekable<CharIndices<'_>>) -> Option<String> {
-    let mut out = Mixed::default();
+    let mut out = Unescaped::default();
     loop {
         match characters.next()?.1 {
             '\'' => {
-                out.settle();
+                out.flush_pending();
                 return Some(out.text);
             }
             '\\' => escape(characters, &mut out)?,
@@ -75,11 +75,11 @@ pub(super) fn read(characters: &mut Peekable<CharIndices<'_>>) -> Option<String>
 }
 
 /// What follows a backslash (Bash Reference Manual, section 3.1.2.4).
-fn escape(characters: &mut Peekable<CharIndices<'_>>, out: &mut Mixed) -> Option<()> {
+fn escape(characters: &mut Peekable<CharIndices<'_>>, out: &mut Unescaped) -> Option<()> {
     let (_, letter) = characters.next()?;
-    let mut number = |radix: u32, most: usize, start: u32| {
+    let mut number = |radix: u32, max_digits: usize, start: u32| {
         let (mut value, mut count) = (start, 0);
-        while count < most
+        while count < max_digits
             && let Some(digit) = characters.peek().and_then(|(_, next)| next.to_digit(radix))
         {
             value = value.wrapping_mul(radix).wrapping_add(digit);
@@ -98,8 +98,8 @@ fn escape(characters: &mut Peekable<CharIndices<'_>>, out: &mut Mixed) -> Option
         'f' => out.push('\x0c'),
         'v' => out.push('\x0b'),
         'x' => out.byte(number(16, 2, 0) as u8),
-        'u' => out.unit(number(16, 4, 0)),
-        'U' => out.unit(number(16, 8, 0)),
+        'u' => out.push_code_point(number(16, 4, 0)),
+        'U' => out.push_code_point(number(16, 8, 0)),
         '0'..='7' => {
             let first = letter.to_digit(8).unwrap_or_default();
             out.byte(number(8, 2, first) as u8);

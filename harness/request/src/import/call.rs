@@ -18,6 +18,7 @@ const FORM: &str = "application/x-www-form-urlencoded";
 pub(super) struct Call {
     pub(super) urls: Vec<Word>,
     pub(super) method: Option<Word>,
+    /// Whether `--head` was given.
     pub(super) head: bool,
     /// The body goes into the query.
     pub(super) get: bool,
@@ -31,15 +32,15 @@ pub(super) struct Call {
     /// Headers that flags other than `-H` imply. `-H` overrides them, wherever it is on the command line.
     implied: Vec<(String, Text)>,
     /// Headers that are not to be sent.
-    unsaid: Vec<String>,
+    removed_headers: Vec<String>,
     /// The bytes of `data` and `query`.
     bytes: usize,
 }
 
 impl Call {
     /// Counts the text that `flag` adds to the body or the query, before further files are read.
-    pub(super) fn count(&mut self, more: &Text, flag: &Word) -> Result<(), ParseError> {
-        self.bytes += more.len() + 1;
+    pub(super) fn count(&mut self, addition: &Text, flag: &Word) -> Result<(), ParseError> {
+        self.bytes += addition.len() + 1;
         if self.bytes > MAX_REQUEST_BYTES {
             return Err(request_too_large(flag.start, flag.end));
         }
@@ -47,12 +48,12 @@ impl Call {
     }
 
     /// Adds to the body; parts of a form are joined by `&`.
-    pub(super) fn add_data(&mut self, more: Text, joint: &str) {
+    pub(super) fn add_data(&mut self, addition: Text, separator: &str) {
         match &mut self.data {
-            None => self.data = Some(more),
+            None => self.data = Some(addition),
             Some(data) => {
-                data.push_str(joint);
-                data.append(more);
+                data.push_str(separator);
+                data.append(addition);
             }
         }
     }
@@ -71,7 +72,11 @@ impl Call {
     /// The headers to send: those of `-H`, then those that flags, the body and the URL's `login` imply.
     fn all_headers(&self, login: Option<Text>) -> Vec<(String, Text)> {
         let mut headers = self.headers.clone();
-        let is_removed = |name: &str| self.unsaid.iter().any(|known| known.eq_ignore_ascii_case(name));
+        let is_removed = |name: &str| {
+            self.removed_headers
+                .iter()
+                .any(|known| known.eq_ignore_ascii_case(name))
+        };
         let removed = Request::OPTIONAL_HEADERS
             .into_iter()
             .filter(|name| is_removed(name));
@@ -93,7 +98,7 @@ impl Call {
     /// Reads `Name: value`; `Name;` has no value, and `Name:` takes a header away.
     pub(super) fn add_header(&mut self, word: &Word) -> Result<(), ParseError> {
         let wrong = |message: &str, help: &str| Err(word.flaw(message, help));
-        if self.headers.len() + self.unsaid.len() >= MAX_HEADERS {
+        if self.headers.len() + self.removed_headers.len() >= MAX_HEADERS {
             let message = format!("this request has more than {MAX_HEADERS} headers");
             return wrong(&message, "check that each command starts on a new line");
         }
@@ -117,7 +122,7 @@ impl Call {
         };
         let value = value.trim();
         if value.is_empty() {
-            self.unsaid.push(name);
+            self.removed_headers.push(name);
         } else if name.eq_ignore_ascii_case("host") || !is_of_the_connection(&name) {
             put(&mut self.headers, &name, value);
         }
@@ -153,16 +158,16 @@ impl Call {
         }
         let urls = std::mem::take(&mut self.urls);
         let headers = self.headers.iter().chain(&self.implied);
-        let shared = self.bytes
-            + self.unsaid.len()
+        let shared_bytes = self.bytes
+            + self.removed_headers.len()
             + headers
                 .map(|(name, value)| name.len() + value.len())
                 .sum::<usize>();
         for url in &urls {
-            budget.spend(shared + url.text.len(), url.start, url.end)?;
+            budget.spend(shared_bytes + url.text.len(), url.start, url.end)?;
         }
-        let one = |word: &Word| self.request(word, &method, secrets);
-        urls.iter().map(one).collect()
+        let request_for_url = |word: &Word| self.request(word, &method, secrets);
+        urls.iter().map(request_for_url).collect()
     }
 
     fn request(&self, word: &Word, method: &Method, secrets: &mut Secrets) -> Result<Recorded, ParseError> {
@@ -171,7 +176,7 @@ impl Call {
         } else {
             unglobbed(word)?
         };
-        let mut url = parts(&url).map_err(|unfit| match unfit {
+        let mut url = parts(&url).map_err(|problem| match problem {
             UrlProblem::Scheme => word.flaw("only http and https are spoken here", "leave this command out"),
             UrlProblem::Host => {
                 let help = "write it out: `http://127.0.0.1:8080/`";
@@ -179,9 +184,9 @@ impl Call {
             }
         })?;
         let has_query = url.path.split_once('?').is_some();
-        for (index, more) in self.query.iter().enumerate() {
+        for (index, addition) in self.query.iter().enumerate() {
             url.path.push(if has_query || index > 0 { '&' } else { '?' });
-            url.path.append(more.clone());
+            url.path.append(addition.clone());
         }
         let login = url
             .login
@@ -210,17 +215,17 @@ fn unglobbed(word: &Word) -> Result<Text, ParseError> {
     let start = word.text.start();
     let host = start.find("://").map_or(0, |at| at + 3);
     let path = start[host..].find('/').map_or(start.len(), |at| host + at);
-    let mut before = ' ';
+    let mut previous = ' ';
     for (place, character) in start.char_indices() {
         // An address of IPv6 has brackets of its own.
-        let is_sign = character == '{' || (character == '[' && place > path);
-        if is_sign && before != '\\' {
+        let starts_glob = character == '{' || (character == '[' && place > path);
+        if starts_glob && previous != '\\' {
             return Err(word.flaw(
                 "curl would make several URLs of this one",
                 "write each of them, or `--globoff` if it means itself",
             ));
         }
-        before = character;
+        previous = character;
     }
     let plain = |text: &str| {
         let signs = ["[", "]", "{", "}"].iter();

@@ -58,7 +58,7 @@ pub(super) fn in_header(name: &str, value: &str, visit: Visit<'_>) {
             capture: &|| is_usable.then(|| format!("header({})", quoted(&name.to_lowercase()))),
         });
     }
-    let mut part = |name: &str, raw: &str, pattern: &dyn Fn() -> String| {
+    let mut visit_part = |name: &str, raw: &str, pattern: &dyn Fn() -> String| {
         visit(Candidate {
             name,
             value: &url_decode(raw),
@@ -73,7 +73,7 @@ pub(super) fn in_header(name: &str, value: &str, visit: Visit<'_>) {
     };
     let (path, query) = value.split_at(value.find(['?', '#']).unwrap_or(value.len()));
     for (after, segment) in path.rsplit('/').enumerate().take(MAX_SKIPPED) {
-        part("location", segment, &|| {
+        visit_part("location", segment, &|| {
             format!("/([^/?#]+){}(?:[?#]|$)", "/[^/?#]*".repeat(after))
         });
     }
@@ -81,7 +81,7 @@ pub(super) fn in_header(name: &str, value: &str, visit: Visit<'_>) {
         .split(['?', '&', '#'])
         .filter_map(|field| field.split_once('='));
     for (name, raw) in fields.filter(|(name, _)| is_quotable(name)) {
-        part(name, raw, &|| format!("[?&#]{}=([^&#]+)", regex::escape(name)));
+        visit_part(name, raw, &|| format!("[?&#]{}=([^&#]+)", regex::escape(name)));
     }
 }
 
@@ -114,7 +114,7 @@ pub(super) fn in_body(body: &str, visit: Visit<'_>) {
     }
 }
 
-/// The depth is limited by the JSON parser.
+/// Visits each string in `json`, which is the field `name` at the JSONPath `path`. The JSON parser limits the depth.
 fn in_json(json: &Value, name: &str, path: &str, visit: Visit<'_>) {
     match json {
         _ if path.len() > MAX_NAME => {}
@@ -153,7 +153,7 @@ fn in_tag(tag: &str, body: &str, visit: Visit<'_>) {
         let found = all.find(|found| names.iter().any(|name| found[1].eq_ignore_ascii_case(name)))?;
         Some((found.get(0)?, found.get(2)?.as_str()))
     };
-    let (Some((named, name)), Some((valued, value))) =
+    let (Some((name_attribute, name)), Some((value_attribute, value))) =
         (attribute(&["name"]), attribute(&["value", "content"]))
     else {
         return;
@@ -164,14 +164,14 @@ fn in_tag(tag: &str, body: &str, visit: Visit<'_>) {
         return;
     }
     let capture = || {
-        let start = &valued.as_str()[..valued.len() - value.len() + quote.len()];
-        let (start, field) = (regex::escape(start), regex::escape(named.as_str()));
+        let start = &value_attribute.as_str()[..value_attribute.len() - value.len() + quote.len()];
+        let (start, field) = (regex::escape(start), regex::escape(name_attribute.as_str()));
         let text = if quote.is_empty() {
             r#"[^\s"'>]+"#.to_owned()
         } else {
             format!("[^{quote}]+")
         };
-        if named.start() < valued.start() {
+        if name_attribute.start() < value_attribute.start() {
             regex_capture(body, [&format!(r"{field}[^<>]*?\s{start}"), &text, ""], raw)
         } else {
             regex_capture(body, [&start, &text, &format!(r"[^<>]*?\s{field}")], raw)
@@ -196,7 +196,8 @@ fn unquoted(value: &str) -> (&str, &str) {
     }
 }
 
-/// A `regex(...)` that yields `raw` from `body`; none if the pattern does not find it there.
+/// A `regex(...)` that yields `raw` from `body`; none if it is not found. The three patterns match the text before the
+/// value, the value, and the text after it.
 fn regex_capture(body: &str, [before, value, after]: [&str; 3], raw: &str) -> Option<String> {
     let pattern = format!("{before}({value}){after}");
     let regex = Regex::new(&pattern).ok()?;

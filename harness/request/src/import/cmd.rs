@@ -7,26 +7,26 @@ use crate::error::ParseError;
 
 /// Whether a text was written for `cmd.exe`: it quotes or continues lines with `^`, or doubles the quotes in JSON.
 pub(super) fn is_cmd(source: &str) -> bool {
-    let doubles = [" \"{\"\"", " \"[\"\"", " \"[{\"\"", " \"{ \"\""];
-    is_generated(source)
-        || doubles.iter().any(|start| source.contains(start))
+    let doubled_quotes = [" \"{\"\"", " \"[\"\"", " \"[{\"\"", " \"{ \"\""];
+    is_from_browser(source)
+        || doubled_quotes.iter().any(|start| source.contains(start))
         || source.lines().any(|line| line.trim_end().ends_with('^'))
 }
 
 /// Browsers put `^` before every quote, and a backslash before every backslash, whether or not one is needed.
-fn is_generated(source: &str) -> bool {
+fn is_from_browser(source: &str) -> bool {
     source.contains(" ^\"")
 }
 
-/// A character that `cmd.exe` passes on, and where it stood.
-type Passed = (usize, char);
+/// The byte offset in the source, and a character that `cmd.exe` passes on to the program.
+type LocatedChar = (usize, char);
 
 /// All commands of a text.
 pub(super) fn commands(source: &str) -> Result<Vec<Vec<Word>>, ParseError> {
-    let generated = is_generated(source);
+    let from_browser = is_from_browser(source);
     let (mut commands, mut count) = (Vec::new(), 0);
-    for line in passed(source) {
-        let words = words(&line, generated);
+    for line in unescaped_lines(source) {
+        let words = words(&line, from_browser);
         count += words.len();
         if let Some(last) = words.last() {
             if count > MAX_WORDS {
@@ -39,30 +39,33 @@ pub(super) fn commands(source: &str) -> Result<Vec<Vec<Word>>, ParseError> {
 }
 
 /// Applies the escaping rules of `cmd.exe` and splits the text into commands.
-fn passed(source: &str) -> Vec<Vec<Passed>> {
+fn unescaped_lines(source: &str) -> Vec<Vec<LocatedChar>> {
     let mut characters = source.char_indices().filter(|(_, c)| *c != '\r').peekable();
     let mut lines = Vec::new();
     let mut line = Vec::new();
     let mut quoted = false;
 
     while let Some((at, character)) = characters.next() {
-        let before = line.last().map_or(' ', |(_, before): &Passed| *before);
+        let previous = line.last().map_or(' ', |(_, previous): &LocatedChar| *previous);
         let next = characters.peek().map_or('\n', |(_, next)| *next);
         match character {
             '^' => {
                 // Text copied from web pages may have blanks after the `^`; at the end of a line they are ignored.
-                let blank =
+                let blank_bytes =
                     source[at + 1..].len() - source[at + 1..].trim_start_matches([' ', '\t', '\r']).len();
-                if source[at + 1 + blank..].starts_with('\n') {
-                    while characters.next_if(|(place, _)| *place < at + 1 + blank).is_some() {}
+                if source[at + 1 + blank_bytes..].starts_with('\n') {
+                    while characters
+                        .next_if(|(place, _)| *place < at + 1 + blank_bytes)
+                        .is_some()
+                    {}
                 }
 
                 let next = characters.peek().map_or('\n', |(_, next)| *next);
                 // In quotes `^` is literal to cmd.exe, but older browsers use it there too, to escape everything but letters and
                 // digits.
-                if quoted && next.is_ascii_alphanumeric() && before != '%' {
+                if quoted && next.is_ascii_alphanumeric() && previous != '%' {
                     line.push((at, '^'));
-                } else if before == '%' && next.is_ascii_alphanumeric() {
+                } else if previous == '%' && next.is_ascii_alphanumeric() {
                     // This `^` only keeps `%20` from being read as a variable.
                 } else if let Some((place, next)) = characters.next() {
                     // The end of a line joins the next one, whose first character is escaped in its turn.
@@ -73,7 +76,7 @@ fn passed(source: &str) -> Vec<Vec<Passed>> {
                 }
             }
             // In the middle of a word, `&` or `|` is part of an unquoted URL.
-            '&' | '|' if !quoted && (before.is_whitespace() || next.is_whitespace()) => {
+            '&' | '|' if !quoted && (previous.is_whitespace() || next.is_whitespace()) => {
                 lines.extend((!line.is_empty()).then(|| std::mem::take(&mut line)));
             }
             '\n' => {
@@ -94,7 +97,7 @@ fn passed(source: &str) -> Vec<Vec<Passed>> {
 }
 
 /// The arguments of a command line (Microsoft, *Parsing C command-line arguments*), up to the first beyond the limit.
-fn words(line: &[Passed], generated: bool) -> Vec<Word> {
+fn words(line: &[LocatedChar], from_browser: bool) -> Vec<Word> {
     let mut words = Vec::new();
     let mut word: Option<Word> = None;
     let mut quoted = false;
@@ -114,14 +117,15 @@ fn words(line: &[Passed], generated: bool) -> Vec<Word> {
         });
         let next = line.get(at).map(|(_, next)| *next);
         match character {
-            '\\' if generated && matches!(next, Some('\\' | '"' | '$' | '`')) => {
+            '\\' if from_browser && matches!(next, Some('\\' | '"' | '$' | '`')) => {
                 current.text.push(next.unwrap_or('\\'));
                 at += 1;
             }
-            '\\' if !generated => {
+            '\\' if !from_browser => {
                 let count = 1 + line[at..].iter().take_while(|(_, next)| *next == '\\').count();
                 at += count - 1;
                 let before_quote = line.get(at).is_some_and(|(_, next)| *next == '"');
+                // Before a quote, each pair of backslashes stands for one, and an odd one left over escapes the quote.
                 let kept = if before_quote { count / 2 } else { count };
                 current.text.push_str(&"\\".repeat(kept));
                 if before_quote && count % 2 == 1 {

@@ -19,7 +19,7 @@ pub(super) fn is_curl(word: &str) -> bool {
     matches!(name, "curl" | "curl.exe")
 }
 
-/// What may stand before the program.
+/// Whether `word` may come before `curl` in a command: a prompt, a wrapper such as `sudo`, or `NAME=value`.
 fn is_prefix(word: &Word) -> bool {
     let Some(text) = word.text.plain() else {
         return false;
@@ -97,7 +97,7 @@ pub fn curl(source: &str, read: &dyn Fn(&str) -> Result<String, String>) -> Resu
     Ok(imported)
 }
 
-/// The requests of one command.
+/// Reads the arguments of one curl command into `imported`. A command has several calls if `--next` separates them.
 struct Calls<'a> {
     program: &'a Word,
     read: &'a dyn Fn(&str) -> Result<String, String>,
@@ -119,10 +119,11 @@ impl Calls<'_> {
                 only_urls = true;
             } else if let Some(name) = start.strip_prefix("--") {
                 let flag = flags::long(name).ok_or_else(|| unknown(word, name))?;
+                // `flag.2` says whether the flag takes a value.
                 let value = if flag.2 { words.next().cloned() } else { None };
                 self.take(flag, word, value, &mut call)?;
             } else {
-                self.letters(word, &mut words, &mut call)?;
+                self.read_short_flags(word, &mut words, &mut call)?;
             }
         }
         let requests = call.requests(self.program, self.secrets, self.budget)?;
@@ -131,7 +132,7 @@ impl Calls<'_> {
     }
 
     /// Parses short flags: `-sSL`, `-XPOST`, `-X POST`.
-    fn letters(
+    fn read_short_flags(
         &mut self,
         word: &Word,
         words: &mut std::slice::Iter<'_, Word>,
@@ -166,10 +167,10 @@ impl Calls<'_> {
         value: Option<Word>,
         call: &mut Call,
     ) -> Result<(), ParseError> {
-        let (name, _, needs, meaning) = flag;
+        let (name, _, needs_value, meaning) = flag;
         let value = match value {
             Some(value) => value,
-            None if needs => {
+            None if needs_value => {
                 let help = format!("write it behind `--{name}`");
                 return Err(word.flaw(format!("`--{name}` needs a value"), help));
             }
@@ -237,7 +238,7 @@ impl Calls<'_> {
             }
             Meaning::PathAsIs => call.path_as_is = true,
             Meaning::Compressed => call.set("Accept-Encoding", "deflate, gzip, br, zstd"),
-            Meaning::Connect(wish) => self.imported.connection.note(wish, name, &value)?,
+            Meaning::Connect(option) => self.imported.connection.note(option, name, &value)?,
             Meaning::Next => {
                 let done = std::mem::take(call);
                 let requests = done.requests(self.program, self.secrets, self.budget)?;
@@ -292,12 +293,12 @@ impl Calls<'_> {
 
 impl ConnectionOptions {
     /// Records the connection option `--name value`.
-    fn note(&mut self, wish: ConnectionOption, name: &str, value: &Word) -> Result<(), ParseError> {
+    fn note(&mut self, option: ConnectionOption, name: &str, value: &Word) -> Result<(), ParseError> {
         let text = || match value.text.plain() {
             Some(text) => Ok(text.to_owned()),
             None => Err(value.flaw(format!("`--{name}` is no variable here"), "write its value")),
         };
-        match wish {
+        match option {
             ConnectionOption::Insecure => self.insecure = true,
             ConnectionOption::Http2 => self.http2 = true,
             ConnectionOption::Location => self.location = true,
@@ -318,9 +319,9 @@ impl ConnectionOptions {
 
 fn unknown(word: &Word, name: &str) -> ParseError {
     let (known, name) = (flags::names(), &excerpt(name, 60));
-    let near = suggest(name, &known, "");
-    let help = if near.starts_with("did") {
-        near.replace("mean `", "mean `--")
+    let suggestion = suggest(name, &known, "");
+    let help = if suggestion.starts_with("did") {
+        suggestion.replace("mean `", "mean `--")
     } else {
         "leave it out if the request does not need it".to_owned()
     };

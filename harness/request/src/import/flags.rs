@@ -26,6 +26,7 @@ pub(super) enum Meaning {
     Compressed,
     Connect(ConnectionOption),
     Next,
+    /// `--globoff`: braces and brackets in URLs are not expanded.
     Literal,
     /// Ignored: it affects only curl's output or internals.
     Nothing,
@@ -42,13 +43,14 @@ pub(super) enum ConnectionOption {
     Authorities,
     Certificate,
     Key,
+    /// `--max-time`: the timeout of a request.
     Patience,
     ConnectTo,
 }
 
 use Meaning::*;
 
-/// Long name, short name, whether a value follows, and what it means.
+/// A flag's long name, its letter (a space if it has none), whether it takes a value, and its effect.
 pub(super) type Flag = (&'static str, char, bool, Meaning);
 
 const NO_FORM: &str =

@@ -4,9 +4,9 @@ const FROM_CURL: &str = "export the requests as curl commands or record them as 
 
 /// The name of the format that a text begins in, and what to do instead; none if it is not a known unsupported one.
 pub fn unsupported_format(start: &str) -> Option<(&'static str, &'static str)> {
-    let json =
+    let is_json_with =
         |marks: &[&str]| start.trim_start().starts_with('{') && marks.iter().any(|mark| start.contains(mark));
-    let line = |marks: &[&str]| {
+    let has_line_starting = |marks: &[&str]| {
         start
             .lines()
             .any(|line| marks.iter().any(|mark| line.starts_with(mark)))
@@ -16,27 +16,28 @@ pub fn unsupported_format(start: &str) -> Option<(&'static str, &'static str)> {
     let is_har = super::is_har(start) && start.contains("\"entries\"");
     Some(if is_har {
         return None;
-    } else if json(&["\"openapi\"", "\"swagger\""]) || line(&["openapi:", "swagger:"]) {
+    } else if is_json_with(&["\"openapi\"", "\"swagger\""]) || has_line_starting(&["openapi:", "swagger:"]) {
         ("an OpenAPI description", FROM_CURL)
-    } else if json(&["\"_postman_id\"", "schema.getpostman.com", "schema.postman.com"]) {
+    } else if is_json_with(&["\"_postman_id\"", "schema.getpostman.com", "schema.postman.com"]) {
         ("a Postman collection", FROM_CURL)
-    } else if json(&["\"__export_format\""]) || line(&["type: collection.insomnia.rest"]) {
+    } else if is_json_with(&["\"__export_format\""]) || has_line_starting(&["type: collection.insomnia.rest"])
+    {
         ("an Insomnia export", FROM_CURL)
     } else if super::is_curl(start) {
         return None;
     } else if ["from 'k6", "from \"k6"].iter().any(|mark| start.contains(mark)) {
         ("a k6 script", FROM_CURL)
-    } else if line(&["<jmeterTestPlan"]) {
+    } else if has_line_starting(&["<jmeterTestPlan"]) {
         ("a JMeter test plan", FROM_CURL)
-    } else if line(&["from locust", "import locust"]) {
+    } else if has_line_starting(&["from locust", "import locust"]) {
         ("a Locust file", FROM_CURL)
-    } else if line(&["fetch(", "await fetch(", "Invoke-WebRequest", "Invoke-RestMethod"]) {
+    } else if has_line_starting(&["fetch(", "await fetch(", "Invoke-WebRequest", "Invoke-RestMethod"]) {
         (
             "a request in JavaScript or PowerShell",
             "in the browser, choose `Copy as cURL`",
         )
-    } else if line(&["GET ", "POST ", "PUT ", "PATCH ", "DELETE "])
-        || json(&["\"method\""]) && json(&["\"url\""])
+    } else if has_line_starting(&["GET ", "POST ", "PUT ", "PATCH ", "DELETE "])
+        || is_json_with(&["\"method\""]) && is_json_with(&["\"url\""])
     {
         (
             "a list of requests",

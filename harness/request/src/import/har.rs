@@ -20,9 +20,9 @@ use crate::request::{Method, is_header_name};
 use format::{Body, Entry, File, List, Pair, Response, TOO_LONG};
 
 /// The largest response that is searched for tokens, in bytes of the file.
-const MAX_SEARCHED: usize = 4 << 20;
+const MAX_SEARCHED_BYTES: usize = 4 << 20;
 /// Parts of the media types of static files, whose values are the same for every user.
-const STATIC: [&str; 6] = ["script", "css", "image/", "font", "audio/", "video/"];
+const STATIC_MEDIA_TYPES: [&str; 6] = ["script", "css", "image/", "font", "audio/", "video/"];
 
 /// Reads the requests of a HAR file that reached a server and got a response.
 ///
@@ -57,11 +57,12 @@ pub fn har(source: &str) -> Result<Imported, ParseError> {
     Ok(imported)
 }
 
-/// One pass over the entries. The first learns what the requests send; the second `searches` the responses for it.
+/// One pass over the entries. The first pass records in `servers` which values the requests send. The second, with
+/// `searches_responses`, finds the responses that those values came from.
 fn read(
     entries: &[Entry<'_>],
     servers: &mut BTreeMap<String, Issued>,
-    searches: bool,
+    searches_responses: bool,
 ) -> Result<Imported, ParseError> {
     let (mut imported, mut secrets, mut budget) =
         (Imported::default(), Secrets::default(), Budget::default());
@@ -71,13 +72,13 @@ fn read(
         let issued = servers.entry(split_origin(&entry.request.url).0).or_default();
         issued.begin(imported.requests.len());
         secrets.issued = std::mem::take(issued);
-        let recorded = taken(entry, has_sizes, &mut secrets);
+        let recorded = import_entry(entry, has_sizes, &mut secrets);
         *issued = std::mem::take(&mut secrets.issued);
         match recorded {
             Ok(recorded) => {
                 budget.spend(entry.size(), 0, 0)?;
                 imported.requests.push(recorded);
-                if let Some(response) = entry.response.as_ref().filter(|_| searches) {
+                if let Some(response) = entry.response.as_ref().filter(|_| searches_responses) {
                     response.search(issued);
                 }
             }
@@ -147,13 +148,15 @@ impl Entry<'_> {
     fn is_cached(&self, has_sizes: bool) -> bool {
         let is_marked =
             !matches!(self.from_cache.0.as_str(), "" | "false") || self.fetch_type.0.ends_with("Cache");
-        let is_passed_on = self.fetch_type.0 == "Service Worker"
+        let is_via_service_worker = self.fetch_type.0 == "Service Worker"
             || self
                 .response
                 .as_ref()
                 .is_some_and(|response| response.worker_source.0 == "network");
-        let is_unsent =
-            has_sizes && self.transfer_size() == Some(0) && self.request.method == "GET" && !is_passed_on;
+        let is_unsent = has_sizes
+            && self.transfer_size() == Some(0)
+            && self.request.method == "GET"
+            && !is_via_service_worker;
         (is_marked || is_unsent) && self.status() != Some(304)
     }
 
@@ -183,7 +186,7 @@ impl Response<'_> {
         Some(content.name.0)
     }
 
-    /// Notes what it issued.
+    /// Records in `issued` the cookies that this response sets, and the values in it that later requests send.
     fn search(&self, issued: &mut Issued) {
         let pairs = |raw: Option<&RawValue>| {
             let list = raw.and_then(|raw| serde_json::from_str::<List<Pair, MAX_HEADERS>>(raw.get()).ok());
@@ -211,11 +214,13 @@ impl Response<'_> {
         let raw = self
             .content
             .map(RawValue::get)
-            .filter(|raw| raw.len() <= MAX_SEARCHED)?;
+            .filter(|raw| raw.len() <= MAX_SEARCHED_BYTES)?;
         let body: Body = serde_json::from_str(raw).ok()?;
-        let text = body
-            .text
-            .filter(|_| !STATIC.iter().any(|kind| body.mime_type.0.contains(kind)))?;
+        let text = body.text.filter(|_| {
+            !STATIC_MEDIA_TYPES
+                .iter()
+                .any(|kind| body.mime_type.0.contains(kind))
+        })?;
         match body.encoding.0.as_str() {
             "base64" => String::from_utf8(STANDARD.decode(text).ok()?).ok(),
             _ => Some(text),
@@ -238,7 +243,7 @@ fn offset(source: &str, line: usize, column: usize) -> usize {
 }
 
 /// The request of an entry, or why it is left out.
-fn taken(entry: &Entry<'_>, has_sizes: bool, secrets: &mut Secrets) -> Result<Recorded, &'static str> {
+fn import_entry(entry: &Entry<'_>, has_sizes: bool, secrets: &mut Secrets) -> Result<Recorded, &'static str> {
     let sent = &entry.request;
     let url = parts(&sent.url.as_str().into()).map_err(|_| "not over http")?;
     match entry.status() {
@@ -281,16 +286,18 @@ fn taken(entry: &Entry<'_>, has_sizes: bool, secrets: &mut Secrets) -> Result<Re
 
     // Plain text always makes a valid template.
     let recorded = recorded(method, url, headers, body, secrets).map_err(|_| "not readable")?;
-    let took = entry.time.integer().unwrap_or(0).max(0);
+    let duration_ms = entry.time.integer().unwrap_or(0).max(0);
     Ok(Recorded {
         statuses: entry.statuses(),
         is_static: match entry.response.as_ref().and_then(Response::media_type) {
-            Some(kind) if STATIC.iter().any(|part| kind.contains(part)) => sent.method == "GET",
+            Some(kind) if STATIC_MEDIA_TYPES.iter().any(|part| kind.contains(part)) => sent.method == "GET",
             // A page about a file, such as `/src/main.js` of a code host.
             Some(kind) if kind.contains("html") => false,
             _ => recorded.is_static,
         },
-        span: entry.start().map(|start| (start, start.saturating_add(took))),
+        span: entry
+            .start()
+            .map(|start| (start, start.saturating_add(duration_ms))),
         ..recorded
     })
 }

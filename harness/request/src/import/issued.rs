@@ -14,7 +14,7 @@ const MIN_LENGTH: usize = 8;
 /// The most values that are looked up in one response; each may cost a search of its body.
 const MAX_LOOKUPS: usize = 100;
 
-/// The first response that had a value.
+/// The first response that contained a value, and how to capture the value from it.
 #[derive(Debug)]
 struct Source {
     /// The index of its request.
@@ -37,6 +37,7 @@ pub(super) struct Issued {
     cookies: BTreeMap<String, String>,
     /// The name of the cookie for each value, as set and decoded.
     cookie_names: BTreeMap<String, String>,
+    /// Where each value came from.
     sources: BTreeMap<String, Source>,
     /// The stems of the variables of the current response.
     stems: Vec<String>,
@@ -76,7 +77,8 @@ impl Issued {
             return;
         };
         let is_credential = is_credential_field(found.name) || is_credential_header(found.name);
-        // What the client sent first is its own, even if the server repeats it.
+        // A value that the client sent before this response is the client's own, even if the server repeats it. A
+        // credential is followed in any case.
         let is_issued = is_credential || (first > self.request && found.value.len() >= MIN_LENGTH);
         let is_new = !self.sources.contains_key(found.value);
         if !is_issued || !is_new || last <= self.request || self.stems.len() == MAX_LOOKUPS {
@@ -102,12 +104,16 @@ impl Issued {
 
     /// A `Cookie` header without the cookies that the jar of a replay will have.
     pub(super) fn without_issued(&self, header: &str) -> String {
-        let is_older = |pair: &&str| {
+        let predates_recording = |pair: &&str| {
             !self
                 .cookies
                 .contains_key(pair.split('=').next().unwrap_or_default())
         };
-        let pairs: Vec<&str> = header.split(';').map(str::trim).filter(is_older).collect();
+        let pairs: Vec<&str> = header
+            .split(';')
+            .map(str::trim)
+            .filter(predates_recording)
+            .collect();
         pairs.join("; ")
     }
 
@@ -119,9 +125,10 @@ impl Issued {
         let request = self.request;
         let (_, last) = self.sent.entry(value.to_owned()).or_insert((request, request));
         *last = request.max(*last);
-        let is_distinct =
+        // Whether the value is unlikely to equal an issued one by chance.
+        let is_distinctive =
             is_credential || is_opaque(value) || (is_token_name(name) && value.len() >= MIN_LENGTH);
-        if let Some(cookie) = self.cookie_names.get(value).filter(|_| is_distinct)
+        if let Some(cookie) = self.cookie_names.get(value).filter(|_| is_distinctive)
             && let Some(current) = self.cookies.get(cookie)
         {
             if current == value {
@@ -133,7 +140,7 @@ impl Issued {
             }
         }
         let source = self.sources.get(value)?;
-        if !is_distinct && source.field.as_deref() != Some(name) {
+        if !is_distinctive && source.field.as_deref() != Some(name) {
             return None;
         }
         self.captures
@@ -147,6 +154,7 @@ fn is_opaque(value: &str) -> bool {
     let count = |class: fn(&u8) -> bool| value.bytes().filter(class).count();
     let (lower, upper) = (count(u8::is_ascii_lowercase), count(u8::is_ascii_uppercase));
     let has_digit = count(u8::is_ascii_digit) > 0;
+    // Letters with digits, or a long text with many letters of both cases.
     let is_mixed =
         (has_digit && lower + upper > 0) || (value.len() >= 2 * MIN_LENGTH && lower.min(upper) > 4);
     is_mixed && value.len() >= MIN_LENGTH && !value.contains([' ', '@', ';']) && !value.contains("://")

@@ -42,7 +42,7 @@ static MULTIPART: Pattern =
     LazyLock::new(|| Regex::new(r#"; *name="([^"\r\n]+)"(?:\r?\n[^\r\n]+)*\r?\n\r?\n([^\r\n]+)"#).ok());
 
 /// Headers that describe the client or its cache, so that their values are never the session's.
-const DESCRIPTIVE: [&str; 8] = [
+const DESCRIPTIVE_HEADERS: [&str; 8] = [
     "accept",
     "content-",
     "user-agent",
@@ -59,7 +59,7 @@ pub(super) struct Secrets {
     pub(super) known: Vec<Secret>,
     /// The index in `known` by name and value; for cookies, by name and server.
     indices: BTreeMap<(String, String), usize>,
-    /// For each variable, the last number that was appended to it.
+    /// For each variable name in use, its highest suffix so far: a second `TOKEN` becomes `TOKEN_2`.
     numbers: BTreeMap<String, usize>,
     /// The origin of the current request, and what it has issued.
     pub(super) server: String,
@@ -71,7 +71,7 @@ pub(super) struct Secrets {
 impl Secrets {
     /// The environment variable for a value that `name` has at `place`.
     fn variable(&mut self, name: &str, place: String, value: &str) -> Text {
-        let fits = |c: char| {
+        let to_variable_char = |c: char| {
             if c.is_ascii_alphanumeric() {
                 c.to_ascii_uppercase()
             } else {
@@ -81,7 +81,7 @@ impl Secrets {
         let name: String = name
             .trim_matches(|c: char| !c.is_ascii_alphanumeric())
             .chars()
-            .map(fits)
+            .map(to_variable_char)
             .collect();
 
         // Cookies change all the time in a recording; one session is enough for a load, so those of a server share one variable.
@@ -118,7 +118,7 @@ impl Secrets {
     }
 
     /// The placeholder for a value that the server issued, which may follow a scheme such as `Bearer`.
-    fn correlated(&mut self, name: &str, value: &str, is_credential: bool) -> Option<Text> {
+    fn issued_placeholder(&mut self, name: &str, value: &str, is_credential: bool) -> Option<Text> {
         let after_scheme = value.find(' ').filter(|_| is_credential).map(|at| at + 1);
         [0].into_iter().chain(after_scheme).find_map(|start| {
             let mut text = Text::from(&value[..start]);
@@ -132,7 +132,7 @@ impl Secrets {
         if value.is_empty() {
             return None;
         }
-        let text = self.correlated(name, value, is_credential);
+        let text = self.issued_placeholder(name, value, is_credential);
         if text.is_none() && !is_credential && is_token_name(name) {
             self.stale_tokens.push(name.to_owned());
         }
@@ -155,7 +155,9 @@ impl Secrets {
         let is_credential = is_credential_header(name);
         let replaced = match value.plain() {
             Some(text) if lower == "cookie" => Some(self.cookies(name, text, place)),
-            Some(text) if is_credential || !DESCRIPTIVE.iter().any(|start| lower.starts_with(start)) => {
+            Some(text)
+                if is_credential || !DESCRIPTIVE_HEADERS.iter().any(|start| lower.starts_with(start)) =>
+            {
                 self.replacement(name, text, is_credential, place)
             }
             _ => None,
@@ -168,7 +170,7 @@ impl Secrets {
         let (mut text, mut others) = (Text::default(), Vec::new());
         for pair in pairs.split(';') {
             let (name, value) = pair.trim().split_once('=').unwrap_or_default();
-            let Some(placeholder) = self.correlated(name, value, false) else {
+            let Some(placeholder) = self.issued_placeholder(name, value, false) else {
                 others.push(pair);
                 continue;
             };
@@ -211,7 +213,7 @@ impl Secrets {
         let mut text = Text::default();
         for (number, segment) in path.split('/').enumerate() {
             text.push_str(if number > 0 { "/" } else { "" });
-            let placeholder = self.correlated("", &url_decode(segment), false);
+            let placeholder = self.issued_placeholder("", &url_decode(segment), false);
             text.append(placeholder.unwrap_or_else(|| segment.into()));
         }
         text
@@ -236,20 +238,20 @@ impl Secrets {
         text
     }
 
-    /// A body of the type `kind`, which is what its header says.
-    pub(super) fn body(&mut self, body: Text, kind: &str) -> Text {
+    /// A body of the type `content_type`, which is what its header says.
+    pub(super) fn body(&mut self, body: Text, content_type: &str) -> Text {
         // curl labels any body as a form, and `fetch` any string as plain text.
         let guess = Within::guess(body.start());
         body.flat_map(|text| {
-            if kind.starts_with("multipart/") {
+            if content_type.starts_with("multipart/") {
                 self.replace(text, &MULTIPART, |value| Some(value.to_owned()))
-            } else if kind.contains("json") || guess == Some(Within::Json) {
+            } else if content_type.contains("json") || guess == Some(Within::Json) {
                 self.replace(text, &JSON, |value| {
                     serde_json::from_str(&format!("\"{value}\"")).ok()
                 })
             } else if guess == Some(Within::Xml) {
                 self.replace(text, &XML, |value| Some(html_decode(value)))
-            } else if kind.starts_with("application/x-www-form-urlencoded") {
+            } else if content_type.starts_with("application/x-www-form-urlencoded") {
                 self.fields(text, "a form")
             } else {
                 text.into()
@@ -259,7 +261,7 @@ impl Secrets {
 
     /// Replaces the secret and issued fields that `pattern` finds, at any depth, and leaves the rest unchanged.
     fn replace(&mut self, text: &str, pattern: &Pattern, decode: fn(&str) -> Option<String>) -> Text {
-        let mut whole = Text::default();
+        let mut result = Text::default();
         let mut end = 0;
         for found in pattern.iter().flat_map(|pattern| pattern.captures_iter(text)) {
             let Some(value) = found.get(2) else {
@@ -269,11 +271,11 @@ impl Secrets {
             let Some(placeholder) = plain.and_then(|plain| self.field(&found[1], &plain, "a body")) else {
                 continue;
             };
-            whole.push_str(&text[end..value.start()]);
-            whole.append(placeholder);
+            result.push_str(&text[end..value.start()]);
+            result.append(placeholder);
             end = value.end();
         }
-        whole.push_str(&text[end..]);
-        whole
+        result.push_str(&text[end..]);
+        result
     }
 }

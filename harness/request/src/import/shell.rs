@@ -18,7 +18,7 @@ pub(super) struct Word {
 }
 
 impl Word {
-    /// Creates a mistake at this word's position.
+    /// Creates an error at this word's position.
     pub(super) fn flaw(&self, message: impl Into<String>, help: impl Into<String>) -> ParseError {
         ParseError::new(self.start, self.end, message, help)
     }
@@ -31,9 +31,9 @@ struct Shell<'a> {
     commands: Vec<Vec<Word>>,
     words: Vec<Word>,
     word: Option<Word>,
-    /// The next word names a file for output.
-    aside: bool,
-    /// The words so far, of all commands.
+    /// Set after `>`: the next word names an output file, and is no argument.
+    skips_next_word: bool,
+    /// The words and `$` signs so far, in all commands. Both count against `MAX_WORDS`.
     count: usize,
 }
 
@@ -45,7 +45,7 @@ pub(super) fn commands(source: &str) -> Result<Vec<Vec<Word>>, ParseError> {
         commands: Vec::new(),
         words: Vec::new(),
         word: None,
-        aside: false,
+        skips_next_word: false,
         count: 0,
     };
     while let Some((at, character)) = shell.characters.next() {
@@ -75,7 +75,7 @@ impl Shell<'_> {
             }
             '"' => self.double_quoted(at)?,
             '$' => self.dollar(at, false)?,
-            '`' => return Err(substitution(at)),
+            '`' => return Err(substitution_error(at)),
             '\u{2018}'..='\u{201f}' if self.word.is_none() => {
                 return Err(ParseError::new(
                     at,
@@ -101,7 +101,7 @@ impl Shell<'_> {
 
     fn end_word(&mut self, at: usize) {
         if let Some(word) = self.word.take()
-            && !std::mem::take(&mut self.aside)
+            && !std::mem::take(&mut self.skips_next_word)
         {
             self.count += 1;
             self.words.push(Word { end: at, ..word });
@@ -110,7 +110,7 @@ impl Shell<'_> {
 
     fn end_command(&mut self, at: usize) {
         self.end_word(at);
-        self.aside = false;
+        self.skips_next_word = false;
         if !self.words.is_empty() {
             self.commands.push(std::mem::take(&mut self.words));
         }
@@ -152,18 +152,18 @@ impl Shell<'_> {
             .next_if(|(_, next)| matches!(next, '>' | '&' | '|'))
             .is_some()
         {}
-        self.aside = true;
+        self.skips_next_word = true;
         Ok(())
     }
 
     /// A backslash at the end of a line continues the line, even with trailing blanks, as in text copied from web pages.
     fn backslash(&mut self, at: usize) {
         let rest = &self.source[at + 1..];
-        let blank = rest.len() - rest.trim_start_matches([' ', '\t', '\r']).len();
-        if rest[blank..].starts_with('\n') {
+        let blank_bytes = rest.len() - rest.trim_start_matches([' ', '\t', '\r']).len();
+        if rest[blank_bytes..].starts_with('\n') {
             while self
                 .characters
-                .next_if(|(place, _)| *place <= at + 1 + blank)
+                .next_if(|(place, _)| *place <= at + 1 + blank_bytes)
                 .is_some()
             {}
         } else if let Some((_, next)) = self.characters.next() {
@@ -192,7 +192,7 @@ impl Shell<'_> {
             match character {
                 '"' => return Ok(()),
                 '$' => self.dollar(place, true)?,
-                '`' => return Err(substitution(place)),
+                '`' => return Err(substitution_error(place)),
                 '\\' => match self.characters.next() {
                     None => return Err(unclosed(at)),
                     Some((_, '\n')) => {}
@@ -209,7 +209,7 @@ impl Shell<'_> {
 
     /// `$'...'`, `$NAME`, `${NAME}`, or only a dollar.
     fn dollar(&mut self, at: usize, quoted: bool) -> Result<(), ParseError> {
-        let fits = |c: char| c.is_ascii_alphanumeric() || c == '_';
+        let is_name_char = |c: char| c.is_ascii_alphanumeric() || c == '_';
         // A variable takes far more memory than its text.
         if self
             .word
@@ -226,10 +226,10 @@ impl Shell<'_> {
                 let text = ansi::read(&mut self.characters).ok_or_else(|| unclosed(at))?;
                 self.word(at).push_str(&text);
             }
-            Some('(') => return Err(substitution(at)),
+            Some('(') => return Err(substitution_error(at)),
             Some('{') => {
                 let inside = self.source[at + 2..].split('}').next().unwrap_or_default();
-                if inside.is_empty() || !inside.chars().all(fits) {
+                if inside.is_empty() || !inside.chars().all(is_name_char) {
                     return Err(ParseError::new(
                         at,
                         at + 2,
@@ -243,7 +243,7 @@ impl Shell<'_> {
             }
             Some(first) if first.is_ascii_alphabetic() || first == '_' => {
                 let mut name = String::new();
-                while let Some((_, next)) = self.characters.next_if(|(_, next)| fits(*next)) {
+                while let Some((_, next)) = self.characters.next_if(|(_, next)| is_name_char(*next)) {
                     name.push(next);
                 }
                 self.word(at).push_variable(&name);
@@ -263,7 +263,7 @@ fn unclosed(at: usize) -> ParseError {
     )
 }
 
-fn substitution(at: usize) -> ParseError {
+fn substitution_error(at: usize) -> ParseError {
     ParseError::new(
         at,
         at + 1,

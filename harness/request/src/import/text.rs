@@ -15,9 +15,9 @@ enum Piece {
 
 impl From<&str> for Text {
     fn from(text: &str) -> Self {
-        let mut whole = Self::default();
-        whole.push_str(text);
-        whole
+        let mut result = Self::default();
+        result.push_str(text);
+        result
     }
 }
 
@@ -92,15 +92,15 @@ impl Text {
             .pieces
             .iter()
             .enumerate()
-            .find_map(|(place, piece)| match piece {
-                Piece::Plain(text) => text.split_once(separator).map(|parts| (place, parts)),
+            .find_map(|(index, piece)| match piece {
+                Piece::Plain(text) => text.split_once(separator).map(|parts| (index, parts)),
                 Piece::Variable(_) => None,
             });
-        let (place, (before, after)) = found?;
+        let (index, (before, after)) = found?;
         let (mut left, mut right) = (Self::default(), Self::from(after));
-        left.pieces.extend_from_slice(&self.pieces[..place]);
+        left.pieces.extend_from_slice(&self.pieces[..index]);
         left.push_str(before);
-        right.pieces.extend_from_slice(&self.pieces[place + 1..]);
+        right.pieces.extend_from_slice(&self.pieces[index + 1..]);
         Some((left, right))
     }
 
@@ -125,14 +125,14 @@ impl Text {
 
     /// Replaces each literal part with the text that `change` makes of it.
     pub(super) fn flat_map(&self, mut change: impl FnMut(&str) -> Self) -> Self {
-        let mut whole = Self::default();
+        let mut result = Self::default();
         for piece in &self.pieces {
             match piece {
-                Piece::Plain(text) => whole.append(change(text)),
-                Piece::Variable(name) => whole.push_placeholder(name),
+                Piece::Plain(text) => result.append(change(text)),
+                Piece::Variable(name) => result.push_placeholder(name),
             }
         }
-        whole
+        result
     }
 
     /// In base64, if it is a single variable.
@@ -161,10 +161,10 @@ impl Text {
     /// Converts to template syntax: variables become `{{ env.NAME }}`, and literal braces are quoted.
     pub(super) fn template(&self) -> String {
         let mut out = String::new();
-        for (place, piece) in self.pieces.iter().enumerate() {
+        for (index, piece) in self.pieces.iter().enumerate() {
             match piece {
                 Piece::Plain(text) => {
-                    let is_last = place + 1 == self.pieces.len();
+                    let is_last = index + 1 == self.pieces.len();
                     quote_braces(text, is_last, &mut out);
                 }
                 Piece::Variable(name) => out.push_str(&format!("{{{{ {name} }}}}")),
@@ -174,7 +174,8 @@ impl Text {
     }
 }
 
-/// Appends `text` so that a template reads it as it is; at its end a single brace may stand only if nothing follows.
+/// Appends `text`, and quotes the braces that a template would take for a placeholder: two or more in a row, or a final one
+/// that a variable follows.
 fn quote_braces(text: &str, is_last: bool, out: &mut String) {
     let mut rest = text;
     while let Some(at) = rest.find('{') {

@@ -27,8 +27,8 @@ pub(super) enum UrlProblem {
 /// Takes a URL apart; without a scheme it is http, as for curl.
 pub(super) fn parts(url: &Text) -> Result<Parts, UrlProblem> {
     let start = url.start();
-    let (scheme, host) = match start.find("://").filter(|at| !start[..*at].contains(['/', '?'])) {
-        Some(end) => (start[..end].to_ascii_lowercase(), end + 3),
+    let (scheme, host_start) = match start.find("://").filter(|at| !start[..*at].contains(['/', '?'])) {
+        Some(scheme_end) => (start[..scheme_end].to_ascii_lowercase(), scheme_end + 3),
         None if start.starts_with("data:") || start.starts_with("blob:") || start.starts_with("about:") => {
             return Err(UrlProblem::Scheme);
         }
@@ -37,19 +37,19 @@ pub(super) fn parts(url: &Text) -> Result<Parts, UrlProblem> {
     if !matches!(scheme.as_str(), "http" | "https") {
         return Err(UrlProblem::Scheme);
     }
-    let end = start[host..]
+    let authority_end = start[host_start..]
         .find(['/', '?', '#'])
-        .map(|length| host + length)
+        .map(|length| host_start + length)
         .or_else(|| url.plain().map(str::len))
         .ok_or(UrlProblem::Host)?;
-    let (login, authority) = match start[host..end].rsplit_once('@') {
+    let (login, authority) = match start[host_start..authority_end].rsplit_once('@') {
         Some((login, authority)) => (Some(url_decode(login)), authority),
-        None => (None, &start[host..end]),
+        None => (None, &start[host_start..authority_end]),
     };
     if authority.is_empty() {
         return Err(UrlProblem::Host);
     }
-    let rest = url.without_start(end);
+    let rest = url.without_start(authority_end);
     let rest = rest.split_once('#').map_or(rest, |(before, _)| before);
     let mut path = Text::default();
     if !rest.start().starts_with('/') {

@@ -10,7 +10,7 @@ use crate::template::{BoundTemplate, Template, Within};
 
 impl Request {
     /// The body's format, from its `Content-Type` or guessed from the text.
-    fn body_is(&self, content_type: Option<&str>) -> Within {
+    fn body_format(&self, content_type: Option<&str>) -> Within {
         let Some(body) = &self.body else {
             return Within::Text;
         };
@@ -42,12 +42,12 @@ impl Request {
         common: &[(String, Template)],
     ) -> Result<BoundRequest, ParseError> {
         let is_own = |name: &str| self.headers.iter().any(|(own, _)| own.eq_ignore_ascii_case(name));
-        let given = common
+        let configured = common
             .iter()
             .filter(|(name, _)| !is_own(name))
             .chain(&self.headers);
         let mut headers = Vec::new();
-        for (name, value) in given {
+        for (name, value) in configured {
             check_header(name, value)?;
             headers.push((name.clone(), value.bind(scope, Within::Header)?));
         }
@@ -60,13 +60,13 @@ impl Request {
                 text
             })
         };
-        let has = |name: &str| header(name).is_some();
+        let has_header = |name: &str| header(name).is_some();
 
-        let within = self.body_is(header("Content-Type").as_deref().filter(|kind| !kind.is_empty()));
+        let within = self.body_format(header("Content-Type").as_deref().filter(|kind| !kind.is_empty()));
         let authorities = [authority.to_owned()].into_iter().chain(header("Host")).collect();
-        let has_length = has("Content-Length");
+        let has_length = has_header("Content-Length");
         let starts_with_value = |body: &Template| body.text().trim_start().starts_with("{{");
-        let may_be_json = !has("Content-Type")
+        let may_be_json = !has_header("Content-Type")
             && (self.row_files.is_some() || self.body.as_ref().is_some_and(starts_with_value));
 
         let call = self.call(scope)?;
@@ -83,7 +83,7 @@ impl Request {
         let defaults = self.default_headers(scope, authority, within);
         let mut head = String::new();
         for (name, value, wanted) in defaults {
-            if wanted && !has(name) {
+            if wanted && !has_header(name) {
                 head.push_str(&format!("{name}: {value}\r\n"));
             }
         }

@@ -39,8 +39,9 @@ pub struct BoundRequest {
     pub(super) call: Option<Call>,
     /// For a gRPC call: the protobuf message that the body describes.
     pub(super) message: Option<Message>,
+    /// Whether the user has set `Content-Length`.
     pub(super) has_length: bool,
-    /// It has no `Content-Type`, and only its values show what its body is.
+    /// Whether each body is tested for being JSON, because no `Content-Type` is set and the format depends on the values.
     pub(super) may_be_json: bool,
     /// Whether it is sent over TLS.
     pub is_secure: bool,
@@ -143,7 +144,7 @@ impl BoundRequest {
         }
     }
 
-    /// Leaves out its empty headers that stand in for one of those that it would have `inherited`.
+    /// Removes each empty header that overrides an `inherited` one. That is how a request turns a common header off.
     pub fn drop_emptied(&mut self, inherited: &[(String, Template)]) {
         self.headers
             .retain(|(name, value)| value.fixed() != Some("") || !has_value(inherited, name));
@@ -215,7 +216,8 @@ impl BoundRequest {
         Ok(())
     }
 
-    /// A path is not normalized: in an access log, `//a` names no host, and `/a/../b` is what the client sent.
+    /// Appends a path that the user supplied, such as `{{ row.path }}`. It is not normalized: in an access log, `//a` names
+    /// no host, and `/a/../b` is what the client sent.
     fn write_given_path(
         &self,
         value: &BoundTemplate,

@@ -13,7 +13,7 @@ pub(crate) const UNDECODED: &str = "@undecoded";
 const ANY: &str = "google.protobuf.Any";
 const PLACEHOLDER: &str = "tally.Undecoded";
 /// An `Any` inside more than this many others is left undecoded.
-const DEEPEST: usize = 16;
+const MAX_DEPTH: usize = 16;
 
 /// A copy of `pool` that has the placeholder, if it has `Any`.
 pub(super) fn with_placeholder(pool: &DescriptorPool) -> DescriptorPool {
@@ -71,7 +71,7 @@ fn visit_message(message: &mut DynamicMessage, depth: usize) {
     };
     let name = any.type_url.rsplit('/').next().unwrap_or_default();
     let known = descriptor.parent_pool().get_message_by_name(name);
-    let known = known.filter(|_| depth < DEEPEST && any.type_url.contains('/'));
+    let known = known.filter(|_| depth < MAX_DEPTH && any.type_url.contains('/'));
     let repacked = match known.and_then(|known| DynamicMessage::decode(known, &*any.value).ok()) {
         Some(mut inner) => {
             visit_message(&mut inner, depth + 1);

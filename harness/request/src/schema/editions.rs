@@ -5,8 +5,8 @@ use prost_reflect::prost::{self, Message};
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use prost_reflect::prost_types::{DescriptorProto, FileDescriptorProto};
 
-/// Of `google.protobuf.FeatureSet`: a field whose default value is the same as none.
-const IMPLICIT: i32 = 2;
+/// `FeatureSet.FieldPresence.IMPLICIT`: a field with its default value cannot be told from an absent one.
+const IMPLICIT_PRESENCE: i32 = 2;
 
 /// A set of files, each still in bytes.
 #[derive(Clone, PartialEq, Message)]
@@ -93,7 +93,7 @@ pub(super) fn file(bytes: &[u8]) -> Result<FileDescriptorProto, String> {
         "editions" => {
             let declared = File::decode(bytes).map_err(|error| error.to_string())?;
             let presence = declared.options.and_then(|options| options.features?.presence);
-            settle(&mut file.message_type, &declared.messages, presence);
+            mark_optional_fields(&mut file.message_type, &declared.messages, presence);
             file.syntax = Some("proto3".to_owned());
         }
         other => return Err(format!("the syntax `{}` is not known", other.escape_debug())),
@@ -102,23 +102,28 @@ pub(super) fn file(bytes: &[u8]) -> Result<FileDescriptorProto, String> {
 }
 
 /// Marks the fields that can be absent, which is every one unless it, its message or its file says otherwise.
-fn settle(messages: &mut [DescriptorProto], declared: &[DeclaredFeatures], presence: Option<i32>) {
+fn mark_optional_fields(
+    messages: &mut [DescriptorProto],
+    declared: &[DeclaredFeatures],
+    presence: Option<i32>,
+) {
     for (message, declared) in messages.iter_mut().zip(declared) {
-        let own = declared
+        let own_presence = declared
             .options
             .as_ref()
             .and_then(|options| options.features?.presence);
-        let presence = own.or(presence);
+        let presence = own_presence.or(presence);
         for (field, declared) in message.field.iter_mut().zip(&declared.fields) {
-            let own = declared
+            let own_presence = declared
                 .options
                 .as_ref()
                 .and_then(|options| options.features?.presence);
-            let is_plain = field.label() != Label::Repeated
+            let is_singular_scalar = field.label() != Label::Repeated
                 && field.oneof_index.is_none()
                 && !matches!(field.r#type(), Type::Message | Type::Group);
-            field.proto3_optional = (is_plain && own.or(presence) != Some(IMPLICIT)).then_some(true);
+            field.proto3_optional =
+                (is_singular_scalar && own_presence.or(presence) != Some(IMPLICIT_PRESENCE)).then_some(true);
         }
-        settle(&mut message.nested_type, &declared.nested, presence);
+        mark_optional_fields(&mut message.nested_type, &declared.nested, presence);
     }
 }

@@ -125,7 +125,7 @@ enum Piece {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BoundTemplate {
     pieces: Vec<Piece>,
-    /// The type of its value, unless that is a slot's.
+    /// The type that [`Self::cell`] gives the text, unless the template is a single slot.
     fixed_type: CellType,
 }
 
@@ -164,8 +164,8 @@ impl BoundTemplate {
         Cell::new(text, self.fixed_type)
     }
 
-    /// If a URL template begins with a value that is a path or a URL itself, that and the rest. A slash before a captured value is
-    /// ignored if the value is known to be a URL.
+    /// Splits a URL template that begins with a whole path or URL, such as `{{ captured }}?full=1`, into that value and the
+    /// rest. If `is_url` says that the captured value is a URL, a slash before it is ignored.
     pub(crate) fn after_captured(&self, is_url: bool) -> Option<(Self, Self)> {
         let (slot, rest) = match &self.pieces[..] {
             [Piece::Slot(slot), rest @ ..] => (slot, rest),

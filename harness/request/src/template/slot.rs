@@ -13,7 +13,7 @@ pub(super) struct Slot {
     pub(super) within: Within,
     /// Inside a JSON string or a CDATA section.
     pub(super) quoted: bool,
-    /// Its template has nothing else.
+    /// Whether the template consists of this placeholder alone.
     pub(super) is_whole: bool,
 }
 
@@ -54,9 +54,10 @@ impl Slot {
     }
 
     pub(super) fn write(&self, values: &Values<'_>, out: &mut String) {
-        let plain = matches!(self.value, Bound::Id | Bound::Number) && self.filters.is_empty();
+        let is_bare_id_or_number = matches!(self.value, Bound::Id | Bound::Number) && self.filters.is_empty();
         // Ids and numbers need no escaping, except that an id needs quotes in JSON outside a string.
-        if plain && (self.within != Within::Json || self.quoted || self.value == Bound::Number) {
+        if is_bare_id_or_number && (self.within != Within::Json || self.quoted || self.value == Bound::Number)
+        {
             return self.value.write(values, out);
         }
         let owned;
@@ -71,12 +72,13 @@ impl Slot {
             }
         };
         let text = cell.text();
+        // A filter such as `url` replaces the escaping of the context, unless a hash was taken of its result.
         let mut after_hash = self.filters.iter().rev().take_while(|filter| !filter.is_hash());
-        let done = after_hash.any(BoundFilter::escapes);
+        let is_escaped = after_hash.any(BoundFilter::escapes);
         match self.within {
             Within::Header => out.extend(text.chars().map(|c| if breaks_header(c) { ' ' } else { c })),
-            Within::Url if done => out.push_str(&encode_illegal(text)),
-            _ if done || self.is_document(text) => out.push_str(text),
+            Within::Url if is_escaped => out.push_str(&encode_illegal(text)),
+            _ if is_escaped || self.is_document(text) => out.push_str(text),
             Within::Text => out.push_str(text),
             Within::Url | Within::Form => out.push_str(&encode_value(text)),
             Within::Xml if self.quoted => out.push_str(&text.replace("]]>", "]]]]><![CDATA[>")),
@@ -87,7 +89,7 @@ impl Slot {
     }
 }
 
-/// RFC 9110, section 5.5.
+/// Whether a header value may not contain `c` (RFC 9110, section 5.5).
 pub(super) fn breaks_header(c: char) -> bool {
     c.is_ascii_control() && c != '\t'
 }

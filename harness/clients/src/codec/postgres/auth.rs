@@ -19,10 +19,10 @@ use ring::{digest, hmac, pbkdf2};
 
 use crate::codec::commands::Login;
 
-/// PostgreSQL's default is 4,096.
+/// The most PBKDF2 iterations that a server may ask for. PostgreSQL's default is 4,096.
 const MAX_ITERATIONS: u32 = 2_000_000;
 /// Each node may have its own salt.
-const MAX_CACHED: usize = 256;
+const MAX_CACHED_KEYS: usize = 256;
 
 /// The login that all connections share.
 #[derive(Debug, Default)]
@@ -54,7 +54,7 @@ impl Account {
     fn salted_password(&self, salt: Vec<u8>, iterations: NonZeroU32) -> io::Result<hmac::Key> {
         let password = self.password()?;
         let mut keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner);
-        if keys.len() == MAX_CACHED {
+        if keys.len() == MAX_CACHED_KEYS {
             keys.clear();
         }
         let derived = keys.entry((salt, iterations)).or_insert_with_key(|(salt, _)| {
@@ -68,13 +68,13 @@ impl Account {
                 password.as_bytes(),
                 &mut derived,
             );
-            key(&derived)
+            hmac_key(&derived)
         });
         Ok(derived.clone())
     }
 }
 
-fn key(bytes: &[u8]) -> hmac::Key {
+fn hmac_key(bytes: &[u8]) -> hmac::Key {
     hmac::Key::new(hmac::HMAC_SHA256, bytes)
 }
 
@@ -142,6 +142,7 @@ impl Authentication {
             Message::AuthenticationSaslContinue(body) => {
                 frontend::sasl_response(self.prove(&String::from_utf8_lossy(body.data()))?.as_bytes(), out)
             }
+            // Only the right signature clears the verifier. After a wrong one, `AuthenticationOk` is refused below.
             Message::AuthenticationSaslFinal(body) => {
                 self.verifier
                     .take_if(|verifier| verifier.as_bytes() == body.data());
@@ -169,9 +170,10 @@ impl Authentication {
             return Err(io::Error::other("the server's SCRAM challenge is invalid"));
         };
         let salted = self.account.salted_password(salt, iterations)?;
+        // `biws` is base64 for `n,,`: no channel binding.
         let without_proof = format!("c=biws,r={nonce}");
         let transcript = format!("n=,r={},{challenge},{without_proof}", self.nonce);
-        let sign = |with: &[u8]| hmac::sign(&key(with), transcript.as_bytes());
+        let sign = |secret: &[u8]| hmac::sign(&hmac_key(secret), transcript.as_bytes());
         let client_key = hmac::sign(&salted, b"Client Key");
         let signature = sign(digest::digest(&digest::SHA256, client_key.as_ref()).as_ref());
         let proof: Vec<u8> = client_key

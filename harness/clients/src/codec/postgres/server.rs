@@ -7,12 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 pub(crate) struct Server {
     salt: RandomState,
     is_pooled: AtomicBool,
-    was_inquired: AtomicBool,
+    was_standby_queried: AtomicBool,
     has_standby: AtomicBool,
 }
 
 impl Server {
-    /// Its result is empty unless commits wait for a standby.
+    /// Asks whether commits wait for a synchronous standby. The result is empty if they do not.
     pub(super) const STANDBY_QUERY: &str = "SHOW synchronous_standby_names";
 
     /// A pooler shares sessions among clients, so a name must stand for one text only. The salt keeps out what earlier runs have
@@ -31,10 +31,11 @@ impl Server {
         self.is_pooled.store(true, Ordering::Relaxed);
     }
 
-    /// Whether a new connection sends [`Self::STANDBY_QUERY`]. A cluster manager changes the setting at any time; but behind a
-    /// pooler, the query would make the first request queue twice.
+    /// Whether a new connection sends [`Self::STANDBY_QUERY`]. A cluster manager may change the setting at any time, so
+    /// every connection asks until a standby is found. Behind a pooler the first answer has to do, because the query would
+    /// make a connection's first request queue twice.
     pub(super) fn needs_inquiry(&self) -> bool {
-        !(self.has_standby() || self.is_pooled() && self.was_inquired.load(Ordering::Relaxed))
+        !(self.has_standby() || self.is_pooled() && self.was_standby_queried.load(Ordering::Relaxed))
     }
 
     pub(super) fn has_standby(&self) -> bool {
@@ -43,6 +44,6 @@ impl Server {
 
     pub(super) fn set_standby(&self, has_standby: bool) {
         self.has_standby.fetch_or(has_standby, Ordering::Relaxed);
-        self.was_inquired.store(true, Ordering::Relaxed);
+        self.was_standby_queried.store(true, Ordering::Relaxed);
     }
 }
