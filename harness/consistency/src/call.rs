@@ -19,7 +19,8 @@ pub struct Call {
     pub steps: Vec<Self>,
     /// What an earlier response of its iteration gave.
     pub captured: String,
-    /// When the operation began, if that was with an earlier request.
+    /// When the operation began, in nanoseconds since the trial's start, if an earlier request began it, as a lock's
+    /// `prepare` does.
     pub since: Option<u64>,
     /// How often the service has refused it.
     pub(crate) refusals: u32,
@@ -64,9 +65,10 @@ impl Call {
             .filter(|name| !["key", "value"].contains(name));
         others
             .zip(self.operands)
-            .find_map(|(own, value)| (own == name).then_some(value))
+            .find_map(|(placeholder, value)| (placeholder == name).then_some(value))
     }
 
+    /// The value that the call writes, or null if its function does not require one.
     pub(crate) fn written(&self) -> Value {
         self.function
             .variables
@@ -105,7 +107,7 @@ pub struct Reply {
 }
 
 impl Reply {
-    /// That of an operation which took effect.
+    /// The reply to an operation that took effect.
     pub fn applied(reads: Vec<Vec<u64>>) -> Self {
         Self {
             is_applied: true,
@@ -114,7 +116,7 @@ impl Reply {
         }
     }
 
-    /// Those of its first read.
+    /// The elements that the first read returned.
     pub fn elements(&self) -> &[u64] {
         self.reads.first().map_or(&[], Vec::as_slice)
     }
@@ -148,11 +150,11 @@ pub struct Ended {
     pub has_failed: bool,
     /// Whether there was a response.
     pub has_response: bool,
-    /// The response is an error that may pass.
+    /// The response is an error that may go away on a retry.
     pub may_be_temporary: bool,
     /// How many earlier attempts may have taken effect too.
     pub repeats: u32,
-    /// When it was sent.
+    /// When the request was sent, in nanoseconds since the trial's start.
     pub sent: Option<u64>,
     /// The node that it went to.
     pub node: Option<u16>,

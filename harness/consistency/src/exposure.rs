@@ -1,4 +1,5 @@
-//! The situations of a history in which a violation would have shown.
+//! The coverage of a history, called its *exposure*: the situations in which a violation would have shown. A history
+//! that lacks them proves nothing, even if the checker finds no violation.
 
 use crate::history::{History, Operation, Outcome};
 
@@ -10,16 +11,17 @@ const UNKNOWN_OUTCOMES_REMEDY: &str = "writes with an unknown outcome could hide
 /// What a history has put to the test.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exposure {
-    /// When the service acknowledged something, and the latest later time at which it showed that it still had it: a write and
-    /// a read of it, an enqueue and its delivery, a grant and an acquire that had to yield to it.
+    /// The intervals `(from, until)` over which the service provably kept something. Each runs from an
+    /// acknowledgement to the latest evidence: from a write to a read of its value, from an enqueue to the delivery,
+    /// or from the grant of a lock to an acquire that had to yield.
     pub retained: Vec<(i64, i64)>,
-    /// What these are called.
+    /// What reports call the `retained` intervals, such as "writes that were read back".
     pub name: &'static str,
-    /// How to get some.
+    /// The advice to the user if `retained` is empty.
     pub remedy: &'static str,
-    /// What those are called that span a fault, with `FAULT` in its place.
+    /// What reports call the intervals that span a fault. `FAULT` is a placeholder for the fault.
     pub across: &'static str,
-    /// How to get some of those.
+    /// The advice to the user if no interval spans a fault.
     pub across_remedy: &'static str,
     /// What else has to occur.
     pub situations: Vec<Situation>,
@@ -50,26 +52,26 @@ impl Exposure {
         }
     }
 
-    /// For keys whose last read reflects all their writes.
+    /// The exposure of a model in which the last read of a key reflects all writes to it, such as a set.
     pub(crate) fn of_accumulation(name: &'static str, history: &History, read_your_writes: bool) -> Self {
-        let (mut found, mut early) = (Self::new(name), 0);
+        let (mut exposure, mut early_reads) = (Self::new(name), 0);
         for ops in history.successes_by_key() {
             let (writes, reads): (Vec<&Operation>, Vec<_>) = ops.into_iter().partition(|op| op.is_write());
             if let Some(last) = reads.last() {
-                found
+                exposure
                     .retained
                     .extend(writes.iter().map(|write| (write.end, last.start)));
             }
-            let first = writes.iter().map(|write| write.end).min().unwrap_or(i64::MAX);
-            early += reads
+            let first_acknowledged = writes.iter().map(|write| write.end).min().unwrap_or(i64::MAX);
+            early_reads += reads
                 .iter()
-                .filter(|read| !read.is_final && first < read.start)
+                .filter(|read| !read.is_final && first_acknowledged < read.start)
                 .count() as u64;
         }
         if read_your_writes {
-            found.require("reads soon after an add", early, LONGER_RUN_REMEDY);
+            exposure.require("reads soon after an add", early_reads, LONGER_RUN_REMEDY);
         }
-        found
+        exposure
     }
 
     /// Notes that some acknowledged writes prove nothing, because of others with an unknown outcome.
@@ -94,13 +96,13 @@ impl Exposure {
         verb: &'static str,
         outcome: Outcome,
     ) {
-        let own = history
+        let matching = history
             .operations
             .iter()
             .filter(|op| op.outcome == outcome && op.verb() == verb);
         self.situations.push(Situation {
             name,
-            count: own.count() as u64,
+            count: matching.count() as u64,
             remedy: LONGER_RUN_REMEDY,
             operation: Some(verb),
         });

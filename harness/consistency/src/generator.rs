@@ -45,12 +45,13 @@ pub trait Generator: std::fmt::Debug + Send {
     /// A read of each key that has been in use.
     fn final_reads(&self) -> Vec<Call>;
 
-    /// How far `reply` is from what `key` has to hold in the end. It is read again while that shrinks.
+    /// How much `reply` lacks of what `key` has to hold in the end, such as a number of elements. The key is read
+    /// again while this number shrinks.
     fn missing(&self, _key: u32, _reply: &Reply) -> usize {
         0
     }
 
-    /// Whether what is missing need not be awaited.
+    /// Whether the service is allowed to lose data, so that the final reads need not wait for missing elements.
     fn may_lose(&self) -> bool {
         false
     }
@@ -74,7 +75,7 @@ pub struct Workload {
     pub writes_per_key: u32,
     /// How many different values are written; none if they are unique.
     pub values: Option<u32>,
-    /// How long a lock is held.
+    /// How long a lock is held, in nanoseconds.
     pub hold: u64,
     /// The users of a closed loop.
     pub users: Option<u32>,
@@ -121,7 +122,8 @@ impl Workload {
         self.get(function).is_some()
     }
 
-    /// Whether `function` names its key. Fails if it does not and the fixed name may be shared, or is not `known_empty`.
+    /// Whether the request of `function` has `{{ key }}`. A request with a fixed name instead is refused, unless the
+    /// load has one key, is the only load, and the key is `known_empty`.
     pub(crate) fn is_keyed(&self, function: &Function, known_empty: bool) -> Result<bool, Refusal> {
         let is_keyed = self.get(function).is_none_or(|operation| operation.has_key);
         if is_keyed || (self.keys == 1 && self.is_alone && known_empty) {

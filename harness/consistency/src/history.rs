@@ -50,9 +50,9 @@ pub struct Entry<'a> {
     pub outcome: Outcome,
     /// `read`, `cas`, `txn`.
     pub function: &'a str,
-    /// Null if there is only one, and for transactions.
+    /// The key. Null if the history has only one key, and for transactions.
     pub key: Value,
-    /// That of the completion if it is ok, otherwise that of the invocation.
+    /// The value of the completion if the operation succeeded, otherwise the value of the invocation.
     pub value: Value,
     /// A read after the service had time to converge: what it misses is lost.
     pub is_final: bool,
@@ -259,7 +259,8 @@ impl History {
         }
     }
 
-    /// Of the operations that are not among the sorted indices `marked`, only the last read of a key can stay final.
+    /// Clears `is_final` on all operations but the last successful read of each key. `marked` has the sorted indices
+    /// of the operations whose flag the file states, which are left alone.
     pub(crate) fn keep_last_final(&mut self, marked: &[usize]) {
         for indices in self.by_key() {
             let ops = &mut self.operations;
@@ -408,6 +409,7 @@ impl History {
     }
 }
 
+/// Decodes one element of a set, a queue or a list.
 pub(crate) fn element(symbols: &mut Symbols, value: &Value) -> Result<Symbol, String> {
     match symbols.intern(value) {
         Symbol::NIL => Err("an element must not be nil or empty".to_owned()),
@@ -415,6 +417,7 @@ pub(crate) fn element(symbols: &mut Symbols, value: &Value) -> Result<Symbol, St
     }
 }
 
+/// Decodes the elements that a read returned. Null is the empty list.
 pub(crate) fn list(symbols: &mut Symbols, value: &Value) -> Result<Box<[Symbol]>, String> {
     match value {
         Value::Null => Ok(Box::default()),

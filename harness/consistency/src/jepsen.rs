@@ -69,13 +69,15 @@ pub fn read(text: &str, model: AnyModel, conventions: &Conventions) -> Result<Im
     if model.kind().has_transactions {
         return read(false)?;
     }
-    let first = match read(true)? {
+    // Try `[key value]` pairs first, then plain values. If both fail, report the attempt that got further.
+    let error_with_pairs = match read(true)? {
         Ok(imported) => return Ok(imported),
         Err(error) => error,
     };
-    read(false)?.map_err(|second| {
-        let is_further = (first.line, first.column) > (second.line, second.column);
-        if is_further { first } else { second }
+    read(false)?.map_err(|plain_error| {
+        let is_further =
+            (error_with_pairs.line, error_with_pairs.column) > (plain_error.line, plain_error.column);
+        if is_further { error_with_pairs } else { plain_error }
     })
 }
 
@@ -98,10 +100,10 @@ struct Reader<'a> {
     conventions: &'a Conventions,
     has_pairs: bool,
     imported: Imported,
-    /// By process.
+    /// The operation that each process has invoked and not yet completed.
     open: BTreeMap<u64, Invocation>,
     position: i64,
-    /// The operations that say themselves whether they are final.
+    /// The indices of the operations that have an explicit `final?`.
     marked: Vec<usize>,
 }
 
@@ -281,7 +283,8 @@ impl<'a> Reader<'a> {
 }
 
 impl Invocation {
-    /// Takes what only the successful `completion` may know.
+    /// Copies the result, the key and `final?` from the successful `completion`, where the invocation cannot know
+    /// them.
     fn complete(&mut self, completion: Event, model: AnyModel) -> Result<(), String> {
         // A list is taken for the first of two elements of a set, not for a key.
         if std::mem::take(&mut self.lacks_key) && (completion.key.is_null() || completion.key.is_array()) {

@@ -1,4 +1,7 @@
 //! What generators share: the keys in use, unique values, and the opening of a load.
+//!
+//! The *opening* is the first operations of a load: one for each *goal*, which is an outcome that the checker needs
+//! to see, such as a rejected compare-and-set. After the opening, operations are drawn at random.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -6,7 +9,7 @@ use crate::call::{Call, Reply};
 use crate::function::Function;
 use crate::generator::{Draw, Workload};
 
-/// How often an operation of the opening is tried, before it is left to the mix.
+/// How often the opening tries to reach a goal, before that is left to the random operations.
 const MAX_TRIES: u8 = 8;
 /// How many of the most recently written keys are remembered.
 const MAX_RECENT_KEYS: usize = 8;
@@ -17,8 +20,9 @@ pub(crate) type Goal = (&'static Function, bool);
 /// The keys of a load, each with a state `S`.
 #[derive(Debug)]
 pub(crate) struct Keys<S> {
-    /// Each with its place among the keys in use.
+    /// By key number: the state of the key, and its index in `active` unless it has been replaced.
     all: Vec<(S, Option<usize>)>,
+    /// The keys in use.
     pub(crate) active: Vec<u32>,
     /// The keys in use that were written last and hold something, the latest first.
     pub(crate) written: VecDeque<u32>,
@@ -88,6 +92,7 @@ impl<S: Default> Keys<S> {
     /// The next goal of the opening that is not `postponed`, and its key.
     pub(crate) fn opening(&mut self, postponed: Option<&Function>) -> Option<(Goal, u32)> {
         let written = self.written.front().copied();
+        // All goals but the first write have to wait until some key holds a value.
         let (goal, tries) = self.goals.iter_mut().find(|(goal, tries)| {
             *tries > 0 && (*goal == self.first || written.is_some()) && Some(goal.0) != postponed
         })?;
@@ -95,6 +100,7 @@ impl<S: Default> Keys<S> {
         Some((*goal, written.unwrap_or(self.active[0])))
     }
 
+    /// Marks `goal` as reached, so that the opening no longer tries it.
     pub(crate) fn reach(&mut self, goal: Goal) {
         self.goals.retain(|(open, _)| *open != goal);
     }
@@ -108,7 +114,7 @@ impl<S: Default> Keys<S> {
         }
     }
 
-    /// `function` on each key that has been in use.
+    /// One call of `function` for each key that has been in use.
     pub(crate) fn each(&self, function: &'static Function) -> Vec<Call> {
         (0..self.all.len() as u32)
             .map(|key| Call::new(function, key, 0))

@@ -45,7 +45,7 @@ pub trait Model {
         operation.numbers.first().copied().into()
     }
 
-    /// Such an operation in words.
+    /// Describes a numeric operation in words, such as `add 1` or `read: 7`.
     fn describe(&self, operation: &Numeric) -> String {
         match operation.numbers[..] {
             [] => operation.function.to_owned(),

@@ -146,7 +146,7 @@ pub struct Report {
     pub undecided: Option<Undecided>,
     /// The acknowledged elements of queues that were never delivered, but that dequeues with an unknown outcome may have taken.
     pub undelivered: u64,
-    /// Set if these are too many, or were enqueued too late, to put them down to lost responses.
+    /// Set if the undelivered elements are too many, or were enqueued too late, to put them down to lost responses.
     pub unexplained: Option<Undecided>,
 }
 

@@ -9,6 +9,7 @@ use serde_json::Value;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Symbol(pub(crate) u32);
 
+/// Symbols below this number stand for that integer. The others, less this number, are indices into the texts.
 const FIRST_TEXT: u32 = 1 << 31;
 
 impl Symbol {
@@ -63,7 +64,7 @@ impl Symbols {
         }
     }
 
-    /// For a sentence. A long text keeps its end, which is where appended values differ.
+    /// Formats `symbol` for a message. A long text keeps its end, which is where appended values differ.
     pub(crate) fn show(&self, symbol: Symbol) -> String {
         const LONGEST: usize = 40;
         let text = self.text(symbol);
@@ -75,7 +76,7 @@ impl Symbols {
         }
     }
 
-    /// The end of a list.
+    /// Formats the last elements of `list` for a message: `[... 5 6 7 8]`.
     pub(crate) fn show_list(&self, list: &[Symbol]) -> String {
         const LONGEST: usize = 4;
         let skipped = list.len().saturating_sub(LONGEST);

@@ -1,4 +1,5 @@
-//! Where a load with a model stands among the faults of its trial, so that it can give each of them something to lose.
+//! The times of a trial's faults. Generators use them to write something just before each fault, so that a loss can
+//! show.
 
 pub(crate) const MILLISECOND: u64 = 1_000_000;
 
@@ -8,7 +9,8 @@ const FAULT_LEAD_TIME: u64 = 2_000 * MILLISECOND;
 /// A fault of the plan. Times are nanoseconds since the start of the trial.
 #[derive(Clone, Copy, Debug)]
 pub struct Window {
-    /// An iteration begins after this time that can still be acknowledged before the start.
+    /// When generators begin to prepare for the fault. It is early enough for one more iteration to begin and be
+    /// acknowledged before `start`.
     pub announced: u64,
     /// Its planned start.
     pub start: u64,
@@ -23,15 +25,17 @@ pub struct Timeline {
     pub faults: Vec<Window>,
     /// How many have really ended. That can be long after their planned end, as a restart takes time.
     pub ended: usize,
-    /// No iteration begins from then on.
+    /// When the load ends. No iteration begins from then on.
     pub load_end: u64,
 }
 
 impl Timeline {
+    /// How many faults have been announced by `now`.
     pub(crate) fn announced(&self, now: u64) -> usize {
         self.faults.partition_point(|fault| fault.announced <= now)
     }
 
+    /// How many faults have reached their planned start by `now`.
     pub(crate) fn started(&self, now: u64) -> usize {
         self.faults.partition_point(|fault| fault.start <= now)
     }

@@ -14,7 +14,8 @@ impl History {
         }
     }
 
-    /// For registers that did not start empty: adds a write at time 0 of the first value that each had without a write.
+    /// For registers that did not start empty: takes the first value read from each key that no write explains for
+    /// its initial value, and adds a write of that value at time 0.
     pub fn infer_initial_values(&mut self) {
         let written = self.operations.iter().filter_map(|op| match op.action {
             Action::Write(value) if op.outcome != Outcome::Fail => Some((op.key, value)),

@@ -9,7 +9,8 @@ use fuser::{INodeNo, Notifier};
 
 use crate::volume::Volume;
 
-/// The write may hold the lock of its last page until it has its reply, so the reply waits only this long.
+/// How long the reply to a write waits for the eviction. The kernel may keep the write's last page locked until the
+/// reply, so waiting without a limit could deadlock.
 const EVICTION_TIMEOUT: Duration = Duration::from_millis(5);
 
 /// Drops every cached page, after those that were changed through a mapping have been written back.
@@ -21,28 +22,29 @@ pub(crate) fn flush(kernel: &Notifier, volume: &Volume) -> io::Result<()> {
         .try_for_each(|number| kernel.inval_inode(number, 0, 0))
 }
 
-/// Drops the pages of `refused` from the cache of a file of this `length`, and calls `reply`.
+/// Drops the cached pages of the byte range `refused` of a file, and calls `reply`.
 ///
 /// The kernel copies the bytes of a write into cached pages before it asks the file system, and may leave them there whatever
 /// the answer. The program would then read what it failed to write.
 pub(crate) fn evict(
     kernel: &Notifier,
-    number: INodeNo,
+    inode: INodeNo,
     refused: Range<u64>,
-    length: u64,
+    file_length: u64,
     reply: impl FnOnce(),
 ) {
-    let (done, evicted) = sync_channel::<()>(0);
+    // Nothing is sent: dropping the sender wakes the receiver.
+    let (eviction_running, evicted) = sync_channel::<()>(0);
     let Range { start, end } = refused;
 
     std::thread::scope(|scope| {
         scope.spawn(move || {
-            let _not_cached = kernel.inval_inode(number, start as i64, (end - start) as i64);
-            drop(done);
+            let _not_cached = kernel.inval_inode(inode, start as i64, (end - start) as i64);
+            drop(eviction_running);
         });
 
         // Nobody can read beyond the end of the file yet.
-        if start < length {
+        if start < file_length {
             let _still_locked = evicted.recv_timeout(EVICTION_TIMEOUT);
         }
         reply();

@@ -23,7 +23,8 @@ use crate::volume::Volume;
 /// How long the kernel may cache a reply. It sees every change except those of a power loss, which invalidates its caches.
 const REPLY_TTL: Duration = Duration::from_hours(1);
 
-/// The notifier is set once the volume is mounted.
+/// The FUSE handler: the volume, and the notifier that invalidates the kernel's caches. The notifier is set once the
+/// volume is mounted.
 pub(crate) struct Calls(pub(crate) Arc<Volume>, pub(crate) Arc<OnceLock<Notifier>>);
 
 fn reply_with_entry(reply: ReplyEntry, found: io::Result<FileAttr>) {
@@ -57,8 +58,8 @@ fn reply_with_xattr(reply: ReplyXattr, size: u32, found: io::Result<Vec<u8>>) {
     }
 }
 
-fn system_time(given: TimeOrNow) -> SystemTime {
-    match given {
+fn system_time(requested_time: TimeOrNow) -> SystemTime {
+    match requested_time {
         TimeOrNow::SpecificTime(time) => time,
         TimeOrNow::Now => SystemTime::now(),
     }
@@ -181,12 +182,12 @@ impl Filesystem for Calls {
         owner: Owner,
         reply: ReplyEntry,
     ) {
-        let made = self.0.add(parent, name, |tree| {
+        let attributes = self.0.add(parent, name, |tree| {
             let link = tree.make(FileType::Symlink, 0o777, owner);
             link.target = target.to_owned();
             Ok(link)
         });
-        reply_with_entry(reply, made);
+        reply_with_entry(reply, attributes);
     }
 
     fn link(&self, _: &Request, number: INodeNo, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
@@ -207,9 +208,15 @@ impl Filesystem for Calls {
     ) {
         let kind = FileType::RegularFile;
         match self.0.add(parent, name, |tree| Ok(tree.make(kind, mode, owner))) {
-            Ok(made) => {
+            Ok(attributes) => {
                 let handle = self.0.tree().sync_errors.open().unwrap_or(FileHandle(0));
-                reply.created(&REPLY_TTL, &made, Generation(0), handle, FopenFlags::empty());
+                reply.created(
+                    &REPLY_TTL,
+                    &attributes,
+                    Generation(0),
+                    handle,
+                    FopenFlags::empty(),
+                );
             }
             Err(error) => reply.error(error.into()),
         }
@@ -346,19 +353,19 @@ impl Filesystem for Calls {
         reply: ReplyEmpty,
     ) {
         let mode = FallocateFlags::from_bits_retain(mode as u32);
-        let least = if mode.contains(FallocateFlags::KEEP_SIZE) {
+        let min_length = if mode.contains(FallocateFlags::KEEP_SIZE) {
             0
         } else {
             offset + length
         };
         let punch = || self.0.change(number, Change::Punch { offset, length }, None);
-        let done = match mode - FallocateFlags::KEEP_SIZE {
+        let result = match mode - FallocateFlags::KEEP_SIZE {
             FallocateFlags::PUNCH_HOLE => punch(),
-            FallocateFlags::ZERO_RANGE => self.0.allocate(number, least).and_then(|()| punch()),
-            mode if mode.is_empty() => self.0.allocate(number, least),
+            FallocateFlags::ZERO_RANGE => self.0.allocate(number, min_length).and_then(|()| punch()),
+            mode if mode.is_empty() => self.0.allocate(number, min_length),
             _ => return reply.error(Errno::EOPNOTSUPP),
         };
-        reply_with_status(reply, done);
+        reply_with_status(reply, result);
     }
 
     fn setxattr(

@@ -46,7 +46,7 @@ pub(crate) struct Content {
     saved: BTreeSet<u64>,
     /// Pages that the next sync writes, with the number of bytes written to each.
     dirty: BTreeMap<u64, u64>,
-    /// Pages that a failed sync marked clean without writing them, likewise.
+    /// Pages that a failed sync marked clean without writing them, with the number of bytes written to each.
     dropped: BTreeMap<u64, u64>,
     has_holes: bool,
 }
@@ -326,15 +326,15 @@ impl Content {
 
     /// Makes the undo file's copy of a page its synced bytes below the offset `intact`, and zeros from there on.
     fn save_intact_prefix(&self, page: u64, intact: u64) -> io::Result<()> {
-        let known = intact.saturating_sub(page * PAGE).min(PAGE) as usize;
+        let intact_bytes = intact.saturating_sub(page * PAGE).min(PAGE) as usize;
         let is_saved = self.saved.contains(&page);
-        if is_saved && known == PAGE as usize {
+        if is_saved && intact_bytes == PAGE as usize {
             return Ok(());
         }
         let (file, undo) = (self.open(&self.name)?, self.open(&self.undo_name())?);
         let mut bytes = [0; PAGE as usize];
-        let from = if is_saved { &undo } else { &file };
-        read_padded(from, &mut bytes[..known], page * PAGE)?;
+        let source = if is_saved { &undo } else { &file };
+        read_padded(source, &mut bytes[..intact_bytes], page * PAGE)?;
         undo.write_all_at(&bytes, page * PAGE)
     }
 

@@ -55,7 +55,8 @@ pub struct Damage {
     pub detail: String,
 }
 
-/// `struck` is the call at which the power failed, with its inode and path. Also returns the directory entries that changed.
+/// Applies a power loss to `tree`. `struck` is the call at which the power failed, with its inode and path. Returns
+/// what was lost, and the directory entries that changed.
 pub(crate) fn crash(
     tree: &mut Tree,
     state: CrashState,

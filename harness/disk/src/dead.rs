@@ -16,19 +16,20 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(250);
 /// Unmounts this user's dead disks, and returns where they were. Those of running trials stay.
 pub fn clear_dead_mounts() -> Vec<PathBuf> {
     let mounts = own_mounts();
-    let (found, dead) = sync_channel(mounts.len());
+    let (dead_sender, dead_receiver) = sync_channel(mounts.len());
     for mount in mounts {
-        let found = found.clone();
+        let dead_sender = dead_sender.clone();
         std::thread::spawn(move || {
             if rustix::fs::statfs(&mount).err() == Some(Errno::NOTCONN) {
-                let _too_late = found.send(mount);
+                let _too_late = dead_sender.send(mount);
             }
         });
     }
-    drop(found);
-    let until = Instant::now() + PROBE_TIMEOUT;
+    drop(dead_sender);
+    let deadline = Instant::now() + PROBE_TIMEOUT;
     let next = || {
-        dead.recv_timeout(until.saturating_duration_since(Instant::now()))
+        dead_receiver
+            .recv_timeout(deadline.saturating_duration_since(Instant::now()))
             .ok()
     };
     let mut cleared: Vec<PathBuf> = std::iter::from_fn(next).collect();

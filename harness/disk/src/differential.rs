@@ -39,7 +39,7 @@ enum Law {
     RealStatesArePossible,
     /// Tally's disk takes away nothing that is promised to be durable.
     PromisesAreKept,
-    /// Nor does a real file system, or else the promises are misread.
+    /// A real file system keeps the same promises. If it does not, these tests have misread them.
     PromisesAreReal,
     /// `names = "ordered"` undoes no operation that ext4 has committed.
     CommitsAreKept,
@@ -61,15 +61,15 @@ fn real_disk(kind: Kind) -> Option<RealDisk> {
 }
 
 fn seeds(default: Range<u64>) -> Range<u64> {
-    let Ok(given) = std::env::var("TALLY_TEST_SEEDS") else {
+    let Ok(range) = std::env::var("TALLY_TEST_SEEDS") else {
         return default;
     };
-    let (start, end) = given.split_once("..").unwrap();
+    let (start, end) = range.split_once("..").unwrap();
     start.parse().unwrap()..end.parse().unwrap()
 }
 
 /// Fails with the shrunk programs of these seeds that `find_breach` objects to.
-fn hold(name: &str, seeds: Range<u64>, mut find_breach: impl FnMut(&Program, u64) -> Breach) {
+fn assert_laws_hold(name: &str, seeds: Range<u64>, mut find_breach: impl FnMut(&Program, u64) -> Breach) {
     let mut disagreements = BTreeSet::new();
     for seed in seeds.clone() {
         if (seed + 1).is_multiple_of(1_000) {
@@ -144,7 +144,8 @@ fn is_known_departure(kind: Kind, promises: &Promises, outcomes: &mut Outcomes<'
     }
 }
 
-/// Also counts the known `departures`.
+/// Runs `program` on both disks, and returns the law that it breaks, if any. A state that is a known departure of the
+/// real file system is counted in `departures` instead.
 fn disagreement(bench: &mut Bench, real: &mut RealDisk, program: &Program, departures: &mut u32) -> Breach {
     let promises = Promises::after(program).unwrap();
     let state = bench.crash_on(real, program);
@@ -185,7 +186,7 @@ fn compare_with(kind: Kind, default_seeds: Range<u64>) {
     let Some(mut bench) = Bench::new() else { return };
     let Some(mut real) = real_disk(kind) else { return };
     let mut departures = 0;
-    hold(kind.name(), seeds(default_seeds), |program, _| {
+    assert_laws_hold(kind.name(), seeds(default_seeds), |program, _| {
         disagreement(&mut bench, &mut real, program, &mut departures)
     });
     println!(
@@ -197,7 +198,7 @@ fn compare_with(kind: Kind, default_seeds: Range<u64>) {
 #[test]
 fn the_laws_hold_for_what_is_promised() {
     let Some(mut bench) = Bench::new() else { return };
-    hold("promises", seeds(0..150), |program, seed| {
+    assert_laws_hold("promises", seeds(0..150), |program, seed| {
         broken_promise(&mut bench, program, seed)
     });
 }

@@ -9,11 +9,11 @@ use fuser::{FileType, INodeNo};
 
 use crate::tree::Tree;
 
-/// Recreates the tree at `to`, which must be on the file system under the mount. Contents are linked, not copied. Sockets and
+/// Recreates the tree at `destination`, which must be on the file system under the mount. Contents are linked, not copied. Sockets and
 /// named pipes hold no data and are left out.
-pub(crate) fn export(tree: &mut Tree, to: &Path) -> io::Result<()> {
-    let mut open = vec![(INodeNo::ROOT, to.to_owned())];
-    while let Some((number, path)) = open.pop() {
+pub(crate) fn export(tree: &mut Tree, destination: &Path) -> io::Result<()> {
+    let mut unvisited = vec![(INodeNo::ROOT, destination.to_owned())];
+    while let Some((number, path)) = unvisited.pop() {
         let inode = tree.inode(number)?;
         let attributes = inode.attributes;
         let mode = u32::from(attributes.perm) & 0o777;
@@ -23,7 +23,7 @@ pub(crate) fn export(tree: &mut Tree, to: &Path) -> io::Result<()> {
                 // Writable, because its entries are still to come.
                 std::fs::set_permissions(&path, Permissions::from_mode(mode | 0o700))?;
                 let entries = inode.entries.iter();
-                open.extend(entries.map(|(name, number)| (*number, path.join(name))));
+                unvisited.extend(entries.map(|(name, number)| (*number, path.join(name))));
             }
             FileType::RegularFile => {
                 inode.content.link(&path)?;

@@ -5,13 +5,13 @@
 
 use serde::{Deserialize, Serialize};
 
-/// Whether ext4 can leave a crash state. That of a whole disk is the greatest of those of its parts.
+/// Whether ext4 can leave a crash state. The answer for a whole disk is the maximum over its files and names.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum OnExt4 {
-    /// It has been seen to leave states of this class.
+    /// ext4 has been seen to leave states of this class.
     #[default]
     Observed,
-    /// It has not been seen to, and promises nothing.
+    /// ext4 has not been seen to leave such a state, but does not rule it out.
     Unknown,
     /// The names are not those of any one moment. "Metadata is always journaled" (ext4(5)), and a journal is replayed in order.
     Avoided,

@@ -17,7 +17,7 @@ pub enum DiskFault {
     Full,
     /// Every sync is delayed by this long.
     Slow(Duration),
-    /// Every sync fails with `EIO`, and a later one does not write what it was to write.
+    /// Every sync fails with `EIO`. Later syncs skip the pages that the failed sync should have written.
     Fail,
     /// Only certain calls fail.
     Calls(CallError),
@@ -27,7 +27,7 @@ pub enum DiskFault {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Refusal {
     pub(crate) error: Errno,
-    /// A write that can be short is that instead.
+    /// Whether a write stores only a part of its bytes, where that is possible, instead of returning `error`.
     pub(crate) is_short: bool,
 }
 
@@ -43,6 +43,7 @@ pub enum Power {
     Off,
 }
 
+/// The fault and the power state of a disk. `changed` wakes the syncs that wait on either.
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     state: Mutex<State>,
@@ -52,9 +53,10 @@ pub(crate) struct Health {
 #[derive(Debug, Default)]
 struct State {
     fault: Option<DiskFault>,
+    /// How many calls the current fault has failed or delayed.
     hits: u64,
     /// The calls that matched a [`CallError`], failed or not.
-    seen: u32,
+    matching_calls: u32,
     power: Power,
 }
 
@@ -67,7 +69,7 @@ impl Health {
     pub(crate) fn set(&self, fault: Option<DiskFault>) -> u64 {
         let mut state = self.state();
         state.fault = fault;
-        state.seen = 0;
+        state.matching_calls = 0;
         self.changed.notify_all();
         std::mem::take(&mut state.hits)
     }
@@ -103,8 +105,8 @@ impl Health {
             return None;
         }
 
-        state.seen = state.seen.saturating_add(1);
-        if aim.nth.is_some_and(|nth| nth != state.seen) {
+        state.matching_calls = state.matching_calls.saturating_add(1);
+        if aim.nth.is_some_and(|nth| nth != state.matching_calls) {
             return None;
         }
 

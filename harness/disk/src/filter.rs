@@ -60,7 +60,7 @@ impl HeldCall {
     }
 }
 
-/// None if a jump is too long.
+/// Builds the BPF program of the filter. None if a jump is too long.
 fn compile(holds_execve: bool) -> Option<Vec<BpfInstruction>> {
     let mut code = Vec::new();
     for (call, architecture, number) in SYSCALL_NUMBERS {

@@ -26,23 +26,23 @@ pub(crate) fn import(directory: &Path) -> io::Result<Tree> {
     let (backing, root) = (directory.join(BACKING), directory.metadata()?);
     fs::create_dir(&backing)?;
     let mut tree = Tree::new(File::open(&backing)?, root.mode(), owner(&root));
-    let (mut open, mut emptied) = (vec![(INodeNo::ROOT, directory.to_owned())], Vec::new());
-    // By inode number on the real disk, for hard links.
-    let mut known = BTreeMap::new();
-    while let Some((parent, path)) = open.pop() {
+    let (mut unvisited, mut emptied) = (vec![(INodeNo::ROOT, directory.to_owned())], Vec::new());
+    // Maps inode numbers of the real disk to those of the tree, so that hard links stay one file.
+    let mut imported = BTreeMap::new();
+    while let Some((parent, path)) = unvisited.pop() {
         for entry in fs::read_dir(path)?.collect::<io::Result<Vec<_>>>()? {
             let (path, metadata) = (entry.path(), entry.metadata()?);
             if path == backing {
                 continue;
             }
-            let number = match known.get(&metadata.ino()) {
+            let number = match imported.get(&metadata.ino()) {
                 Some(number) => fs::remove_file(&path).map(|()| *number)?,
                 None => adopt(&mut tree, &path, &metadata)?,
             };
-            known.insert(metadata.ino(), number);
+            imported.insert(metadata.ino(), number);
             tree.link(number, parent, &entry.file_name())?;
             if metadata.is_dir() {
-                open.push((number, path.clone()));
+                unvisited.push((number, path.clone()));
                 emptied.push(path);
             }
         }

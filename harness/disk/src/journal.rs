@@ -49,28 +49,28 @@ impl Change {
     }
 }
 
-/// The default has no room, and so records nothing.
+/// The unsynced changes of each file, by inode number. The default has no capacity, and so records nothing.
 #[derive(Debug, Default)]
 pub(crate) struct Journal {
     files: BTreeMap<u64, Vec<Change>>,
     /// Files with a change that did not fit. Their later changes cannot be redone without it.
     incomplete: BTreeSet<u64>,
-    room: usize,
+    free_bytes: usize,
 }
 
 impl Journal {
-    pub(crate) fn with_capacity(room: usize) -> Self {
+    pub(crate) fn with_capacity(free_bytes: usize) -> Self {
         Self {
-            room,
+            free_bytes,
             ..Self::default()
         }
     }
 
     pub(crate) fn record(&mut self, file: u64, change: Change) {
-        if change.memory() > self.room || self.incomplete.contains(&file) {
+        if change.memory() > self.free_bytes || self.incomplete.contains(&file) {
             self.incomplete.insert(file);
         } else {
-            self.room -= change.memory();
+            self.free_bytes -= change.memory();
             self.files.entry(file).or_default().push(change);
         }
     }
@@ -88,17 +88,17 @@ impl Journal {
         // From the newest change back, because a truncation or hole removes only what was written before it.
         let mut settled = RangeSet::default();
         settled.insert(synced);
-        let mut left = Vec::new();
+        let mut still_unsynced = Vec::new();
         for change in changes.into_iter().rev() {
             match change {
                 Change::Resize(length) => settled.insert(length..u64::MAX),
-                Change::Allocate(_) => left.push(change),
+                Change::Allocate(_) => still_unsynced.push(change),
                 Change::Punch { offset, length } => {
                     let hole = offset..offset.saturating_add(length);
                     let pages = pages_filled(&hole);
                     settled.insert(pages.start * PAGE..pages.end * PAGE);
                     // The zeros in the pages at its edges are data.
-                    left.extend(settled.gaps(hole).into_iter().rev().map(|edge| Change::Punch {
+                    still_unsynced.extend(settled.gaps(hole).into_iter().rev().map(|edge| Change::Punch {
                         offset: edge.start,
                         length: edge.end - edge.start,
                     }));
@@ -107,17 +107,17 @@ impl Journal {
                     let whole = offset..offset + bytes.len() as u64;
                     let parts = settled.gaps(whole.clone());
                     if parts.first() == Some(&whole) {
-                        left.push(Change::Write { offset, bytes });
+                        still_unsynced.push(Change::Write { offset, bytes });
                         continue;
                     }
-                    left.extend(parts.into_iter().rev().map(|part| Change::Write {
+                    still_unsynced.extend(parts.into_iter().rev().map(|part| Change::Write {
                         offset: part.start,
                         bytes: bytes[(part.start - offset) as usize..(part.end - offset) as usize].to_vec(),
                     }));
                 }
             }
         }
-        for change in left.into_iter().rev() {
+        for change in still_unsynced.into_iter().rev() {
             self.record(file, change);
         }
     }
@@ -131,7 +131,7 @@ impl Journal {
     pub(crate) fn take(&mut self, file: u64) -> Vec<Change> {
         self.incomplete.remove(&file);
         let changes = self.files.remove(&file).unwrap_or_default();
-        self.room += changes.iter().map(Change::memory).sum::<usize>();
+        self.free_bytes += changes.iter().map(Change::memory).sum::<usize>();
         changes
     }
 }
@@ -171,7 +171,7 @@ mod tests {
             journal.take(2),
             [write(0, 10, 1), write(20, 60, 1), write(90, 5, 2)]
         );
-        assert_eq!(journal.room, 1_000);
+        assert_eq!(journal.free_bytes, 1_000);
     }
 
     #[test]

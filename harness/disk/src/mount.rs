@@ -38,9 +38,9 @@ const THREADS: usize = 16;
 pub struct Disk {
     pub(crate) volume: Arc<Volume>,
     directory: PathBuf,
-    /// The same without symbolic links, as the kernel names the open files of a program.
+    /// `directory` without symbolic links, as the kernel names the open files of a program.
     real_path: PathBuf,
-    /// An error where this host does not allow it.
+    /// The seccomp watch on the programs' syncs, or the reason why this host does not allow one.
     watch: io::Result<Watch>,
     session: BackgroundSession,
 }
@@ -162,7 +162,7 @@ impl Disk {
         });
     }
 
-    /// Notes what the program does from now on. With none, its sites are not recorded.
+    /// Sets the phase of the program's life under which its calls are recorded as sites. `None` stops the recording.
     pub fn enter(&self, moment: Option<Moment>) {
         self.volume.tree().sites.enter(moment);
     }
@@ -189,6 +189,7 @@ impl Disk {
     pub fn lose_power(&self, state: CrashState, seed: u64) -> io::Result<Loss> {
         let kernel = self.session.notifier();
         self.set_power(Power::Off);
+        // Wait for a `sync` or `syncfs` that is still running.
         drop(self.volume.whole_sync());
         let flushed = flush(&kernel, &self.volume);
         let struck = self.volume.strike().struck.take();
@@ -226,12 +227,12 @@ pub fn probe() -> io::Result<()> {
 /// Unmounts the disk of a process that was killed. If that fails, so will the removal of the directory, which is reported.
 pub fn detach(directory: &Path) {
     if unmount(directory, UnmountFlags::DETACH) == Err(Errno::PERM) {
-        let by = |helper| {
+        let unmount_with = |helper| {
             Command::new(helper)
                 .args(["-u", "-z", "--"])
                 .arg(directory)
                 .output()
         };
-        let _reported_later = by("fusermount3").or_else(|_| by("fusermount"));
+        let _reported_later = unmount_with("fusermount3").or_else(|_| unmount_with("fusermount"));
     }
 }

@@ -46,7 +46,7 @@ pub(crate) struct Names {
     pub(crate) latest: u64,
     /// A journaling file system has committed the operations up to this number.
     pub(crate) committed: u64,
-    /// The number of its running transaction.
+    /// The number of the journal transaction that is open.
     pub(crate) transaction: u64,
     pub(crate) capacity: usize,
 }
@@ -124,7 +124,7 @@ impl Names {
     pub(crate) fn crash(&mut self, state: CrashState, dice: &mut dyn Dice) -> Vec<(u64, Operation)> {
         // Half of the draws lose as much as possible.
         let keeps_some = dice.chance(0.5);
-        let cut = if keeps_some {
+        let drawn_last_kept = if keeps_some {
             self.committed + dice.below((self.latest - self.committed) as usize + 1) as u64
         } else {
             self.committed
@@ -137,7 +137,7 @@ impl Names {
 
         self.persist(|number, _| match (state.names, last_kept) {
             (NameState::Kept, _) => true,
-            (NameState::Ordered, _) => number <= last_kept.unwrap_or(cut).max(committed),
+            (NameState::Ordered, _) => number <= last_kept.unwrap_or(drawn_last_kept).max(committed),
             (NameState::Any, Some(last)) => number <= last,
             (NameState::Any, None) => keeps_some && dice.chance(0.5),
         });

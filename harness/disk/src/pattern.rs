@@ -1,8 +1,9 @@
-//! Patterns for the paths on a disk.
+//! Patterns for the paths on a disk. A pattern has `#` in place of the numbers and random parts of a name, so that it
+//! matches the same file in the next run: `wal/000123.log` becomes `./wal/#.log`.
 
 /// The length of the random part of a name from `mkstemp`.
 const RANDOM_SUFFIX: usize = 6;
-/// That of a name from Python's `tempfile`, which follows `tmp` and may have underscores.
+/// The length of the random part of a name from Python's `tempfile`. It follows `tmp` and may have underscores.
 const PYTHON_RANDOM: usize = 8;
 
 /// Whether the key `file` selects `path`. A pattern that begins with `./` is for the whole path, and `#` in it for a number.
@@ -92,6 +93,7 @@ fn mask_numbers(path: &str) -> String {
     let mut is_temporary = false;
     for piece in tally_secrets::mask(path).split_inclusive(|c: char| !c.is_ascii_alphanumeric()) {
         let word = piece.trim_end_matches(|c: char| !c.is_ascii_alphanumeric());
+        // Mask a long word that follows `tmp` or `temp` in the same name, and any directory named after a hash byte.
         if is_temporary && word.len() >= RANDOM_SUFFIX || is_fan_out(piece) {
             pattern.push('#');
         } else {
@@ -121,6 +123,7 @@ fn without_numbers(word: &str) -> String {
     let numbers = masked.iter().filter(|c| **c == '#').count();
     let is_long = word.len() >= 8;
     let is_hex = word.chars().all(|c| c.is_ascii_hexdigit()) && (numbers > 0 || is_long);
+    // Mask the whole word if it looks like a hash, has several runs of digits, or is a long `tmp...` name.
     if is_hex || numbers > 1 || is_long && word.starts_with("tmp") {
         return "#".to_owned();
     }

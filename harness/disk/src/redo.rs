@@ -15,7 +15,8 @@ use crate::ranges::{PAGE, pages_touched};
 use crate::reorder::Reordering;
 
 const SECTOR: u64 = 512;
-/// A file that is extended over a gap can end at this many of its pages, the last ones. A gap can be terabytes long.
+/// If a write leaves a gap after the end of a file, only this many of the gap's last pages are candidates for the
+/// length after a crash. A gap can be terabytes long.
 const MAX_GAP_PAGES: u64 = 64;
 
 /// In how many places [`redo_with_tear`] can tear a change.
@@ -50,7 +51,7 @@ pub(crate) fn redo(
     }
 
     // The newest change is the likeliest to be under way.
-    let reached = if struck.is_some() || dice.chance(0.5) {
+    let started_changes = if struck.is_some() || dice.chance(0.5) {
         changes.len()
     } else {
         1 + dice.below(changes.len())
@@ -58,7 +59,7 @@ pub(crate) fn redo(
     let mut kept = match state {
         DataState::Reordered => {
             let loss_probability = if dice.chance(0.5) { 0.5 } else { 0.125 };
-            reorder(&changes[..reached], content, unit, |_| {
+            reorder(&changes[..started_changes], content, unit, |_| {
                 dice.chance(loss_probability)
             })?
         }
@@ -66,9 +67,9 @@ pub(crate) fn redo(
         _ if changes.len() > 1 && struck != Some(DiskCall::Write) && dice.chance(1.0 / 3.0) => {
             keep_whole(&changes[..=dice.below(changes.len() - 1)], content)?
         }
-        _ => tear_last_change(&changes[..reached], content, unit, dice)?,
+        _ => tear_last_change(&changes[..started_changes], content, unit, dice)?,
     };
-    kept.is_all &= reached == changes.len();
+    kept.is_all &= started_changes == changes.len();
     Ok(kept)
 }
 
@@ -192,7 +193,7 @@ fn reorder(
     Ok(file.finish())
 }
 
-/// Like [`reorder`], but leaves an earlier length, which some blocks have overtaken.
+/// Like [`reorder`], but the file keeps an earlier length, while blocks within that length may hold later writes.
 fn reorder_past_length(
     changes: &[Change],
     content: &mut Content,

@@ -16,7 +16,7 @@ pub(crate) struct Scope {
 }
 
 impl Scope {
-    /// That of `fsync`.
+    /// The scope of `fsync`: the whole file with its metadata.
     pub(crate) const ALL: Self = Self {
         bytes: None,
         is_data_only: false,
@@ -46,8 +46,8 @@ impl Announced {
         self.by_thread.insert(thread, ranges);
     }
 
-    /// After this, the kernel fails some syncs without passing them on (`fuse_fsync`). Their ranges would be taken for those of
-    /// later syncs, so none is believed any more.
+    /// Notes a failed write-back. From then on the kernel fails some syncs without passing them on (`fuse_fsync`).
+    /// Their ranges would be mistaken for the ranges of later syncs, so all announced ranges are ignored.
     pub(crate) fn write_back_fails(&mut self) {
         self.has_failed_write_back = true;
     }
@@ -57,7 +57,7 @@ impl Announced {
         self.by_thread.remove(&thread);
     }
 
-    /// Forgets those of all threads, which have been killed.
+    /// Forgets the announced syncs of all threads, after the program has been killed.
     pub(crate) fn cancel_all(&mut self) {
         self.by_thread.clear();
     }

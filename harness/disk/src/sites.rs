@@ -1,4 +1,7 @@
 //! Counts the distinct things that a program does to its disk.
+//!
+//! Each is a *site*: a place at which a crash or an error can be aimed, such as the syncs of `./wal/#.log` during the
+//! load.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -29,7 +32,8 @@ pub struct Site {
 }
 
 impl Site {
-    /// Whether `other` is this site under one temporary name. A run that ends before its third such name reports it so.
+    /// Whether this site's pattern covers `other`, which has a single temporary name. A pattern is learned from three
+    /// names, so a run that ends sooner reports each name as a site of its own.
     pub fn includes(&self, other: &Self) -> bool {
         // A bare `*` would include every file of its directory.
         let is_name_pattern = self.file.contains('*') && !self.file.ends_with("/*");
@@ -139,7 +143,8 @@ impl Sites {
         }
     }
 
-    /// Notes that a name was removed or renamed. If it proves to be one of many, their sites become one.
+    /// Notes that `path` was removed or renamed. If that reveals a pattern of temporary names, the sites of those
+    /// names are merged.
     pub(crate) fn retire(&mut self, path: &str) {
         let Some((pattern, replaced)) = self.temporary.retire(path) else {
             return;

@@ -13,6 +13,7 @@ use fuser::{FileHandle, INodeNo};
 struct Failure {
     /// The newest handle at that time.
     newest_handle: u64,
+    /// The handles to which this failure has been reported.
     told: BTreeSet<u64>,
 }
 
@@ -48,15 +49,16 @@ impl SyncErrors {
         }
     }
 
-    /// Whether this descriptor has yet to learn of a failure; afterwards it has. One that nobody knows of, as after a `sync`, also
-    /// goes to a newer descriptor.
+    /// Returns whether a sync on `handle` has to report an earlier failure, and marks it as reported. Each descriptor
+    /// that was open at the failure gets it once. A newer descriptor gets it only if no other has, as after a failed
+    /// `sync`.
     pub(crate) fn tell(&mut self, file: INodeNo, handle: FileHandle) -> bool {
         self.failures.get_mut(&file.0).is_some_and(|failure| {
             (handle.0 <= failure.newest_handle || failure.told.is_empty()) && failure.told.insert(handle.0)
         })
     }
 
-    /// For a file that is gone, or has lost its cache.
+    /// Forgets the failure of a file that is gone, or has lost its cache.
     pub(crate) fn forget(&mut self, file: INodeNo) {
         self.failures.remove(&file.0);
     }

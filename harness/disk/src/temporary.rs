@@ -59,6 +59,7 @@ impl Shape {
     }
 }
 
+/// A name that the program has removed or renamed.
 #[derive(Debug)]
 struct Retired {
     directory: String,
@@ -110,7 +111,7 @@ impl TemporaryNames {
             return None;
         }
 
-        // The two that are most like it.
+        // Find the two retired names of this directory that differ from `name` in the shortest stretch.
         let neighbours = self.retired.iter().filter(|old| old.directory == directory);
         let mut alike: Vec<_> = neighbours
             .filter_map(|old| Some((Shape::of(&directory, &[&name, &old.name])?.random_length, old)))

@@ -27,7 +27,8 @@ use crate::xattr::Xattrs;
 /// The most names in a path that is shown or matched. It also ends the walk up from an unlinked inode, whose parents may be stale.
 const MAX_DEPTH: usize = 256;
 
-/// What happened to a file since its last sync. Numbers are those of the latest directory operation by then.
+/// What happened to a file since its last sync. Each event is dated by the sequence number of the latest directory
+/// operation at that time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Unsynced {
     /// The first change of its size.
@@ -89,7 +90,7 @@ pub(crate) struct Tree {
     /// The directory under the mount, which stores the contents.
     pub(crate) directory: Arc<File>,
     inodes: BTreeMap<u64, Inode>,
-    newest: u64,
+    last_inode_number: u64,
     /// Bytes that were ever written.
     pub(crate) written: u64,
     pub(crate) journal: Journal,
@@ -110,7 +111,7 @@ impl Tree {
         let mut tree = Self {
             directory: Arc::new(directory),
             inodes: BTreeMap::new(),
-            newest: 0,
+            last_inode_number: 0,
             written: 0,
             journal: Journal::default(),
             names: Names::default(),
@@ -125,7 +126,8 @@ impl Tree {
         tree
     }
 
-    /// Keeps the first, except that an interrupted call gives way: a kill interrupts calls too.
+    /// Records the first interference. A later one replaces only `InterruptedCall`, which is weak evidence because a
+    /// kill interrupts calls too.
     pub(crate) fn note_interference(&mut self, interference: Interference) {
         if matches!(self.interference, None | Some(Interference::InterruptedCall)) {
             self.interference = Some(interference);
@@ -138,8 +140,8 @@ impl Tree {
 
     /// A new inode, without a name yet.
     pub(crate) fn make(&mut self, kind: FileType, mode: u32, owner: Owner) -> &mut Inode {
-        self.newest += 1;
-        let (number, now) = (self.newest, SystemTime::now());
+        self.last_inode_number += 1;
+        let (number, now) = (self.last_inode_number, SystemTime::now());
         let attributes = FileAttr {
             ino: INodeNo(number),
             size: 0,
@@ -222,9 +224,9 @@ impl Tree {
         chain.iter().rev().map(|inode| &inode.name).collect()
     }
 
-    /// A symbolic link that leads out of the tree, which is mounted at a directory with these `names`.
-    pub(crate) fn outward_link(&self, names: &[&Path]) -> Option<PathBuf> {
-        let leads_from = |link: &Inode, root: &Path| {
+    /// A symbolic link that leads out of the tree, which is mounted at a directory with these `mount_paths`.
+    pub(crate) fn outward_link(&self, mount_paths: &[&Path]) -> Option<PathBuf> {
+        let leads_out_of = |link: &Inode, root: &Path| {
             let mut resolved = root.join(self.path(link.parent));
             for component in link.target.components() {
                 if component == Component::ParentDir {
@@ -237,7 +239,7 @@ impl Tree {
         };
         let link = self.inodes.values().find(|inode| {
             let is_link = inode.attributes.kind == FileType::Symlink && inode.attributes.nlink > 0;
-            is_link && names.iter().all(|root| leads_from(inode, root))
+            is_link && mount_paths.iter().all(|root| leads_out_of(inode, root))
         })?;
         Some(self.path(link.attributes.ino))
     }
@@ -347,12 +349,12 @@ impl Tree {
         for inode in self.inodes.values_mut() {
             (inode.attributes.nlink, inode.holds) = (0, 0);
         }
-        let mut open = vec![(INodeNo::ROOT, OsString::new(), INodeNo::ROOT)];
-        while let Some((parent, name, number)) = open.pop() {
+        let mut unvisited = vec![(INodeNo::ROOT, OsString::new(), INodeNo::ROOT)];
+        while let Some((parent, name, number)) = unvisited.pop() {
             let inode = self.inode(number)?;
             inode.attributes.nlink += 1;
             (inode.parent, inode.name) = (parent, name);
-            open.extend(
+            unvisited.extend(
                 inode
                     .entries
                     .iter()

@@ -6,6 +6,7 @@ use tally_core::{DiskCall, Moment, Trigger};
 
 use crate::pattern::selects;
 
+/// A trigger that waits for its call. `on_strike` runs when the power fails.
 pub(crate) struct Armed {
     pub(crate) trigger: Trigger,
     /// The matching calls so far.
@@ -25,7 +26,8 @@ impl Armed {
         let Trigger {
             file, nth, during, ..
         } = &self.trigger;
-        // For the other moments, it is armed when they begin.
+        // Only a trigger for the shutdown has to check the moment. The others are not armed until their moment
+        // begins.
         let has_begun = *during != Moment::Shutdown || moment == Some(Moment::Shutdown);
 
         self.seen += u32::from(has_begun && call == self.trigger.call && selects(file.as_deref(), path));

@@ -45,7 +45,7 @@ impl Watch {
     /// Watches for the disk that is mounted at `directory`. Fails where seccomp is missing, too old, or has a listener already.
     pub(crate) fn start(volume: Arc<Volume>, kernel: Notifier, directory: &Path) -> io::Result<Self> {
         let (launches, requests) = sync_channel::<Launch>(0);
-        let (report, started) = sync_channel(0);
+        let (start_sender, start_result) = sync_channel(0);
         let has_ended = Arc::new(AtomicBool::new(false));
         let listener = Listener {
             directory: directory.to_owned(),
@@ -59,7 +59,7 @@ impl Watch {
         std::thread::Builder::new()
             .name("launcher".into())
             .spawn(move || {
-                let _abandoned = report.send(listener.start());
+                let _abandoned = start_sender.send(listener.start());
                 for (mut command, reply) in requests {
                     let child = command.spawn();
                     // The command holds the child's ends of its pipes.
@@ -69,7 +69,7 @@ impl Watch {
                 has_ended.store(true, Ordering::SeqCst);
                 let _only_wakes_the_listener = make_held_call();
             })?;
-        started.recv().map_err(io::Error::other)??;
+        start_result.recv().map_err(io::Error::other)??;
         Ok(Self { launches })
     }
 
@@ -106,7 +106,8 @@ impl Listener {
         make_held_call()
     }
 
-    /// It waits in the kernel's call for receiving, because `poll` would not show the calls that a signal has withdrawn.
+    /// Answers held calls until the watch ends. It blocks in `receive_notification`, because `poll` would not show
+    /// the calls that a signal has withdrawn.
     fn serve(&self, notifications: &OwnedFd) {
         let descriptor = notifications.as_raw_fd();
         while !self.has_ended.load(Ordering::SeqCst) {

@@ -14,7 +14,8 @@ use crate::flows::Path;
 const MAX_BACKLOG_TIME: Duration = Duration::from_millis(200);
 /// In bytes: more than TCP's initial window of ten packets.
 const MIN_BACKLOG: u64 = 1 << 20;
-/// The flows of a link are spread over this many lanes, in each of which jitter keeps the order.
+/// Flows are hashed by their ports into this many *lanes*. Jitter never reorders the packets of one lane, so each
+/// flow stays in order.
 const LANES: usize = 31;
 
 /// The properties of a slow link; they can be combined.
@@ -76,9 +77,9 @@ pub struct Counts {
 struct Line {
     rng: ChaCha8Rng,
     /// When it has sent its backlog.
-    free: Duration,
+    busy_until: Duration,
     /// The latest arrival in each lane.
-    last: [Duration; LANES],
+    last_arrivals: [Duration; LANES],
 }
 
 /// An active fault.
@@ -142,8 +143,9 @@ impl Fault {
         let (Action::Slow(slow), Some(rule)) = (self.action, self.rule(path)) else {
             return Some(due);
         };
-        // The sum of two uniform draws is not uniform, so one direction has all the jitter of a round trip. It goes by the nodes and
-        // not by who connected, because two nodes may each send on a connection of their own.
+        // The sum of two uniform draws is not uniform, so one direction has all the jitter of a round trip. That is
+        // the direction from the lower node index to the higher, whoever connected, because two nodes may each send
+        // on a connection of their own.
         let steady = slow.delay.saturating_sub(slow.jitter) / 2;
         let (delay, jitter) = match (rule.upstream && rule.downstream, path.from < path.to) {
             (false, _) => (slow.delay, slow.jitter),
@@ -161,8 +163,8 @@ impl Fault {
             rng.set_stream(((path.from as u64) << 32) | path.to as u64);
             Line {
                 rng,
-                free: Duration::ZERO,
-                last: [Duration::ZERO; LANES],
+                busy_until: Duration::ZERO,
+                last_arrivals: [Duration::ZERO; LANES],
             }
         });
         let lane = usize::from(path.flow.source.port() ^ path.flow.destination.port()) % LANES;
@@ -177,6 +179,7 @@ impl Fault {
 }
 
 impl Line {
+    /// When a packet of `bytes` that is sent at `now` arrives; none if it is lost or the backlog is full.
     fn arrival(&mut self, slow: &Slow, lane: usize, bytes: u64, now: Duration) -> Option<Duration> {
         if self.rng.random::<f64>() < slow.loss {
             return None;
@@ -184,16 +187,16 @@ impl Line {
         let mut sent = now;
         if let Some(rate) = slow.bandwidth {
             let time_for = |bytes: u64| Duration::from_nanos(bytes * 1_000_000_000 / rate);
-            if self.free > now + MAX_BACKLOG_TIME.max(time_for(MIN_BACKLOG)) {
+            if self.busy_until > now + MAX_BACKLOG_TIME.max(time_for(MIN_BACKLOG)) {
                 return None;
             }
-            self.free = self.free.max(now) + time_for(bytes);
-            sent = self.free;
+            self.busy_until = self.busy_until.max(now) + time_for(bytes);
+            sent = self.busy_until;
         }
         let delay = self
             .rng
             .random_range(slow.delay.saturating_sub(slow.jitter)..=slow.delay + slow.jitter);
-        self.last[lane] = self.last[lane].max(sent + delay);
-        Some(self.last[lane])
+        self.last_arrivals[lane] = self.last_arrivals[lane].max(sent + delay);
+        Some(self.last_arrivals[lane])
     }
 }

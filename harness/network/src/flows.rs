@@ -10,7 +10,7 @@ pub(crate) const MAX_ENDS: usize = 1 << 16;
 /// Probes connect to this port, on which no server listens.
 pub(crate) const PROBE_PORT: u16 = 1;
 
-/// The way of a packet.
+/// The route of a packet. `from` and `to` are the indices of the sending and the receiving node.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Path {
     pub(crate) from: usize,
@@ -55,7 +55,7 @@ pub(crate) enum State {
 /// One end of a flow.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct End {
-    /// Of the packets that it sends.
+    /// The path of the packets that this end sends.
     pub(crate) path: Path,
     pub(crate) state: State,
     /// The sequence number that it last asked for, which a reset must have (RFC 5961, section 3.2).
@@ -111,6 +111,8 @@ impl Flows {
                 Some(self.layout.node_at(flow.destination.ip())?)
             };
 
+            // Without a SYN, guess which end is the server: the one with a declared port, or else with a
+            // non-ephemeral one.
             let rank = |port| (self.layout.is_declared(port), port < FIRST_EPHEMERAL);
             let is_upstream = opens || rank(flow.destination.port()) >= rank(flow.source.port());
             let path = Path {
@@ -200,6 +202,8 @@ impl Flows {
         }
     }
 
+    /// Makes room for two more ends. It keeps only open TCP connections and orphans, or nothing if those are too
+    /// many.
     fn make_room(&mut self) {
         if self.ends.len() + 2 > MAX_ENDS {
             self.ends

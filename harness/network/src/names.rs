@@ -16,12 +16,14 @@ use crate::namespace::unshare;
 /// The names that the processes of one node see.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Names {
+    /// The node's host name.
     own: String,
+    /// The content of its `/etc/hosts`.
     hosts: String,
 }
 
 impl Names {
-    /// Those of `node`. A name has one address, because many clients try only the first.
+    /// The host name and the `/etc/hosts` of `node`. A name has one address, because many clients try only the first.
     pub fn of(layout: &Layout, node: usize) -> Self {
         let mut hosts = "127.0.0.1 localhost\n::1 ip6-localhost\n".to_owned();
         for host in &layout.hosts {

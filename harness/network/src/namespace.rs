@@ -51,7 +51,7 @@ pub struct Namespace {
     holder: Child,
     channel: UnixStream,
     host: Host,
-    /// By [`Kind`].
+    /// Unused sockets from the holder, indexed by `[is_ipv6][is_udp]`.
     spare: Mutex<[[Vec<OwnedFd>; 2]; 2]>,
 }
 
@@ -228,6 +228,7 @@ pub fn serve() -> io::Result<()> {
     Ok(())
 }
 
+/// Sends `sockets` to Tally over standard input, which is a Unix socket.
 fn hand_over(sockets: &[OwnedFd]) -> io::Result<()> {
     let borrowed: Vec<_> = sockets.iter().map(OwnedFd::as_fd).collect();
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(SOCKETS_PER_REQUEST))];

@@ -1,4 +1,6 @@
 //! Creates the namespaces, and runs the switch between them on a thread of its own.
+//!
+//! A *wire* is a packet socket through which the switch reads and writes the frames of one node.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -28,15 +30,16 @@ use crate::{sockets, wire};
 const FRAME_BYTES: usize = 128 << 10;
 /// Frames that are read from one node before the others get their turn.
 const FRAMES_PER_TURN: usize = 32;
-/// The keys of events. Those of wires are twice their node, plus their index.
+/// The epoll key of the stop signal. The key of a wire is `2 * node + index of the wire`.
 const STOP_KEY: u64 = u64::MAX;
 const TIMER_KEY: u64 = u64::MAX - 1;
 
 /// The switch's sockets in one namespace.
 #[derive(Debug)]
 struct Port {
+    /// The sock_diag socket that tells whether the node has a socket for a flow.
     lookups: OwnedFd,
-    /// That of the veth and, with IPv6, that of the loopback.
+    /// The wire of the veth device and, with IPv6, the wire of the loopback.
     wires: Vec<OwnedFd>,
 }
 
@@ -63,8 +66,11 @@ impl Wires for Arc<[Port]> {
 struct Shared {
     switch: Mutex<Switch<Arc<[Port]>>>,
     ports: Arc<[Port]>,
+    /// The epoll instance that watches the wires, `timer` and `stop`.
     events: OwnedFd,
+    /// A timerfd that fires when the next delayed packet is due.
     timer: OwnedFd,
+    /// An eventfd that ends the switch's thread.
     stop: OwnedFd,
 }
 
@@ -172,11 +178,11 @@ impl Network {
     /// If no attempt could be made.
     pub fn probe(&self, client: usize, server: usize, timeout: Duration) -> io::Result<Probe> {
         let replies = || self.shared.switch().delivered[server][client].probe_replies;
-        let (before, address) = (replies(), self.layout.hosts[server].address);
+        let (replies_before, address) = (replies(), self.layout.hosts[server].address);
         match self.namespaces[client].connect((address, PROBE_PORT).into(), timeout) {
             Err(error) if error.kind() == ErrorKind::TimedOut => Ok(Probe::Silent),
             Err(error) if error.kind() != ErrorKind::ConnectionRefused => Err(error),
-            _ if replies() > before => Ok(Probe::Replied),
+            _ if replies() > replies_before => Ok(Probe::Replied),
             _ => Ok(Probe::Refused),
         }
     }
@@ -216,7 +222,7 @@ impl Shared {
     }
 
     fn run(&self) -> io::Result<()> {
-        let (start, mut buffer, mut armed) = (Instant::now(), vec![0; FRAME_BYTES], None);
+        let (start, mut buffer, mut timer_due) = (Instant::now(), vec![0; FRAME_BYTES], None);
         let mut events = [MaybeUninit::uninit(); 64];
         loop {
             let ready = match epoll::wait(&self.events, &mut events, None) {
@@ -230,11 +236,11 @@ impl Shared {
                     _ => self.read(key as usize / 2, key as usize % 2, &mut buffer, start),
                 }
             }
-            let next = self.switch().advance(start.elapsed());
-            if next != armed {
-                armed = next;
+            let next_due = self.switch().advance(start.elapsed());
+            if next_due != timer_due {
+                timer_due = next_due;
                 // Setting the timer also clears it, and zero stops it.
-                let wait = next.map_or(Duration::ZERO, |due| {
+                let wait = next_due.map_or(Duration::ZERO, |due| {
                     due.saturating_sub(start.elapsed()).max(Duration::from_nanos(1))
                 });
                 let once = Itimerspec {

@@ -91,12 +91,12 @@ impl Packet {
                 is_icmp_error = true;
             }
             (TCP, Some(_)) => {
-                let [words, flags] = field(payload, 12)?;
+                let [data_offset, flags] = field(payload, 12)?;
                 segment = Some(Segment {
                     sequence: u32::from_be_bytes(field(payload, 4)?),
                     acknowledged: u32::from_be_bytes(field(payload, 8)?),
                     flags,
-                    has_data: payload.len() > usize::from(words >> 4) * 4,
+                    has_data: payload.len() > usize::from(data_offset >> 4) * 4,
                 });
             }
             _ => {}
@@ -113,13 +113,14 @@ fn field<const N: usize>(bytes: &[u8], offset: usize) -> Option<[u8; N]> {
     bytes.get(offset..)?.first_chunk().copied()
 }
 
-/// The flow and the payload of an IP packet. That of a later fragment is empty.
+/// The flow and the payload of an IP packet. The payload is empty for any IPv4 fragment but the first. The offsets
+/// are those of the IPv4 (RFC 791) and IPv6 (RFC 8200) headers.
 fn parse_ip(packet: &[u8]) -> Option<(Flow, &[u8])> {
-    let first = *packet.first()?;
-    let (protocol, source, destination, payload): (u8, IpAddr, IpAddr, _) = if first >> 4 == 4 {
+    let version_byte = *packet.first()?;
+    let (protocol, source, destination, payload): (u8, IpAddr, IpAddr, _) = if version_byte >> 4 == 4 {
         let offset = u16::from_be_bytes(field(packet, 6)?) & 0x1fff;
         let payload = if offset == 0 {
-            packet.get(usize::from(first & 0xf) * 4..)?
+            packet.get(usize::from(version_byte & 0xf) * 4..)?
         } else {
             &[]
         };

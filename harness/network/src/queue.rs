@@ -88,6 +88,7 @@ impl Delayed {
 /// again as the cut lasted, and the service would be blamed for a time in which no fault is on record.
 #[derive(Debug, Default)]
 pub(crate) struct Stalled {
+    /// By `(sender, flow, is a bare ACK)`: the number of the packet's arrival, and the packet.
     packets: FxHashMap<(usize, Flow, bool), (u64, Waiting)>,
     arrivals: u64,
     bytes: usize,
@@ -104,7 +105,8 @@ impl Stalled {
         self.offer(path, segment, frame);
     }
 
-    /// Keeps a dropped segment if it is one of those two. Without room, its connection is left to TCP's own retransmission.
+    /// Keeps a dropped segment if it is its sender's first missing segment or latest acknowledgement. If the store is
+    /// full, the connection is left to TCP's own retransmission.
     pub(crate) fn offer(&mut self, path: Path, segment: Segment, frame: &[u8]) {
         let key = (path.from, path.flow, segment.is_bare_ack());
         let kept = self.packets.get(&key).and_then(|(_, kept)| kept.segment);

@@ -135,6 +135,8 @@ fn route_ipv4(netlink: &Netlink, layout: &Layout, node: usize) -> io::Result<()>
     }
 
     netlink.add_rule(Inet, 40, &[outgoing()], SWITCH_TABLE)?;
+    // Rules apply in ascending order of priority. Move the kernel's rule for local addresses from 0 to behind those
+    // above.
     netlink.add_rule(Inet, 100, &[], LOCAL_TABLE)?;
     netlink.delete_rule(Inet, 0, LOCAL_TABLE)
 }

@@ -186,6 +186,8 @@ impl<W: Wires> Switch<W> {
             _ => {
                 let mut is_broken = false;
                 for fault in self.faults.values_mut() {
+                    // `Refuse` breaks a connection at any segment. `Reset` lets the SYNs of the handshake through
+                    // first.
                     let breaks =
                         fault.action == Action::Refuse || fault.action == Action::Reset && !segment.has(SYN);
                     if breaks && fault.affects(path) {

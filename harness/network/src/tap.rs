@@ -65,7 +65,8 @@ pub struct Tap {
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// Setting it ends the fault. It holds the addresses that no longer belong to their nodes.
+    /// Set to end the fault. The value lists the addresses that no longer belong to their nodes, which get no held
+    /// packets.
     end: OnceLock<Vec<IpAddr>>,
     report: Mutex<TapReport>,
 }
@@ -109,10 +110,10 @@ impl Tap {
             .switch
             .inject(Fault::new(spec.action, &spec.rules, spec.seed));
         let shared = Arc::<Shared>::default();
-        let served = Arc::clone(&shared);
+        let thread_shared = Arc::clone(&shared);
         let thread = std::thread::Builder::new()
             .name("tap".into())
-            .spawn(move || worker.run(id, limit, &served))?;
+            .spawn(move || worker.run(id, limit, &thread_shared))?;
         Ok(Self { shared, thread })
     }
 

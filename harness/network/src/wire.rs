@@ -1,4 +1,6 @@
 //! The packet sockets, see packet(7), through which the switch reads and writes the frames of a node.
+//!
+//! Such a socket is called a *wire*.
 
 use std::io;
 use std::os::fd::{AsRawFd as _, OwnedFd};
@@ -13,7 +15,7 @@ use socket2::{SockFilter, SockRef};
 /// The firewall mark of the packets that the switch writes to a loopback device.
 pub(crate) const MARK: u32 = 0x7461_6c79;
 /// Bytes of a node's packets that may wait for the switch. Without root, `net.core.rmem_max` limits it.
-const BUFFER: usize = 32 << 20;
+const BUFFER_BYTES: usize = 32 << 20;
 
 /// Puts a header before each frame that carries its checksum and segmentation offloads, so that nobody has to compute them.
 #[derive(Clone, Copy)]
@@ -64,6 +66,7 @@ pub(crate) fn open_loopback(device: &str) -> io::Result<OwnedFd> {
     let wire = open(device, eth::IPV6)?;
     let socket = SockRef::from(&wire);
     socket.set_mark(MARK)?;
+    // Keep a packet only if it lacks the mark and its destination begins with a zero word.
     socket.attach_filter(&[
         load((libc::SKF_AD_OFF + libc::SKF_AD_MARK) as u32),
         skip(MARK, 3, 0),
@@ -84,9 +87,9 @@ fn open(device: &str, protocol: Protocol) -> io::Result<OwnedFd> {
     )?;
     setsockopt(&wire, OffloadHeader, &true)?;
     setsockopt(&wire, BypassQueue, &true)?;
-    sockopt::set_socket_recv_buffer_size_force(&wire, BUFFER)
-        .or_else(|_| sockopt::set_socket_recv_buffer_size(&wire, BUFFER))?;
-    sockopt::set_socket_send_buffer_size(&wire, BUFFER)?;
+    sockopt::set_socket_recv_buffer_size_force(&wire, BUFFER_BYTES)
+        .or_else(|_| sockopt::set_socket_recv_buffer_size(&wire, BUFFER_BYTES))?;
+    sockopt::set_socket_send_buffer_size(&wire, BUFFER_BYTES)?;
     let address = getifaddrs()?
         .filter(|found| found.interface_name == device)
         .find_map(|found| found.address?.as_link_addr().copied());

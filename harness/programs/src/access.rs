@@ -19,7 +19,8 @@ pub struct GuardedAccess {
 }
 
 impl GuardedAccess {
-    /// Starts that process. Also closes earlier runs of the experiment whose guard was killed with them.
+    /// Starts the guard process. Also makes the directories of the experiment's crashed runs private, since their
+    /// guards may have been killed with them.
     ///
     /// # Errors
     /// If it cannot be started.
@@ -40,12 +41,12 @@ impl GuardedAccess {
 
 impl Drop for GuardedAccess {
     fn drop(&mut self) {
-        // Waiting closes its input.
+        // `wait` closes the guard's standard input, which makes the guard exit.
         let _closed_here_too = self.guard.wait();
     }
 }
 
-/// Closes `folders` when standard input ends.
+/// The guard process: makes `folders` private when its standard input ends.
 pub(crate) fn guard(folders: &[OsString]) {
     let _ended = io::copy(&mut io::stdin(), &mut io::sink());
     for folder in folders {

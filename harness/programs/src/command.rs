@@ -56,7 +56,7 @@ impl Commands {
     }
 
     fn job(&self, log: &Path, duration: Duration) -> Result<Job, StartError> {
-        let line = |name: &str, words: &[String]| {
+        let command_line_of = |name: &str, words: &[String]| {
             if words.is_empty() {
                 return Ok(None);
             }
@@ -73,11 +73,11 @@ impl Commands {
             };
             program.command_line().map(Some)
         };
-        let none = || StartError::NoCommand("do".to_owned());
+        let no_command = || StartError::NoCommand("do".to_owned());
         Ok(Job {
-            begin: line("do", &self.begin)?.ok_or_else(none)?,
-            undo: line("undo", &self.undo)?,
-            proof: line("proof", &self.proof)?,
+            begin: command_line_of("do", &self.begin)?.ok_or_else(no_command)?,
+            undo: command_line_of("undo", &self.undo)?,
+            proof: command_line_of("proof", &self.proof)?,
             log: log.into(),
             millis: duration.as_millis() as u64,
         })
@@ -98,7 +98,7 @@ pub struct CommandFault<'a> {
 #[derive(Debug)]
 struct Supervisor {
     /// The supervisor's standard input; closing it ends the fault.
-    line: Option<ChildStdin>,
+    input: Option<ChildStdin>,
     notices: Receiver<FaultNotice>,
     listener: Option<JoinHandle<()>>,
 }
@@ -128,7 +128,7 @@ impl<'a> CommandFault<'a> {
                 }
                 Ok(notice) => return Ok(notice),
                 Err(RecvTimeoutError::Timeout) if self.injection.cx.is_cancelled() => {
-                    drop(supervisor.line.take());
+                    drop(supervisor.input.take());
                 }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => {
@@ -141,7 +141,8 @@ impl<'a> CommandFault<'a> {
         }
     }
 
-    fn over(&mut self) -> Result<String, FaultError> {
+    /// Waits until the supervisor reports that the fault is over, and returns its evidence.
+    fn await_end(&mut self) -> Result<String, FaultError> {
         match self.next()? {
             FaultNotice::Over(evidence) => Ok(evidence),
             _ => Err(FaultError::from("its supervisor speaks out of turn")),
@@ -151,9 +152,10 @@ impl<'a> CommandFault<'a> {
 
 impl Supervisor {
     fn start(job: Job, log: &Path) -> Result<Self, FaultError> {
-        let trouble = |error: std::io::Error| FaultError(format!("no supervisor for its commands: {error}"));
-        let mut child = supervisor::start(&Assignment::Fault(job), log).map_err(trouble)?;
-        let line = child.stdin.take();
+        let to_fault_error =
+            |error: std::io::Error| FaultError(format!("no supervisor for its commands: {error}"));
+        let mut child = supervisor::start(&Assignment::Fault(job), log).map_err(to_fault_error)?;
+        let input = child.stdin.take();
         let (sender, notices) = sync_channel(MESSAGE_CAPACITY);
         let listener = std::thread::spawn(move || {
             for event in child::messages(&mut child) {
@@ -163,7 +165,7 @@ impl Supervisor {
             let _ended = child.wait();
         });
         Ok(Self {
-            line,
+            input,
             notices,
             listener: Some(listener),
         })
@@ -172,7 +174,7 @@ impl Supervisor {
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        drop(self.line.take());
+        drop(self.input.take());
         if let Some(listener) = self.listener.take() {
             // The thread does not panic; if it did, the supervisor would still end the fault.
             let _ended = listener.join();
@@ -196,9 +198,9 @@ impl Fault for CommandFault<'_> {
     fn inject(&mut self) -> Result<(), FaultError> {
         self.injection.begin();
         let supervisor = self.supervisor.as_mut();
-        let line = supervisor.and_then(|supervisor| supervisor.line.as_mut());
-        let line = line.ok_or("it was called off")?;
-        child::send(line, &Begin).map_err(|error| FaultError(format!("its supervisor is gone: {error}")))
+        let input = supervisor.and_then(|supervisor| supervisor.input.as_mut());
+        let input = input.ok_or("it was called off")?;
+        child::send(input, &Begin).map_err(|error| FaultError(format!("its supervisor is gone: {error}")))
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
@@ -208,7 +210,7 @@ impl Fault for CommandFault<'_> {
             FaultNotice::Over(_) => Err(FaultError::from("it was called off before its effect was seen")),
             _ => {
                 // The fault still runs its full time: its effect on the service may be worth seeing.
-                self.over()?;
+                self.await_end()?;
                 Err(FaultError::from(
                     "it has no `proof`, so nobody can tell whether it took effect",
                 ))
@@ -221,7 +223,7 @@ impl Fault for CommandFault<'_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let evidence = self.over()?;
+        let evidence = self.await_end()?;
         Ok(self.injection.recovery(evidence))
     }
 

@@ -1,4 +1,5 @@
-//! The exits of a driver. Its host starts it again, so the supervisor sees no process end; the host reports each in its output.
+//! Detects the exits of a driver. A driver runs under a *host* process that restarts it, so the supervisor sees no
+//! process end. Instead the host prints a line for each exit, which this module finds in the output.
 
 use std::fmt;
 
@@ -16,9 +17,9 @@ const SEARCHED_TAIL_BYTES: usize = 128;
 pub struct DriverExits {
     /// The first exit.
     pub first: Crash,
-    /// The number of all of them.
+    /// The total number of exits.
     pub count: u32,
-    /// Whether they came while a fault hit its disk, to which exiting is a correct reaction.
+    /// Whether the exits happened during a disk fault, to which exiting is a correct reaction.
     pub on_faulty_disk: bool,
 }
 

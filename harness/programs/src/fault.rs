@@ -65,7 +65,8 @@ impl From<DiskFault> for Action {
     }
 }
 
-/// One instance that is hit, with what was known of it and all its processes as they were before.
+/// An instance that the fault hits. `before` is its reported state and `tree` its processes, both from before the
+/// fault.
 #[derive(Debug)]
 struct Victim {
     index: usize,
@@ -85,16 +86,17 @@ pub struct ProgramFault<'a> {
     kind: Action,
     ready: &'a (dyn Fn(&State) -> Result<(), String> + Sync),
     ready_limit: Duration,
+    /// The current victims.
     hit: Vec<Victim>,
     /// The victims of a rolling restart whose turn has not come.
     waiting: Vec<Victim>,
     /// When the victims in `hit` were last instructed, in nanoseconds since the start of the trial.
-    instructed: u64,
+    instructed_at: u64,
     /// Evidence of what happened between the effect and the recovery.
-    sequel: Vec<String>,
+    interim_evidence: Vec<String>,
     aftermath: Aftermath,
     /// The fault was injected and is not yet confirmed to be over.
-    on: bool,
+    is_active: bool,
 }
 
 impl fmt::Debug for ProgramFault<'_> {
@@ -119,10 +121,10 @@ impl<'a> ProgramFault<'a> {
             ready_limit: DEFAULT_READY_TIMEOUT,
             hit: Vec::new(),
             waiting: Vec::new(),
-            instructed: 0,
-            sequel: Vec::new(),
+            instructed_at: 0,
+            interim_evidence: Vec::new(),
             aftermath: Aftermath::default(),
-            on: false,
+            is_active: false,
         }
     }
 
@@ -150,23 +152,23 @@ impl<'a> ProgramFault<'a> {
     }
 
     /// Waits until `seen(before, now)` is true for every victim.
-    fn all(
+    fn await_victims(
         &self,
-        what: &str,
+        awaited_state: &str,
         limit: Duration,
-        seen: fn(&View, &View) -> bool,
+        is_reached: fn(&View, &View) -> bool,
     ) -> Result<Vec<View>, FaultError> {
         let begun = Instant::now();
         let mut is_healed = false;
         let mut wait_for = |victim: &Victim| {
             loop {
-                let seen = |now: &View| seen(&victim.before, now);
-                match self.programs.until(victim.index, POLL_INTERVAL, &seen) {
+                let is_reached = |now: &View| is_reached(&victim.before, now);
+                match self.programs.until(victim.index, POLL_INTERVAL, &is_reached) {
                     Some(Ok(view)) => return Ok(view),
                     Some(Err(crash)) => return Err(FaultError(crash.to_string())),
                     None if begun.elapsed() >= limit => {
                         return Err(FaultError(format!(
-                            "`{}` was not {what} within {limit:?}",
+                            "`{}` was not {awaited_state} within {limit:?}",
                             victim.label
                         )));
                     }
@@ -194,13 +196,13 @@ impl<'a> ProgramFault<'a> {
     fn instruct(&mut self) -> Result<(), FaultError> {
         let Injection { duration, seed, .. } = self.injection;
         let millis = duration.as_millis() as u64;
-        self.on = true;
-        self.instructed = self.injection.cx.now();
+        self.is_active = true;
+        self.instructed_at = self.injection.cx.now();
         for victim in &self.hit {
             let instruction = match self.kind.clone() {
                 Action::Kill => Instruction::Kill(millis),
                 Action::Pause => Instruction::Pause(millis),
-                Action::Memory(most) => Instruction::LimitMemory(most, millis),
+                Action::Memory(max_bytes) => Instruction::LimitMemory(max_bytes, millis),
                 Action::Disk(fault) => Instruction::Disk(fault, millis),
                 Action::Stop(stop) => Instruction::Stop(stop, millis),
                 Action::PowerLoss(power) => Instruction::PowerLoss(Outage {
@@ -215,7 +217,7 @@ impl<'a> ProgramFault<'a> {
     }
 
     fn until_back(&self) -> Result<(), FaultError> {
-        self.all(
+        self.await_victims(
             "brought back",
             self.injection.duration + EFFECT_TIMEOUT,
             self.is_back(),
@@ -238,9 +240,9 @@ impl<'a> ProgramFault<'a> {
     }
 
     /// How much memory each victim used when it was killed for exceeding the limit.
-    fn exceeded(&self, most: u64) -> Result<Vec<String>, FaultError> {
+    fn exceeded(&self, max_bytes: u64) -> Result<Vec<String>, FaultError> {
         let limit = self.injection.duration + EFFECT_TIMEOUT;
-        let seen = self.all("killed for its memory", limit, |before, now| {
+        let seen = self.await_victims("killed for its memory", limit, |before, now| {
             now.exceeded == before.limits + 1 && now.kills > before.kills
         });
         let views = seen.map_err(|problem| {
@@ -250,14 +252,18 @@ impl<'a> ProgramFault<'a> {
                 Some(format!("`{}` holds {}", victim.label, mebibytes(held)))
             });
             let holds: Vec<String> = holds.collect();
-            FaultError(format!("{problem}; {} of {}", holds.join(", "), mebibytes(most)))
+            FaultError(format!(
+                "{problem}; {} of {}",
+                holds.join(", "),
+                mebibytes(max_bytes)
+            ))
         })?;
         let results = self.hit.iter().zip(&views).map(|(victim, view)| {
             let label = &victim.label;
             let held = mebibytes(view.held);
             format!(
                 "`{label}` held {held}, more than {}, and was killed",
-                mebibytes(most)
+                mebibytes(max_bytes)
             )
         });
         Ok(results.collect())
@@ -311,7 +317,7 @@ fn mebibytes(bytes: u64) -> String {
     format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
 }
 
-/// Whether it runs again, or for the first time after it was killed while it was paused.
+/// Whether the instance is running, and has been restarted or resumed since `before`.
 fn runs_again(before: &View, now: &View) -> bool {
     now.phase == Phase::Running && (now.starts > before.starts || now.resumes > before.resumes)
 }
@@ -374,7 +380,8 @@ impl Fault for ProgramFault<'_> {
             Action::Disk(fault) => {
                 // The disk reports its counts only when it is healed.
                 let limit = self.injection.duration + EFFECT_TIMEOUT;
-                let views = self.all("healed", limit, |before, now| now.disk_heals > before.disk_heals)?;
+                let views =
+                    self.await_victims("healed", limit, |before, now| now.disk_heals > before.disk_heals)?;
                 let hit = self.hit.iter().zip(&views);
                 hit.map(|(victim, view)| disk_hits(&fault, &victim.label, view))
                     .collect::<Result<_, _>>()?
@@ -382,7 +389,8 @@ impl Fault for ProgramFault<'_> {
             Action::PowerLoss(power) => return self.confirm_power_loss(&power),
             Action::Stop(stop) => self.until_stopped(stop)?,
             Action::Kill => {
-                let views = self.all("killed", EFFECT_TIMEOUT, |before, now| now.kills > before.kills)?;
+                let views =
+                    self.await_victims("killed", EFFECT_TIMEOUT, |before, now| now.kills > before.kills)?;
                 let gone = self
                     .hit
                     .iter()
@@ -391,7 +399,7 @@ impl Fault for ProgramFault<'_> {
                 gone.collect::<Result<_, _>>()?
             }
             Action::Pause => {
-                let views = self.all("stopped", EFFECT_TIMEOUT, |before, now| {
+                let views = self.await_victims("stopped", EFFECT_TIMEOUT, |before, now| {
                     now.pauses > before.pauses
                 })?;
                 let stopped = self.hit.iter().zip(&views).map(|(victim, view)| {
@@ -403,7 +411,7 @@ impl Fault for ProgramFault<'_> {
                 // The limit does nothing until it is reached, so the effect dates from now.
                 let evidence = self.exceeded(max_bytes);
                 // A limit that was not reached has expired, and healing now could end a later fault.
-                self.on = evidence.is_ok();
+                self.is_active = evidence.is_ok();
                 let evidence = evidence?.join("; ");
                 let at = self.injection.cx.now();
                 return Ok(Effect { at, evidence });
@@ -420,7 +428,7 @@ impl Fault for ProgramFault<'_> {
                 self.heal()?;
             }
             Action::PowerLoss(power) if power.strikes_during(Moment::Recovery) => {
-                self.sequel = vec![self.until_struck(&power)?.evidence];
+                self.interim_evidence = vec![self.until_struck(&power)?.evidence];
             }
             Action::Stop(stop) => self.roll(stop)?,
             _ => {}
@@ -430,7 +438,7 @@ impl Fault for ProgramFault<'_> {
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         // From here on there is nothing to undo: the program runs, ready or not.
-        self.on = false;
+        self.is_active = false;
         let deadline = Instant::now() + self.ready_limit;
         for victim in &self.hit {
             let ready = |state: &State| (self.ready)(state);
@@ -442,7 +450,11 @@ impl Fault for ProgramFault<'_> {
                     &ready,
                 )
                 .map_err(|problem: NotReady| {
-                    FaultError([&self.sequel[..], &[problem.to_string()]].concat().join("; "))
+                    FaultError(
+                        [&self.interim_evidence[..], &[problem.to_string()]]
+                            .concat()
+                            .join("; "),
+                    )
                 })?;
         }
 
@@ -461,7 +473,7 @@ impl Fault for ProgramFault<'_> {
             format!("`{}` {how} as process {process} and is ready", victim.label)
         });
         let mut evidence: Vec<String> = recoveries.collect();
-        evidence.splice(..0, self.sequel.drain(..));
+        evidence.splice(..0, self.interim_evidence.drain(..));
         Ok(Effect {
             at,
             evidence: evidence.join("; "),
@@ -473,7 +485,7 @@ impl Fault for ProgramFault<'_> {
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
-        if !self.on {
+        if !self.is_active {
             return Ok(());
         }
         self.heal()?;
@@ -484,6 +496,7 @@ impl Fault for ProgramFault<'_> {
             }
             _ => self.is_back(),
         };
-        self.all("brought back", EFFECT_TIMEOUT, is_back).map(|_| ())
+        self.await_victims("brought back", EFFECT_TIMEOUT, is_back)
+            .map(|_| ())
     }
 }

@@ -17,7 +17,9 @@ pub(crate) struct Outage {
 /// What must be known about a node's power losses before it starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PowerPlan {
+    /// The crash states that the node's disk has to prepare for.
     pub(crate) states: Vec<CrashState>,
+    /// The power loss that strikes during the node's first start, if any.
     pub(crate) startup: Option<Outage>,
     /// Whether a fault drops pages before a power loss, by failing their sync.
     pub(crate) has_sync_errors: bool,

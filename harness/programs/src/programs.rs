@@ -40,7 +40,7 @@ struct Instance {
     supervisor: u32,
     log: PathBuf,
     /// The supervisor's standard input; closing it ends the program and the supervisor.
-    line: Mutex<Option<ChildStdin>>,
+    input: Mutex<Option<ChildStdin>>,
     listener: Option<JoinHandle<()>>,
 }
 
@@ -79,18 +79,23 @@ impl Shared {
         self.views.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Waits until `seen` finds something in the instance's reported state; none after `limit`.
-    fn wait<T>(&self, index: usize, limit: Duration, mut seen: impl FnMut(&View) -> Option<T>) -> Option<T> {
+    /// Waits until `inspect` finds something in the instance's reported state; none after `limit`.
+    fn wait<T>(
+        &self,
+        index: usize,
+        limit: Duration,
+        mut inspect: impl FnMut(&View) -> Option<T>,
+    ) -> Option<T> {
         let begun = Instant::now();
         let mut views = self.views();
         loop {
-            if let Some(found) = seen(&views[index]) {
+            if let Some(found) = inspect(&views[index]) {
                 return Some(found);
             }
-            let rest = limit.checked_sub(begun.elapsed())?;
+            let remaining = limit.checked_sub(begun.elapsed())?;
             views = self
                 .changed
-                .wait_timeout(views, rest)
+                .wait_timeout(views, remaining)
                 .unwrap_or_else(PoisonError::into_inner)
                 .0;
         }
@@ -125,12 +130,12 @@ impl Programs {
             .map(Program::command_line)
             .collect::<Result<Vec<_>, _>>()?;
         let labels = labels(programs)?;
-        let trouble = |source| StartError::Logs {
+        let to_start_error = |source| StartError::Logs {
             folder: logs.to_owned(),
             source,
         };
-        std::fs::create_dir_all(logs).map_err(trouble)?;
-        let logs = logs.canonicalize().map_err(trouble)?;
+        std::fs::create_dir_all(logs).map_err(to_start_error)?;
+        let logs = logs.canonicalize().map_err(to_start_error)?;
         for ((program, command), label) in programs.iter().zip(commands).zip(labels) {
             let log = logs.join(format!("{label}.log"));
             tracing::info!(
@@ -151,17 +156,17 @@ impl Programs {
                 hosts_driver: hosts_driver(program),
                 log: log.clone().into(),
             };
-            let trouble = |source| StartError::Supervisor {
+            let to_start_error = |source| StartError::Supervisor {
                 program: label.clone(),
                 source,
             };
-            let mut child = supervisor::start(&Assignment::Program(config), &log).map_err(trouble)?;
+            let mut child = supervisor::start(&Assignment::Program(config), &log).map_err(to_start_error)?;
             self.shared.views().push(View::default());
             let instance = Instance {
                 program: program.clone(),
                 supervisor: child.id(),
                 log,
-                line: Mutex::new(child.stdin.take()),
+                input: Mutex::new(child.stdin.take()),
                 listener: Some(receive_events(child, program, self.instances.len(), &self.shared)),
                 label,
             };
@@ -281,9 +286,9 @@ impl Programs {
     pub(crate) fn send(&self, index: usize, instruction: Instruction) -> Result<(), String> {
         let instance = &self.instances[index];
         let sent = instance
-            .line()
+            .input()
             .as_mut()
-            .map(|line| child::send(line, &instruction));
+            .map(|input| child::send(input, &instruction));
         match sent {
             Some(Ok(())) => Ok(()),
             Some(Err(error)) => Err(format!("the supervisor of `{}` is gone: {error}", instance.label)),
@@ -317,15 +322,18 @@ impl Programs {
         Process::descendants(self.instances[index].supervisor, &Process::all())
     }
 
+    /// Polls one instance until it is ready. Fails if it ends, its driver keeps exiting, the `deadline` passes or the
+    /// trial is cancelled.
     pub(crate) fn one_ready(
         &self,
         index: usize,
-        until: Instant,
+        deadline: Instant,
         is_cancelled: &dyn Fn() -> bool,
         ready: &dyn Fn(&State) -> Result<(), String>,
     ) -> Result<(), NotReady> {
         let instance = &self.instances[index];
         let crashed = |view: &View| instance.crash(view);
+        // The key `false` selects the driver's exits that no disk fault explains.
         let exits = |view: &View| view.driver_exits.get(&false).map_or(0, |(_, _, count)| *count);
         let mut tries = 0;
         let max_exits = exits(&self.view(index)) + MAX_DRIVER_EXITS;
@@ -337,6 +345,7 @@ impl Programs {
 
             tries += 1;
             let view = self.view(index);
+            // While a power loss at startup has neither struck nor timed out, the instance does not count as ready.
             let answer = if instance.program.power.hits_startup() && view.kills + view.power.misses == 0 {
                 if hosts_driver(&instance.program) {
                     // A driver starts only with its first operation.
@@ -363,7 +372,7 @@ impl Programs {
                     return Ok(());
                 }
                 (Err(reason), None)
-                    if Instant::now() >= until || exits(&view) >= max_exits || is_cancelled() =>
+                    if Instant::now() >= deadline || exits(&view) >= max_exits || is_cancelled() =>
                 {
                     return Err(NotReady::Silent {
                         program: instance.label.clone(),
@@ -393,7 +402,7 @@ impl Programs {
         self.shared.ending.store(true, Ordering::Release);
         let instances = self.instances.get_mut(first..).unwrap_or_default();
         for instance in &*instances {
-            drop(instance.line().take());
+            drop(instance.input().take());
         }
         for listener in instances
             .iter_mut()
@@ -412,8 +421,8 @@ impl Drop for Programs {
 }
 
 impl Instance {
-    fn line(&self) -> MutexGuard<'_, Option<ChildStdin>> {
-        self.line.lock().unwrap_or_else(PoisonError::into_inner)
+    fn input(&self) -> MutexGuard<'_, Option<ChildStdin>> {
+        self.input.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn crash(&self, view: &View) -> Option<Crash> {

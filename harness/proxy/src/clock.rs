@@ -1,4 +1,5 @@
-//! Waits with a precision of a tenth of a millisecond, on its own thread. Timers of tokio have one of a millisecond, too coarse for short delays.
+//! A timer with a precision of a tenth of a millisecond, on its own thread. Tokio's timers have a precision of one
+//! millisecond, which is too coarse for short delays. Times are nanoseconds since the clock was started.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,14 +23,14 @@ struct Shared {
 struct Table {
     /// Keyed by due time, then by order of arrival.
     waiting: BTreeMap<(u64, u64), oneshot::Sender<()>>,
-    came: u64,
+    arrivals: u64,
     /// Until when the thread sleeps, if nobody wakes it.
-    asleep: u64,
-    is_over: bool,
+    sleeps_until: u64,
+    is_stopped: bool,
 }
 
 /// An entry in the wait queue, removed on drop.
-struct Place<'a> {
+struct Registration<'a> {
     shared: &'a Shared,
     key: (u64, u64),
 }
@@ -41,9 +42,9 @@ impl Clock {
             table: Mutex::default(),
             changed: Condvar::new(),
         });
-        let kept = Arc::clone(&shared);
+        let thread_shared = Arc::clone(&shared);
         let thread = std::thread::Builder::new().name("clock".into());
-        thread.spawn(move || kept.run())?;
+        thread.spawn(move || thread_shared.run())?;
         Ok(Self(shared))
     }
 
@@ -58,14 +59,14 @@ impl Clock {
             return;
         }
         let (sender, woken) = oneshot::channel();
-        let _place = self.0.put(due, sender);
+        let _registration = self.0.register(due, sender);
         let _woken = woken.await;
     }
 }
 
 impl Drop for Clock {
     fn drop(&mut self) {
-        self.0.lock().is_over = true;
+        self.0.lock().is_stopped = true;
         self.0.changed.notify_all();
     }
 }
@@ -79,20 +80,20 @@ impl Shared {
         self.epoch.elapsed().as_nanos() as u64
     }
 
-    fn put(&self, due: u64, sender: oneshot::Sender<()>) -> Place<'_> {
+    fn register(&self, due: u64, sender: oneshot::Sender<()>) -> Registration<'_> {
         let mut table = self.lock();
-        table.came += 1;
-        let key = (due, table.came);
+        table.arrivals += 1;
+        let key = (due, table.arrivals);
         table.waiting.insert(key, sender);
-        if due < table.asleep {
+        if due < table.sleeps_until {
             self.changed.notify_all();
         }
-        Place { shared: self, key }
+        Registration { shared: self, key }
     }
 
     fn run(&self) {
         let mut table = self.lock();
-        while !table.is_over {
+        while !table.is_stopped {
             let now = self.now();
             while let Some(first) = table.waiting.first_entry().filter(|first| first.key().0 <= now) {
                 // A cancelled waiter has removed its entry, or is about to.
@@ -102,15 +103,15 @@ impl Shared {
                 .waiting
                 .first_key_value()
                 .map_or(u64::MAX, |((due, _), _)| *due);
-            table.asleep = next;
-            let rest = Duration::from_nanos(next.saturating_sub(self.now()));
-            let slept = self.changed.wait_timeout(table, rest);
+            table.sleeps_until = next;
+            let remaining = Duration::from_nanos(next.saturating_sub(self.now()));
+            let slept = self.changed.wait_timeout(table, remaining);
             table = slept.unwrap_or_else(PoisonError::into_inner).0;
         }
     }
 }
 
-impl Drop for Place<'_> {
+impl Drop for Registration<'_> {
     fn drop(&mut self) {
         self.shared.lock().waiting.remove(&self.key);
     }

@@ -26,10 +26,10 @@ enum End {
 /// Serves a client until it, the program or the link ends the connection.
 pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
     let mut state = link.state();
-    let earlier = state.borrow_and_update().clone();
+    let faults_at_connect = state.borrow_and_update().clone();
     let mut program = None;
 
-    let pass = async {
+    let forwarding = async {
         let connected = program.insert(reach(link, number).await?);
         link.status.note(|status| status.reached += 1);
         let (from_client, to_client) = client.split();
@@ -46,34 +46,38 @@ pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
             .map(drop);
         }
 
-        // Faults of the network lie between the client and those of HTTP, so they also affect an injected response.
-        let (near, far) = tokio::io::duplex(PIPE_CAPACITY);
-        let (responses, requests) = tokio::io::split(near);
+        // The relays sit between the client and the HTTP handler, so network faults also affect an injected response.
+        // response.
+        let (relay_end, http_end) = tokio::io::duplex(PIPE_CAPACITY);
+        let (responses, requests) = tokio::io::split(relay_end);
         tokio::try_join!(
             relay(link, lane(true), from_client, requests),
             relay(link, lane(false), responses, to_client),
-            Box::pin(crate::http::serve(link, number, far, &mut program)),
+            Box::pin(crate::http::serve(link, number, http_end, &mut program)),
         )
         .map(drop)
     };
     let end = tokio::select! {
         biased;
-        end = broken(&mut state, &earlier) => end,
-        passed = pass => if passed.is_ok() { End::Closed } else { End::Failed },
+        end = until_broken(&mut state, &faults_at_connect) => end,
+        forwarded = forwarding => if forwarded.is_ok() { End::Closed } else { End::Failed },
     };
 
     match end {
         End::Closed => return,
         End::Failed => {
             // A reset does not cross a partition either.
-            let is_cut = |now: &Faults| now.any(|fault| fault.blocks(true) && fault.blocks(false));
-            let _healed = state.wait_for(|now| !is_cut(now)).await;
+            let is_cut = |active: &Faults| active.any(|fault| fault.blocks(true) && fault.blocks(false));
+            let _healed = state.wait_for(|active| !is_cut(active)).await;
         }
         End::Reset(faults) => faults.count(number, 0),
         End::HalfOpen(faults) => {
             faults.count(number, 0);
             program = None;
-            let _healed = state.wait_for(|now| !faults.without(now).0.is_empty()).await;
+            // The client is reset only once one of these faults has ended.
+            let _healed = state
+                .wait_for(|active| !faults.without(active).0.is_empty())
+                .await;
         }
     }
 
@@ -83,12 +87,14 @@ pub(crate) async fn serve(link: &Link, mut client: TcpStream, number: u64) {
     }
 }
 
-/// Waits until the link breaks a connection that was made while the faults `earlier` were active.
-async fn broken(state: &mut Receiver<Faults>, earlier: &Faults) -> End {
+/// Waits until the link breaks a connection that was made while the faults `faults_at_connect` were active.
+async fn until_broken(state: &mut Receiver<Faults>, faults_at_connect: &Faults) -> End {
     loop {
-        let now = state.borrow_and_update().clone();
-        let resets = now.only(|fault| matches!(fault, NetworkFault::Refuse | NetworkFault::Reset));
-        let half_open = now.only(|fault| fault == NetworkFault::HalfOpen).without(earlier);
+        let active = state.borrow_and_update().clone();
+        let resets = active.only(|fault| matches!(fault, NetworkFault::Refuse | NetworkFault::Reset));
+        let half_open = active
+            .only(|fault| fault == NetworkFault::HalfOpen)
+            .without(faults_at_connect);
         if resets.0.is_empty() && !half_open.0.is_empty() {
             return End::HalfOpen(half_open);
         }

@@ -184,6 +184,8 @@ impl Connection<'_> {
             tokio::select! {
                 biased;
                 is_sent = &mut send => is_sent,
+                // The response ended before the request did. The connection is reused only if the request completes
+                // too.
                 received = &mut receive => return Ok(match received? {
                     (Next::Idle, mut responses) => tokio::select! {
                         biased;
@@ -282,6 +284,7 @@ async fn pass_response(
             }
             Err(_) => break unknown,
         };
+        // After `101 Switching Protocols` or a successful `CONNECT`, the connection no longer carries HTTP/1.x.
         if head.status == 101 || request.method == "CONNECT" && (200..300).contains(&head.status) {
             break Next::Tunnel(request.offers_http2.then_some(OtherProtocol::Http2));
         }

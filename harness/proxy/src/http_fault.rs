@@ -8,7 +8,8 @@ use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-/// A longer path is no example for a message. It is not shortened, because a part of a secret would not be masked.
+/// The longest path, in bytes, that a message may show as an example. A longer one is skipped rather than cut,
+/// because a part of a secret would not be masked.
 const MAX_EXAMPLE: usize = 200;
 
 /// What happens to which requests, until the fault is healed.
@@ -67,15 +68,15 @@ pub enum OtherProtocol {
 pub struct HttpCounts {
     /// Requests that arrived while it lasted.
     pub requests: u64,
-    /// Those that had its method and path.
+    /// Requests that matched the fault's method and path.
     pub matched: u64,
-    /// Those that it delayed or answered.
+    /// Matching requests that the fault delayed or answered.
     pub affected: u64,
     /// Matching requests that it has let pass since it was healed.
     pub spared_since_healing: u64,
     /// The method and path of one that did not match.
     pub unmatched_example: Option<String>,
-    /// Clients also sent this while it lasted, and it passed unaffected.
+    /// A protocol other than HTTP/1.x that clients used during the fault. Such traffic passes unaffected.
     pub other_protocol: Option<OtherProtocol>,
 }
 
@@ -94,7 +95,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// What the faults do to one request.
 #[derive(Debug, Default)]
 pub(crate) struct Treatment {
-    /// Each with a signal that ends it early.
+    /// The delays to apply, each with a signal that ends it early when its fault is healed.
     pub(crate) delays: Vec<(Duration, watch::Receiver<bool>)>,
     pub(crate) status: Option<u16>,
 }

@@ -30,7 +30,7 @@ pub struct Counts {
     pub connections: u64,
     /// Bytes that were delayed, for any length of time.
     pub bytes: u64,
-    /// The longest that any of them was held, in nanoseconds; only of those that have passed since.
+    /// The longest delay of any bytes that have been delivered, in nanoseconds.
     pub longest: u64,
 }
 
@@ -55,12 +55,12 @@ impl<T: Copy> Watched<T> {
         self.changed.notify_all();
     }
 
-    /// Waits until `seen` holds of the value; none if it does not within `limit`.
-    pub(crate) fn until(&self, limit: Duration, seen: impl Fn(&T) -> bool) -> Option<T> {
+    /// Waits until `condition` holds of the value; none if it does not within `limit`.
+    pub(crate) fn until(&self, limit: Duration, condition: impl Fn(&T) -> bool) -> Option<T> {
         let waited = self
             .changed
-            .wait_timeout_while(self.lock(), limit, |value| !seen(value));
-        Some(*waited.unwrap_or_else(PoisonError::into_inner).0).filter(&seen)
+            .wait_timeout_while(self.lock(), limit, |value| !condition(value));
+        Some(*waited.unwrap_or_else(PoisonError::into_inner).0).filter(&condition)
     }
 }
 
@@ -79,21 +79,27 @@ pub(crate) struct Active {
 pub(crate) struct Faults(pub(crate) Vec<Arc<Active>>);
 
 impl Faults {
-    pub(crate) fn any(&self, is: impl Fn(NetworkFault) -> bool) -> bool {
-        self.0.iter().any(|active| is(active.fault))
+    pub(crate) fn any(&self, predicate: impl Fn(NetworkFault) -> bool) -> bool {
+        self.0.iter().any(|active| predicate(active.fault))
     }
 
-    pub(crate) fn only(&self, is: impl Fn(NetworkFault) -> bool) -> Self {
-        Self(self.0.iter().filter(|active| is(active.fault)).cloned().collect())
+    pub(crate) fn only(&self, predicate: impl Fn(NetworkFault) -> bool) -> Self {
+        Self(
+            self.0
+                .iter()
+                .filter(|active| predicate(active.fault))
+                .cloned()
+                .collect(),
+        )
     }
 
-    /// Those that are not among `others`.
+    /// The faults that are not among `others`.
     pub(crate) fn without(&self, others: &Self) -> Self {
         let is_new = |active: &&Arc<Active>| !others.0.iter().any(|other| Arc::ptr_eq(active, other));
         Self(self.0.iter().filter(is_new).cloned().collect())
     }
 
-    /// Those that hold bytes up in one direction. A blackhole hides a slow link.
+    /// The faults that delay or block bytes in one direction. A blackhole takes precedence over a slow link.
     pub(crate) fn holding(&self, upstream: bool) -> Self {
         if self.any(|fault| fault.blocks(upstream)) {
             return self.only(|fault| fault.blocks(upstream));
@@ -170,9 +176,9 @@ impl Injected {
         self.active.counts.now()
     }
 
-    /// Waits until `seen` holds of its counts; none if it does not within `limit`.
-    pub fn until(&self, limit: Duration, seen: impl Fn(&Counts) -> bool) -> Option<Counts> {
-        self.active.counts.until(limit, seen)
+    /// Waits until `condition` holds of its counts; none if it does not within `limit`.
+    pub fn until(&self, limit: Duration, condition: impl Fn(&Counts) -> bool) -> Option<Counts> {
+        self.active.counts.until(limit, condition)
     }
 }
 
@@ -182,6 +188,7 @@ impl Drop for Injected {
     }
 }
 
+/// A route with the state that all its connections share.
 #[derive(Debug)]
 pub(crate) struct Link {
     pub(crate) route: Route,
@@ -191,7 +198,7 @@ pub(crate) struct Link {
     pub(crate) buffered: AtomicUsize,
     pub(crate) http_faults: HttpFaults,
     faults: watch::Sender<Faults>,
-    /// When each direction has nothing more to send.
+    /// When each direction has sent its backlog, in nanoseconds of `clock`: `[downstream, upstream]`.
     free_at: Mutex<[u64; 2]>,
 }
 

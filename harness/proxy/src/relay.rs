@@ -16,7 +16,7 @@ const CHUNK_BYTES: usize = 16 << 10;
 /// Bytes buffered per direction, apart from those in flight on a slow link; beyond that the sender blocks, as with a full TCP window.
 const WINDOW_BYTES: usize = 256 << 10;
 /// Maximum bytes in flight on all slow connections of a route together.
-const IN_FLIGHT: usize = 256 << 20;
+const MAX_IN_FLIGHT_BYTES: usize = 256 << 20;
 
 /// The bytes that one direction has buffered, which also count towards the total of its route.
 struct Buffered<'a> {
@@ -41,7 +41,7 @@ impl Buffered<'_> {
             return true;
         };
         let fits = matches!(link, LinkState::Slow(slowdown, _) if (in_flight as u64) < slowdown.capacity());
-        fits && self.total.load(Ordering::Relaxed) < IN_FLIGHT
+        fits && self.total.load(Ordering::Relaxed) < MAX_IN_FLIGHT_BYTES
     }
 }
 
@@ -62,8 +62,9 @@ pub(crate) struct Lane {
 
 /// A chunk of bytes with its delivery time; an empty one marks the end of the stream.
 struct Chunk {
+    /// When the chunk was read, in nanoseconds of the link's clock.
     read: u64,
-    /// `u64::MAX` while the link is blocked.
+    /// When the chunk is to be delivered, on the same clock; `u64::MAX` while the link is blocked.
     due: u64,
     bytes: Vec<u8>,
     held_by: Faults,
@@ -102,8 +103,8 @@ impl Lane {
 pub(crate) async fn relay(
     link: &Link,
     lane: Lane,
-    mut from: impl AsyncRead + Unpin,
-    mut to: impl AsyncWrite + Unpin,
+    mut reader: impl AsyncRead + Unpin,
+    mut writer: impl AsyncWrite + Unpin,
 ) -> io::Result<()> {
     let mut state = link.state();
     let mut faults = state.borrow_and_update().holding(lane.upstream);
@@ -118,7 +119,7 @@ pub(crate) async fn relay(
 
     loop {
         let due = held.front().map_or(u64::MAX, |chunk| chunk.due);
-        let max = match &link_state {
+        let max_read_bytes = match &link_state {
             LinkState::Slow(slowdown, _) => slowdown.chunk(CHUNK_BYTES),
             LinkState::Open | LinkState::Blocked => CHUNK_BYTES,
         };
@@ -128,8 +129,8 @@ pub(crate) async fn relay(
                 if changed.is_err() {
                     return Ok(());
                 }
-                let before = std::mem::replace(&mut faults, state.borrow_and_update().holding(lane.upstream));
-                if before.0.len() == faults.0.len() && before.without(&faults).0.is_empty() {
+                let previous_faults = std::mem::replace(&mut faults, state.borrow_and_update().holding(lane.upstream));
+                if previous_faults.0.len() == faults.0.len() && previous_faults.without(&faults).0.is_empty() {
                     continue;
                 }
 
@@ -146,11 +147,11 @@ pub(crate) async fn relay(
                 buffered.remove(chunk.bytes.len());
                 chunk.held_by.passed(link.now().saturating_sub(chunk.read));
                 if chunk.bytes.is_empty() {
-                    return to.shutdown().await;
+                    return writer.shutdown().await;
                 }
-                to.write_all(&chunk.bytes).await?;
+                writer.write_all(&chunk.bytes).await?;
             }
-            read = from.read(&mut buffer[..max]), if !ended && buffered.has_room(&link_state) => {
+            read = reader.read(&mut buffer[..max_read_bytes]), if !ended && buffered.has_room(&link_state) => {
                 let length = read?;
                 ended = length == 0;
 
@@ -158,9 +159,9 @@ pub(crate) async fn relay(
                 let due = match &mut link_state {
                     LinkState::Open if held.is_empty() => {
                         if ended {
-                            return to.shutdown().await;
+                            return writer.shutdown().await;
                         }
-                        to.write_all(&buffer[..length]).await?;
+                        writer.write_all(&buffer[..length]).await?;
                         continue;
                     }
                     LinkState::Open => now,

@@ -22,26 +22,28 @@ pub(crate) async fn reach(link: &Link, number: u64) -> io::Result<TcpStream> {
     let mut state = link.state();
     let blocks = |fault: NetworkFault| fault.blocks(true);
     state.borrow().only(blocks).count(number, 0);
-    let now = state
-        .wait_for(|now| !now.any(blocks))
+    let faults = state
+        .wait_for(|faults| !faults.any(blocks))
         .await
-        .map(|now| now.clone())
+        .map(|faults| faults.clone())
         .unwrap_or_default();
     // The delays of SYN and SYN-ACK.
-    let takes = [true, false].map(|upstream| {
+    let handshake_nanos = [true, false].map(|upstream| {
         let lane = Lane {
             upstream,
             connection: number,
         };
-        now.slowdown(upstream)
+        faults
+            .slowdown(upstream)
             .map_or(0, |(slowdown, seed)| slowdown.connecting(&mut lane.rng(!seed)))
     });
-    let takes = takes[0].saturating_add(takes[1]);
-    if takes > 0 {
-        now.only(|fault| matches!(fault, NetworkFault::Slow(..)))
+    let handshake_nanos = handshake_nanos[0].saturating_add(handshake_nanos[1]);
+    if handshake_nanos > 0 {
+        faults
+            .only(|fault| matches!(fault, NetworkFault::Slow(..)))
             .count(number, 0);
         tokio::select! {
-            () = link.clock.until(link.now().saturating_add(takes)) => {}
+            () = link.clock.until(link.now().saturating_add(handshake_nanos)) => {}
             _healed = state.changed() => {}
         }
     }
@@ -56,15 +58,15 @@ pub(crate) async fn reach(link: &Link, number: u64) -> io::Result<TcpStream> {
 }
 
 async fn connect(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
-    let program = tokio::time::timeout(CONNECT_TIMEOUT, first(link, address)).await??;
+    let program = tokio::time::timeout(CONNECT_TIMEOUT, race_attempts(link, address)).await??;
     program.set_nodelay(true)?;
     Ok(program)
 }
 
-/// Connects; to a local address, starts another attempt whenever the previous one is not answered soon. If a program accepts too
-/// slowly, the kernel drops some connections and retries them a second later. Without the proxy the client would wait before it
-/// sends, but here it is connected already.
-async fn first(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
+/// Returns the result of the first connection attempt to finish. For a local address, another attempt starts whenever
+/// the previous one is not answered soon: if a program accepts too slowly, the kernel drops some SYNs and retries
+/// them only a second later. A direct client would wait before it sends, but the proxy's client is connected already.
+async fn race_attempts(link: &Link, address: SocketAddr) -> io::Result<TcpStream> {
     let mut tries = JoinSet::new();
     let mut pause = LOCAL_ACCEPT_TIME;
     let is_local = address.ip().is_loopback() || link.route.connect_in.is_some();

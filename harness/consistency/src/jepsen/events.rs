@@ -200,6 +200,7 @@ fn is_json(text: &str) -> bool {
         .strip_prefix('{')
         .is_some_and(|map| map.trim_start().starts_with('"'));
     let is_valid = || IgnoredAny::deserialize(&mut serde_json::Deserializer::from_str(text)).is_ok();
+    // Text that is neither valid JSON nor valid EDN counts as JSON, and gets the error of that parser.
     is_quoted && (check_json(text).is_ok() && is_valid() || Reader::new(text).record().is_err())
 }
 

@@ -18,7 +18,8 @@ pub enum Format {
     Json,
 }
 
-/// At equal times, invocations come first: such operations are concurrent.
+/// An event to write, with the index of its operation or nemesis entry. The order of the variants breaks ties: at
+/// equal times, invocations come first, so that such operations are concurrent.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Moment {
     Origin,
@@ -103,11 +104,13 @@ pub fn write(
 /// client of a lock keeps its number, by which other checkers know the holder.
 struct Processes<'a> {
     history: &'a History,
+    /// The process of each operation, by the operation's index.
     of_operation: Vec<u64>,
     /// The clients of a lock that have an open operation under their own number.
     busy: BTreeSet<u64>,
+    /// The processes that can be reused.
     idle: BTreeSet<u64>,
-    unused: u64,
+    next_process: u64,
 }
 
 /// The client of an operation, if the model has holders, as a lock does.
@@ -127,17 +130,19 @@ impl<'a> Processes<'a> {
             of_operation: vec![0; history.operations.len()],
             busy: BTreeSet::new(),
             idle: BTreeSet::new(),
-            unused: holders.max().map_or(0, |last| last.wrapping_add(1)),
+            next_process: holders.max().map_or(0, |last| last.wrapping_add(1)),
         }
     }
 
     fn invoke(&mut self, at: usize) -> u64 {
-        let own =
+        let holder_process =
             holder(self.history, &self.history.operations[at]).filter(|client| self.busy.insert(*client));
-        let process = own.or_else(|| self.idle.pop_first()).unwrap_or_else(|| {
-            let next = self.unused.wrapping_add(1);
-            std::mem::replace(&mut self.unused, next)
-        });
+        let process = holder_process
+            .or_else(|| self.idle.pop_first())
+            .unwrap_or_else(|| {
+                let next = self.next_process.wrapping_add(1);
+                std::mem::replace(&mut self.next_process, next)
+            });
         self.of_operation[at] = process;
         process
     }
@@ -198,7 +203,7 @@ impl Writer<'_> {
         )
     }
 
-    /// Those of the invocation if there is no `outcome`.
+    /// The fields of the completion of `op`, or of its invocation if there is no `outcome`.
     fn fields(&self, op: &Operation, process: u64, outcome: Option<Outcome>) -> Vec<(&'static str, String)> {
         let is_empty = outcome == Some(Outcome::Ok) && matches!(op.action, Action::Dequeue(Symbol::NIL));
         let (kind, error) = match outcome {

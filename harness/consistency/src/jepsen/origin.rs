@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use super::events::{Event, Events};
 use crate::AnyModel;
 
-/// The function of the event that carries an [`Origin`]. It is the first, and the nemesis', which other checkers ignore.
+/// The function of the event that carries an [`Origin`]. That event is the first of an export. It belongs to the
+/// nemesis, so other checkers ignore it.
 pub(super) const FUNCTION: &str = "tally/run";
 
 /// What the operations of a run do not show.
@@ -31,7 +32,7 @@ pub struct Reservation {
 }
 
 impl Origin {
-    /// That of a file that Tally exported.
+    /// Reads the origin from the first event of `text`. None unless Tally exported the file.
     pub fn of(text: &str) -> Option<Self> {
         // A longer first event is no origin, and is not worth reading twice.
         let start = &text[..text.floor_char_boundary(1 << 20)];

@@ -98,7 +98,7 @@ impl Model for Append {
     fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal> {
         Ok(Box::new(Clients {
             lists: Collections::new(workload, APPEND, &[(READ, true)]),
-            limit: workload.writes_per_key,
+            max_elements: workload.writes_per_key,
             has_steps: workload.has(BEGIN) || workload.has(TRANSACTION),
         }))
     }
@@ -134,7 +134,8 @@ impl Model for Append {
         ops.sort_by_key(|op| op.start);
 
         // For each key: the start of its last read, and the latest ends of its commits and of all its transactions.
-        let (mut read, mut ends) = (FxHashMap::default(), FxHashMap::<Symbol, (i64, i64)>::default());
+        let (mut last_read_starts, mut ends) =
+            (FxHashMap::default(), FxHashMap::<Symbol, (i64, i64)>::default());
         let key_of = |step: &MicroOp| {
             let (MicroOp::Append(key, _) | MicroOp::Read(key, _)) = *step;
             key
@@ -143,14 +144,16 @@ impl Model for Append {
         let mut races = 0;
         for op in &ops {
             let mut earlier = op.micro_ops().iter().filter_map(|step| ends.get(&key_of(step)));
-            races +=
-                u64::from(earlier.any(|(commit, any)| op.start <= if op.is_ok() { *any } else { *commit }));
+            races += u64::from(earlier.any(|(commit_end, latest_end)| {
+                op.start <= if op.is_ok() { *latest_end } else { *commit_end }
+            }));
             for step in op.micro_ops() {
-                let (commit, any) = ends.entry(key_of(step)).or_insert((i64::MIN, i64::MIN));
-                *any = op.end.max(*any);
+                let (commit_end, latest_end) = ends.entry(key_of(step)).or_insert((i64::MIN, i64::MIN));
+                *latest_end = op.end.max(*latest_end);
                 if op.is_ok() {
-                    *commit = op.end.max(*commit);
-                    read.extend(matches!(step, MicroOp::Read(..)).then_some((key_of(step), op.start)));
+                    *commit_end = op.end.max(*commit_end);
+                    last_read_starts
+                        .extend(matches!(step, MicroOp::Read(..)).then_some((key_of(step), op.start)));
                 }
             }
         }
@@ -162,7 +165,7 @@ impl Model for Append {
                 .filter(|step| matches!(step, MicroOp::Append(..)));
             found
                 .retained
-                .extend(appends.filter_map(|step| Some((op.end, *read.get(&key_of(step))?))));
+                .extend(appends.filter_map(|step| Some((op.end, *last_read_starts.get(&key_of(step))?))));
         }
 
         // Transactions of one step cannot interleave.
@@ -191,10 +194,11 @@ fn transaction(steps: Vec<Call>) -> Call {
     }
 }
 
+/// The generator of transactions.
 #[derive(Debug)]
 struct Clients {
     lists: Collections,
-    limit: u32,
+    max_elements: u32,
     /// Whether a transaction can have several steps.
     has_steps: bool,
 }
@@ -204,11 +208,11 @@ impl Generator for Clients {
         if let Some(((function, _), key)) = self.lists.opening(None) {
             return transaction(vec![self.lists.call(function, key)]);
         }
-        let more = if self.has_steps { draw(MAX_STEPS - 1) } else { 0 };
-        let steps = (0..=more).map(|_| {
+        let extra_steps = if self.has_steps { draw(MAX_STEPS - 1) } else { 0 };
+        let steps = (0..=extra_steps).map(|_| {
             let (function, key) = (
                 [READ, APPEND][draw(1) as usize],
-                self.lists.draw_below(self.limit, draw),
+                self.lists.draw_below(self.max_elements, draw),
             );
             self.lists.call(function, key)
         });
@@ -224,9 +228,12 @@ impl Generator for Clients {
         None
     }
 
-    /// Each reads what the other appends to: a lost update on one key, or a write skew on two.
+    /// Two transactions, each of which reads the list that the other appends to. Even races use one key, to provoke a
+    /// lost update. Odd races use two keys, to provoke a write skew.
     fn race(&mut self, number: u32, draw: &mut Draw<'_>) -> Option<[Call; 2]> {
-        let first = self.has_steps.then(|| self.lists.draw_below(self.limit, draw))?;
+        let first = self
+            .has_steps
+            .then(|| self.lists.draw_below(self.max_elements, draw))?;
         let mut others = self.lists.active.iter().copied();
         let second = others
             .find(|key| *key != first && !number.is_multiple_of(2))

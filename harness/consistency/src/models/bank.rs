@@ -48,9 +48,10 @@ pub(crate) const KIND: &Kind = &Kind {
     )
 };
 
-/// Few enough that most pairs of transfers share one.
+/// The accounts of a bank: few enough that most pairs of transfers share an account.
 const ACCOUNTS: u64 = 5;
-/// With these, an overdraft takes some hundred million transfers, and the total fits a 32-bit column.
+/// With this balance and [`MAX_AMOUNT`], an overdraft takes some hundred million transfers, and the total fits a
+/// 32-bit column.
 const OPENING_BALANCE: u64 = 1_000_000;
 const MAX_AMOUNT: u64 = 100;
 /// The most transfers that are shown with a bad read.
@@ -69,6 +70,7 @@ fn fields(function: &str) -> &'static [&'static str] {
     }
 }
 
+/// The amount of `call`, followed by its accounts.
 fn numbers(call: &Call) -> [i64; 3] {
     [call.value, call.operands[0], call.operands[1]].map(u64::cast_signed)
 }
@@ -92,7 +94,7 @@ impl Model for Bank {
 
     fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal> {
         Ok(Box::new(Clients {
-            wanted: workload.keys as usize,
+            wanted_banks: workload.keys as usize,
             ..Clients::default()
         }))
     }
@@ -238,7 +240,7 @@ fn final_ledger(history: &History, indices: &[usize]) -> Ledger {
     ledger
 }
 
-/// Returns whether a violation could have shown.
+/// Checks the reads of one bank. Returns whether a violation could have shown.
 fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool {
     let all = || {
         indices
@@ -249,22 +251,22 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
 
     let reads = || all().filter(|(_, op)| op.is_ok() && !op.is_write());
     let openings = || all().map(|(_, op)| op).filter(|op| op.function() == WRITE.name);
-    let opened: Vec<i64> = openings().map(|op| op.numbers()[0]).collect();
-    let total = if opened.is_empty() {
+    let opening_balances: Vec<i64> = openings().map(|op| op.numbers()[0]).collect();
+    let total = if opening_balances.is_empty() {
         stated_total(history).or_else(|| usual_total(reads().map(|(_, op)| op)))
     } else {
-        openings().all(Operation::is_ok).then(|| sum(&opened))
+        openings().all(Operation::is_ok).then(|| sum(&opening_balances))
     };
     let Some(total) = total else { return false };
 
     let ledger = final_ledger(history, indices);
-    let untouched = BTreeSet::from_iter(&opened);
+    let untouched = BTreeSet::from_iter(&opening_balances);
     for (read, op) in reads() {
         let balances = op.numbers();
         let found = sum(op.numbers());
         // A replica that lags may not have all accounts yet, but then it has no transfer either.
         if !op.is_final
-            && balances.len() < opened.len()
+            && balances.len() < opening_balances.len()
             && balances.iter().all(|balance| untouched.contains(balance))
         {
             continue;
@@ -288,7 +290,7 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
                 )
             });
         } else if op.is_final
-            && !opened.is_empty()
+            && !opening_balances.is_empty()
             && let Some(why) = ledger.objection(balances)
         {
             report.add(Anomaly::WrongBalance, || {
@@ -299,11 +301,11 @@ fn check_key(history: &History, indices: &[usize], report: &mut Report) -> bool 
         }
     }
 
-    let first = all()
+    let first_transfer_end = all()
         .filter(|(_, op)| is_transfer(op))
         .map(|(_, op)| op.end)
         .min();
-    first.is_some_and(|first| reads().any(|(_, op)| first < op.start))
+    first_transfer_end.is_some_and(|first_transfer_end| reads().any(|(_, op)| first_transfer_end < op.start))
 }
 
 fn stated_total(history: &History) -> Option<i128> {
@@ -318,9 +320,10 @@ fn usual_total<'a>(reads: impl Iterator<Item = &'a Operation>) -> Option<i128> {
     Some(totals.chunk_by(PartialEq::eq).max_by_key(|same| same.len())?[0])
 }
 
+/// The generator: it opens banks one account at a time, and then sends transfers and reads.
 #[derive(Debug, Default)]
 struct Clients {
-    wanted: usize,
+    wanted_banks: usize,
     /// The banks in use.
     open: Vec<u32>,
     /// The banks whose accounts were all created, with their transfers.
@@ -354,7 +357,7 @@ impl Clients {
 
 impl Generator for Clients {
     fn next(&mut self, at: Moment<'_>, draw: &mut Draw<'_>) -> Call {
-        let opens = self.open.len() < self.wanted && draw(1) == 0;
+        let opens = self.open.len() < self.wanted_banks && draw(1) == 0;
         let transfer = match self.transfer(draw) {
             Some(transfer) if !opens => transfer,
             _ => {
@@ -367,7 +370,7 @@ impl Generator for Clients {
             return Call::new(READ, transfer.key, 0);
         }
         self.iterations += 1;
-        // The two take turns until a read has shown a transfer.
+        // Reads and transfers alternate until a read has shown a transfer. Then one operation in three is a read.
         let reads = if self.has_read_transfer {
             draw(2) == 0
         } else {
@@ -393,7 +396,8 @@ impl Generator for Clients {
                 ledger.enter(&numbers(call), true);
             }
             // A write that may yet take effect would reset a balance, so its bank is never used.
-            _ if ended.applied().is_none() || ended.repeats > 0 || self.open.len() == self.wanted => {}
+            _ if ended.applied().is_none() || ended.repeats > 0 || self.open.len() == self.wanted_banks => {}
+            // The account `operands[0]` now exists, so create the next one.
             _ if call.operands[0] + 1 < ACCOUNTS => {
                 return Some((
                     Call {

@@ -85,7 +85,8 @@ impl Model for Counter {
 
     fn exposure(&self, history: &History) -> Exposure {
         let mut found = Exposure::of_accumulation("adds that were read back", history, self.read_your_writes);
-        // Adds with an unknown outcome can make up for lost ones. As many as the last read leaves open prove nothing.
+        // Adds with an unknown outcome can make up for lost ones. If the last read is n below the highest possible
+        // value, n acknowledged adds may be lost unnoticed, so they do not count as retained.
         found.retained.clear();
         for indices in history.by_key() {
             let ops = || indices.iter().map(|at| &history.operations[*at]);
@@ -99,11 +100,11 @@ impl Model for Counter {
                 .filter(|op| op.is_write() && op.outcome != Outcome::Fail)
                 .map(amount)
                 .sum();
-            let open = usize::try_from(possible - amount(last)).unwrap_or(0);
-            if open > 0 {
+            let unproven = usize::try_from(possible - amount(last)).unwrap_or(0);
+            if unproven > 0 {
                 found.blame_unknown_outcomes();
             }
-            let proven = ops().filter(|op| op.is_acknowledged_write()).skip(open);
+            let proven = ops().filter(|op| op.is_acknowledged_write()).skip(unproven);
             found.retained.extend(proven.map(|add| (add.end, last.start)));
         }
         found.require(
@@ -119,7 +120,7 @@ fn amount(op: &Operation) -> i128 {
     op.numbers().first().map_or(0, |number| (*number).into())
 }
 
-/// Running totals of adds, in the order of a time.
+/// Running totals of adds, ordered by either their starts or their ends.
 struct Sums(Vec<Sum>);
 
 #[derive(Clone, Copy, Default)]
@@ -127,6 +128,7 @@ struct Sum {
     time: i64,
     increments: i128,
     decrements: i128,
+    /// The index in the history of the latest add in this total.
     last: Option<usize>,
 }
 
@@ -161,7 +163,7 @@ impl Counter {
         reads.retain(|read| ops[*read].is_ok());
         reads.sort_by_key(|read| ops[*read].end);
 
-        let step = adds.iter().map(|add| amount(&ops[*add]).abs()).fold(1, i128::max);
+        let largest_add = adds.iter().map(|add| amount(&ops[*add]).abs()).fold(1, i128::max);
         let begun = Sums::new(ops, adds.clone(), |op| op.start);
         let acknowledged = Sums::new(ops, adds, |op| op.end);
         let only_grows = begun.before(i64::MAX).decrements == 0;
@@ -183,16 +185,17 @@ impl Counter {
                 highest[at]
             });
 
-            let seen = highest[reads[..at].partition_point(|other| ops[*other].end < op.start)];
+            let highest_seen = highest[reads[..at].partition_point(|other| ops[*other].end < op.start)];
+            // Each bound is a value, with the index of the operation to cite for it.
             let low = (certain.increments + possible.decrements, certain.last);
-            let low = if op.is_final && only_grows && seen.0 > low.0 {
-                seen
+            let low = if op.is_final && only_grows && highest_seen.0 > low.0 {
+                highest_seen
             } else {
                 low
             };
             let high = (possible.increments + certain.decrements, certain.last);
 
-            let behind = if op.is_final {
+            let missed_add = if op.is_final {
                 Anomaly::Lost
             } else {
                 Anomaly::Stale
@@ -203,8 +206,8 @@ impl Counter {
                 }
                 _ if !is_possible => (Anomaly::Unexpected, (possible.decrements, None)),
                 _ if !op.is_final && !self.read_your_writes => continue,
-                _ if value < low.0 => (behind, low),
-                _ if value > high.0 => (behind, high),
+                _ if value < low.0 => (missed_add, low),
+                _ if value > high.0 => (missed_add, high),
                 _ => continue,
             };
 
@@ -219,7 +222,7 @@ impl Counter {
             report.add(anomaly, || explain(history, read, bound, witness));
             if matches!(anomaly, Anomaly::Lost | Anomaly::Duplicated) {
                 // At least this many adds are affected.
-                let further = u32::try_from((distance - 1) / step.unsigned_abs()).unwrap_or(u32::MAX);
+                let further = u32::try_from((distance - 1) / largest_add.unsigned_abs()).unwrap_or(u32::MAX);
                 *report.counts.entry(anomaly).or_default() += u64::from(further);
             }
         }
@@ -271,6 +274,7 @@ fn explain(history: &History, read: usize, bound: i128, witness: Option<usize>) 
     )
 }
 
+/// What the responses so far show about one counter.
 #[derive(Debug, Default)]
 struct Known {
     acknowledged: i64,

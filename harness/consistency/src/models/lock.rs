@@ -171,6 +171,7 @@ impl Model for Lock {
 struct Clients {
     workload: Workload,
     contention: Contention,
+    /// The operation that begins an iteration.
     first: &'static Function,
     is_keyed: bool,
     /// Whether `release` names the owner, and so does no harm if the lock belongs to another.
@@ -179,8 +180,11 @@ struct Clients {
 }
 
 impl Clients {
+    /// The request that follows `call` in its iteration, and the pause before it in nanoseconds.
     fn follow_up(&self, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
         let next = |function| call.then(function, ended.applied());
+        // After an unknown outcome the client may hold the lock. Releasing it is safe only if the release names the
+        // owner.
         let may_hold = ended.is_unknown() && self.names_owner;
         Some(match (call.function, ended.applied().is_some()) {
             (PREPARE, true) => (
@@ -193,6 +197,7 @@ impl Clients {
             (ACQUIRE, true) if self.workload.has(RENEW) => (next(RENEW), 0),
             (ACQUIRE, true) | (RENEW, _) => (next(RELEASE), self.workload.hold),
             (ACQUIRE, false) if may_hold && !self.workload.get(ACQUIRE)?.captures => (next(RELEASE), 0),
+            // Repeat a release that is safe to send twice, or that had neither an effect nor a response.
             (RELEASE, false) if may_hold || (ended.has_failed && !ended.has_response) => {
                 (next(RELEASE), RELEASE_INTERVAL)
             }

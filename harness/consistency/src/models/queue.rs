@@ -129,7 +129,8 @@ impl Model for Queue {
     }
 }
 
-/// Returns the number of deliveries while a younger element was waiting.
+/// Adds the interval from each enqueue to its delivery to `found`. Returns the number of deliveries while a younger
+/// element was waiting.
 fn expose(ops: &[&Operation], found: &mut Exposure) -> u64 {
     let (mut enqueues, mut deliveries) = (Vec::new(), FxHashMap::default());
     for op in ops {
@@ -189,7 +190,7 @@ impl Generator for Clients {
                 key,
             )
         } else {
-            // A backlog builds up, so that a fault has something to lose.
+            // 53 % of the operations are enqueues. So a backlog builds up, and a fault has something to lose.
             let (share, key) = (draw(99), self.queues.draw(draw));
             let is_short = self.queues.state(key).backlog <= BACKLOG && at.timeline.is_near(at.now);
             (share >= 53 && !is_short, key)
@@ -227,6 +228,7 @@ impl Generator for Clients {
                     )
                 });
             }
+            // `next` has subtracted this dequeue. Undo that if it certainly took nothing.
             (DEQUEUE, _) => queue.backlog += i64::from(!ended.is_unknown()),
             _ => {}
         }

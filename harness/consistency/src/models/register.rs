@@ -90,7 +90,7 @@ impl Model for Register {
             workload: workload.clone(),
             unread: VecDeque::new(),
             epoch: [0; 3],
-            started_at_failure: 0,
+            faults_at_last_failure: 0,
         }))
     }
 
@@ -132,6 +132,7 @@ impl Model for Register {
     }
 }
 
+/// Adds to `found` the interval from each write to the last operation that saw its value.
 fn expose(ops: &[&Operation], found: &mut Exposure) {
     // For each value, the place of its latest write in `retained`.
     let mut places = FxHashMap::<Symbol, usize>::default();
@@ -153,16 +154,17 @@ fn expose(ops: &[&Operation], found: &mut Exposure) {
 #[derive(Debug)]
 struct Clients {
     workload: Workload,
-    /// Each with its value, as far as responses show.
+    /// The registers, each with its current value as far as responses show.
     keys: Keys<Option<u64>>,
-    /// If `cas` compares versions: the last two values that were read from each key, the latest first, with theirs.
+    /// If `cas` compares versions: the last two `(value, version)` pairs that were read from each key, the latest
+    /// first.
     versions: Option<FxHashMap<u32, Vec<(u64, String)>>>,
     /// The retired registers that have not been read since the faults ended.
     unread: VecDeque<u32>,
     /// How many faults had been announced, had started and had ended when registers were last retired.
     epoch: [usize; 3],
     /// How many faults had started when a request last failed.
-    started_at_failure: usize,
+    faults_at_last_failure: usize,
 }
 
 impl Clients {
@@ -212,8 +214,8 @@ impl Generator for Clients {
         if let Some(((function, applies), key)) = self.keys.opening(must_keep.then_some(DELETE)) {
             return self.call(function, key, !applies, draw);
         }
-        let (share, mut key) = (draw(99), self.keys.draw(draw));
-        let function = match share {
+        let (percentile, mut key) = (draw(99), self.keys.draw(draw));
+        let function = match percentile {
             _ if self.keys.written.is_empty() && timeline.is_imminent(now) => WRITE,
             0..20 if self.workload.has(CAS) => CAS,
             20..25 if self.workload.has(DELETE) && !must_keep => DELETE,
@@ -232,8 +234,8 @@ impl Generator for Clients {
 
     fn observe(&mut self, at: Moment<'_>, call: &Call, ended: &Ended) -> Option<(Call, u64)> {
         // A fault takes effect a little after its planned start, and what was written until then is most at risk.
-        if ended.reply.is_none() && self.started_at_failure < at.timeline.started(at.now) {
-            self.started_at_failure = at.timeline.started(at.now);
+        if ended.reply.is_none() && self.faults_at_last_failure < at.timeline.started(at.now) {
+            self.faults_at_last_failure = at.timeline.started(at.now);
             self.retire();
         }
         let (reply, key) = (ended.reply.as_ref()?, call.key);

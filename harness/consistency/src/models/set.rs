@@ -57,7 +57,7 @@ impl Model for Set {
     fn generator(&self, workload: &Workload) -> Result<Box<dyn Generator>, Refusal> {
         Ok(Box::new(Clients {
             sets: Collections::new(workload, ADD, &[(READ, true)]),
-            limit: workload.writes_per_key,
+            max_elements: workload.writes_per_key,
         }))
     }
 
@@ -81,7 +81,7 @@ impl Model for Set {
 #[derive(Debug)]
 struct Clients {
     sets: Collections,
-    limit: u32,
+    max_elements: u32,
 }
 
 impl Generator for Clients {
@@ -90,7 +90,7 @@ impl Generator for Clients {
             Some(((function, _), key)) => (function, key),
             None => (
                 if draw(99) < 80 { ADD } else { READ },
-                self.sets.draw_below(self.limit, draw),
+                self.sets.draw_below(self.max_elements, draw),
             ),
         };
         self.sets.call(function, key)
@@ -110,6 +110,7 @@ impl Generator for Clients {
     }
 }
 
+/// The operations on one element of a set.
 #[derive(Default)]
 struct Element {
     adds: Vec<usize>,
@@ -188,6 +189,7 @@ impl Element {
             });
         }
 
+        // The witness is the first operation to prove that the element is in the set: an acknowledged add, or a read.
         let witnesses = adds().filter(|add| ops[*add].is_ok()).chain(first_seen);
         let Some(witness) = witnesses.min_by_key(|index| ops[*index].end) else {
             return;
@@ -210,9 +212,9 @@ impl Element {
             )
         };
 
-        let after =
+        let reads_after =
             |witness: usize| reads.partition_point(|read| ops[*read].start <= ops[witness].end)..reads.len();
-        let later = after(witness);
+        let later = reads_after(witness);
         if let Some(at) = finals.iter().find(|at| later.contains(*at) && is_missing(at)) {
             if adds().all(|add| !ops[add].is_ok()) && !finals.iter().all(is_missing) {
                 return report.cannot_tell(
@@ -242,7 +244,7 @@ impl Element {
             && let Some(add) = adds()
                 .filter(|add| ops[*add].is_ok())
                 .min_by_key(|add| ops[*add].end)
-            && let Some(at) = after(add).find(is_missing)
+            && let Some(at) = reads_after(add).find(is_missing)
         {
             report.add(Anomaly::Stale, || explain(reads[at], add, ""));
         }

@@ -20,16 +20,16 @@ use crate::tree::Tree;
 struct Odometer {
     /// Each choice with the number of its alternatives.
     choices: Vec<(usize, usize)>,
-    made: usize,
+    next_choice: usize,
 }
 
 impl Dice for Odometer {
     fn below(&mut self, count: usize) -> usize {
-        if self.made == self.choices.len() {
+        if self.next_choice == self.choices.len() {
             self.choices.push((0, count));
         }
-        self.made += 1;
-        self.choices[self.made - 1].0
+        self.next_choice += 1;
+        self.choices[self.next_choice - 1].0
     }
 
     fn chance(&mut self, _: f64) -> bool {
@@ -40,7 +40,7 @@ impl Dice for Odometer {
 impl Odometer {
     /// Moves on to the next sequence. Returns false after the last.
     fn advance(&mut self) -> bool {
-        self.made = 0;
+        self.next_choice = 0;
         while let Some((choice, count)) = self.choices.pop() {
             if choice + 1 < count {
                 self.choices.push((choice + 1, count));
@@ -60,7 +60,7 @@ type Naming = BTreeMap<&'static str, u64>;
 /// The disk just after a program. Its files are tried out in place, and get their changes back when this is dropped.
 pub(super) struct Outcomes<'a> {
     tree: MutexGuard<'a, Tree>,
-    /// Those of `names = "any"`.
+    /// Every naming that a power loss with `names = "any"` can leave.
     namings: BTreeSet<Naming>,
 }
 
@@ -144,7 +144,7 @@ impl<'a> Outcomes<'a> {
         // The first choice is between pages and sectors. A loop device writes whole pages, and sectors are far too many.
         let mut dice = Odometer {
             choices: vec![(0, 1)],
-            made: 0,
+            next_choice: 0,
         };
         while !matches(&self.content(inode, DataState::Reordered, &mut dice), sectors) {
             if !dice.advance() {

@@ -2,6 +2,9 @@
 //!
 //! A cell holds what it held at the last sync that covered it, or anything that was written there since. The same goes for a
 //! length, and for a name, which only a sync of its directory or of the file system covers (fsync(2), open(2), msync(2)).
+//!
+//! A *cell* is 1 KiB of a file, and its *mark* is the character that fills it. An *inner sync* is a sync of a range
+//! that did not itself extend the file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
@@ -14,7 +17,7 @@ const CELLS_PER_PAGE: usize = 4;
 
 #[derive(Debug)]
 struct File {
-    now: Vec<u8>,
+    current: Vec<u8>,
     /// What each cell may hold after a crash, oldest first.
     marks: Vec<Vec<u8>>,
     /// The cells that hold written data, which may be zeros.
@@ -27,20 +30,20 @@ struct File {
 }
 
 impl File {
-    fn durable(now: Vec<u8>) -> Self {
-        let marks = (0..MAX_CELLS).map(|cell| vec![now.get(cell).copied().unwrap_or(b'.')]);
+    fn durable(current: Vec<u8>) -> Self {
+        let marks = (0..MAX_CELLS).map(|cell| vec![current.get(cell).copied().unwrap_or(b'.')]);
         Self {
             marks: marks.collect(),
             written: BTreeSet::new(),
-            lengths: now.len()..=now.len(),
-            least_without_inner_syncs: now.len(),
+            lengths: current.len()..=current.len(),
+            least_without_inner_syncs: current.len(),
             ruled_out_by_inner_syncs: BTreeSet::new(),
-            now,
+            current,
         }
     }
 
     fn sync(&mut self) {
-        *self = Self::durable(self.now.clone());
+        *self = Self::durable(self.current.clone());
     }
 
     fn sync_range(&mut self, cells: Range<usize>) {
@@ -49,7 +52,7 @@ impl File {
             if self.written.contains(&cell) {
                 self.lengths = (cell + 1).max(*self.lengths.start())..=*self.lengths.end();
             }
-            self.marks[cell] = vec![self.now[cell]];
+            self.marks[cell] = vec![self.current[cell]];
         }
         self.ruled_out_by_inner_syncs
             .extend(self.least_without_inner_syncs..*self.lengths.start());
@@ -57,24 +60,24 @@ impl File {
 
     /// The cells of the pages that `cells` touch.
     fn whole_pages(&self, cells: &Range<usize>) -> Range<usize> {
-        let end = cells.end.next_multiple_of(CELLS_PER_PAGE).min(self.now.len());
+        let end = cells.end.next_multiple_of(CELLS_PER_PAGE).min(self.current.len());
         cells.start / CELLS_PER_PAGE * CELLS_PER_PAGE..end
     }
 
     fn resize(&mut self, length: usize) {
-        self.fill(length..self.now.len(), b'.');
-        self.now.resize(length, b'.');
+        self.fill(length..self.current.len(), b'.');
+        self.current.resize(length, b'.');
         self.least_without_inner_syncs = self.least_without_inner_syncs.min(length);
         self.lengths = length.min(*self.lengths.start())..=length.max(*self.lengths.end());
     }
 
     fn extend(&mut self, length: usize) {
-        self.resize(length.max(self.now.len()));
+        self.resize(length.max(self.current.len()));
     }
 
     fn fill(&mut self, cells: Range<usize>, mark: u8) {
-        for cell in cells.start..cells.end.min(self.now.len()) {
-            self.now[cell] = mark;
+        for cell in cells.start..cells.end.min(self.current.len()) {
+            self.current[cell] = mark;
             self.marks[cell].push(mark);
             if mark == b'.' {
                 self.written.remove(&cell);
@@ -130,7 +133,9 @@ impl Promises {
 
     /// In cells; 0 if there is no such file.
     pub(super) fn length(&self, path: &str) -> usize {
-        self.names.get(path).map_or(0, |file| self.files[*file].now.len())
+        self.names
+            .get(path)
+            .map_or(0, |file| self.files[*file].current.len())
     }
 
     /// Returns false, and changes nothing, if the step would fail or do nothing.
@@ -226,7 +231,7 @@ impl Promises {
 fn change(file: &mut File, step: &Step, mark: u8) -> bool {
     let cells = step.cells.clone();
     match step.call {
-        Call::WriteMapped | Call::WriteMsync | Call::Msync if cells.end > file.now.len() => return false,
+        Call::WriteMapped | Call::WriteMsync | Call::Msync if cells.end > file.current.len() => return false,
         // A mapping is written and synced in whole pages: no file system can tell whether the program also stored their zeros.
         Call::WriteMapped | Call::WriteMsync | Call::Msync => {
             let pages = file.whole_pages(&cells);
@@ -243,7 +248,7 @@ fn change(file: &mut File, step: &Step, mark: u8) -> bool {
             file.fill(cells, mark);
         }
         Call::WriteDsync | Call::WriteSync | Call::WriteRwfDsync => {
-            if cells.end > file.now.len() {
+            if cells.end > file.current.len() {
                 file.least_without_inner_syncs = cells.end;
             }
             file.extend(cells.end);

@@ -10,7 +10,8 @@ use super::real::Kind;
 use super::{is_known_departure, real_disk};
 use crate::ext4::OnExt4;
 
-/// One for each class of states of which Tally says "ext4 can leave this state".
+/// One row for each class of states of which Tally says "ext4 can leave this state": the class, a program, the kind
+/// of power loss, and the state that it leaves.
 const WITNESSES: [(&str, &str, DataState, &str); 11] = [
     (
         "nothing is lost",
@@ -130,7 +131,7 @@ fn claim(
 }
 
 /// The state of a program that has lost all that `names = "ordered"` can take.
-fn least(bench: &mut Bench, program: &'static str) -> String {
+fn state_after_greatest_loss(bench: &mut Bench, program: &'static str) -> String {
     bench.run(&Program::parse(program));
     let state = CrashState {
         lost_names: Some(u32::MAX),
@@ -228,7 +229,7 @@ fn a_synchronous_write_and_an_msync_cover_only_their_own_pages() {
         ("write a 4..5; write-msync a 0..1; fdatasync a", "a=2ooo1o"),
     ] {
         assert_eq!(
-            least(&mut bench, program),
+            state_after_greatest_loss(&mut bench, program),
             format!("{expected} d/c=oooooooo"),
             "{program}"
         );
@@ -251,7 +252,7 @@ fn a_sync_commits_the_names_that_it_commits_on_ext4() {
         ("rename a b; fsync d/c", false),
     ] {
         assert_eq!(
-            least(&mut bench, program).starts_with("b="),
+            state_after_greatest_loss(&mut bench, program).starts_with("b="),
             is_committed,
             "{program}"
         );

@@ -1,5 +1,9 @@
 //! A packet queue of netfilter with the nftables rules that feed it, and rules that redirect. The numbers are those of `linux/netfilter/nf_tables.h` and
 //! `nfnetlink_queue.h`.
+//!
+//! The first argument of `attribute`, `number`, `text` and `nested` is the attribute's type from those headers. In a
+//! table, for example, `text(1, ..)` is `NFTA_TABLE_NAME`. Each fault in a namespace takes one *slot*, which
+//! determines its queue number, its table and its mark.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
@@ -130,6 +134,8 @@ impl Queue {
             ));
 
             for peer in peers {
+                // The `NFPROTO_*` family, and the offset and length of the source address. The destination follows
+                // the source.
                 let (family, source_offset, length, address) = match peer {
                     IpAddr::V4(address) => (2, 12, 4, address.octets().to_vec()),
                     IpAddr::V6(address) => (10, 8, 16, address.octets().to_vec()),

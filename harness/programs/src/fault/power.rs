@@ -11,7 +11,7 @@ use crate::crash::sanitize;
 use crate::programs::View;
 
 /// How long a disk may take to build its crash state.
-const ROLL_BACK: Duration = Duration::from_secs(30);
+const ROLL_BACK_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl ProgramFault<'_> {
     /// Takes all candidates as victims, as they were at their first start.
@@ -43,14 +43,14 @@ impl ProgramFault<'_> {
     pub(super) fn until_struck(&mut self, power: &PowerLoss) -> Result<Effect, FaultError> {
         let trigger = power.trigger.as_ref().ok_or("it waits for no call")?;
         let limit = self.injection.duration + trigger.within + EFFECT_TIMEOUT;
-        let views = self.all("struck", limit, |before, now| {
+        let views = self.await_victims("struck", limit, |before, now| {
             now.power.strikes > before.power.strikes || now.power.misses > before.power.misses
         })?;
         // Of several victims, the first may have been struck much earlier.
         let at = if self.hit.len() == 1 {
             self.injection.cx.now()
         } else {
-            self.instructed
+            self.instructed_at
         };
         for (Victim { label, before, .. }, now) in self.hit.iter().zip(views) {
             if now.power.strikes == before.power.strikes {
@@ -69,7 +69,9 @@ impl ProgramFault<'_> {
     /// Waits until every victim is gone and its disk is in its crash state. Losing nothing is valid evidence too: the program
     /// synced all its writes.
     fn until_lost(&mut self, power: &PowerLoss) -> Result<String, FaultError> {
-        let views = self.all("killed", ROLL_BACK, |before, now| now.kills > before.kills)?;
+        let views = self.await_victims("killed", ROLL_BACK_TIMEOUT, |before, now| {
+            now.kills > before.kills
+        })?;
         let is_kill = power.state.data == DataState::Cached;
         let mut evidence = Vec::new();
         for (victim, now) in self.hit.iter_mut().zip(views) {

@@ -10,7 +10,7 @@ use super::{EFFECT_TIMEOUT, ProgramFault};
 impl ProgramFault<'_> {
     /// Waits until every victim is gone, and returns how each ended.
     pub(super) fn until_stopped(&mut self, stop: Stop) -> Result<Vec<String>, FaultError> {
-        let views = self.all("stopped", stop.grace + EFFECT_TIMEOUT, |before, now| {
+        let views = self.await_victims("stopped", stop.grace + EFFECT_TIMEOUT, |before, now| {
             now.kills > before.kills
         })?;
         let mut evidence = Vec::new();
@@ -18,6 +18,7 @@ impl ProgramFault<'_> {
             let label = &victim.label;
             let signal = stop.signal.name();
             Self::gone(victim, &now)?;
+            // The recorded shutdown belongs to this fault only if no other kill came in between.
             let shutdown = now.shutdown.filter(|(kills, ..)| *kills == victim.before.kills);
             let (_, took, killed) =
                 shutdown.ok_or_else(|| format!("another fault killed `{label}` before it had shut down"))?;
@@ -32,7 +33,7 @@ impl ProgramFault<'_> {
 
             self.aftermath.shutdowns.push(Shutdown {
                 node: label.clone(),
-                signalled: self.instructed,
+                signalled: self.instructed_at,
                 // Not `signalled + took`: that could be too early, and leave out the last requests.
                 exited: self
                     .injection
@@ -50,7 +51,7 @@ impl ProgramFault<'_> {
     pub(super) fn roll(&mut self, stop: Stop) -> Result<(), FaultError> {
         for mut next in std::mem::take(&mut self.waiting) {
             self.until_back()?;
-            self.sequel = vec![self.confirm_recovery()?.evidence];
+            self.interim_evidence = vec![self.confirm_recovery()?.evidence];
             let cx = self.injection.cx;
             sleep_until(Instant::now() + stop.rolling.unwrap_or_default(), &|| {
                 cx.is_cancelled()
@@ -66,7 +67,7 @@ impl ProgramFault<'_> {
             self.hit = vec![next];
             self.instruct()?;
             let stopped = self.until_stopped(stop)?;
-            self.sequel.extend(stopped);
+            self.interim_evidence.extend(stopped);
         }
         Ok(())
     }

@@ -105,8 +105,11 @@ pub(crate) struct View {
     pub(crate) is_retired: bool,
     pub(crate) phase: Phase,
     pub(crate) process: Option<u32>,
+    /// How the program last ended, such as `exit code 1`.
     pub(crate) ended: Option<String>,
+    /// Its last lines of output, if it ended by itself.
     pub(crate) lines: Vec<String>,
+    /// Why it could not be started.
     pub(crate) refused: Option<String>,
     /// The exits of its driver, by whether a disk fault explains them: the status and last lines of the first, and their number.
     pub(crate) driver_exits: BTreeMap<bool, (String, Vec<String>, u32)>,
@@ -117,26 +120,28 @@ pub(crate) struct View {
     pub(crate) resumes: u32,
     /// How many limits on its memory were set.
     pub(crate) limits: u32,
-    /// The number of the last limit that it exceeded, from 1, and how many bytes it held then.
+    /// The value of `limits` when it last exceeded a memory limit; 0 if it never has.
     pub(crate) exceeded: u32,
+    /// The bytes of memory that it used when it exceeded that limit.
     pub(crate) held: u64,
     /// How often its disk was healed, and how many calls it had hit the last time.
     pub(crate) disk_heals: u32,
     pub(crate) disk_hits: u64,
     pub(crate) power: PowerView,
-    /// How long its shutdown took and whether it had to be killed, with the value of `kills` before it.
+    /// Its last graceful shutdown: `(kills before it, its duration, whether the program had to be killed)`.
     pub(crate) shutdown: Option<(u32, Duration, bool)>,
     /// Processes that the last pause stopped.
     pub(crate) stopped: usize,
     /// Its port was still open after the last kill.
     pub(crate) is_open: bool,
+    /// The id and command line of each process that could not be ended.
     pub(crate) left: Vec<(u32, String)>,
 }
 
 /// The power losses of an instance.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PowerView {
-    /// What each took. The plan limits their number.
+    /// What each power loss discarded, or why it failed. The plan limits their number.
     pub(crate) losses: Vec<Arc<Result<Loss, String>>>,
     /// How many triggers have struck, and how many have not.
     pub(crate) strikes: u32,

@@ -19,7 +19,7 @@ const BLAME_WINDOW: Duration = Duration::from_secs(1);
 
 /// How long syncs hang before a power loss kills the program. A store that responds before its sync has finished is then caught by
 /// every power loss, and not only by one that happens to strike within a sync.
-const LAST_SYNC: Duration = Duration::from_millis(20);
+const SYNC_HANG_TIME: Duration = Duration::from_millis(20);
 
 /// Does nothing for a program whose disk is never hit.
 #[derive(Debug, Default)]
@@ -98,7 +98,8 @@ impl ProgramDisk {
         }
     }
 
-    /// Ends the start with this number.
+    /// Notes that the program passed its readiness probe after its start number `start`, counted from 1. If that is
+    /// the latest start, the startup or recovery phase ends.
     pub(super) fn program_is_ready(&mut self, start: u32) {
         self.is_impaired = false;
         if start == self.starts && matches!(self.moment, Some(Moment::Startup | Moment::Recovery)) {
@@ -232,7 +233,7 @@ impl ProgramDisk {
         self.disarm();
         if let Some(disk) = &self.disk {
             disk.set_power(Power::Failing);
-            std::thread::sleep(LAST_SYNC);
+            std::thread::sleep(SYNC_HANG_TIME);
         }
         self.loses_power.insert(outage).down
     }

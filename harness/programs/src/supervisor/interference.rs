@@ -9,7 +9,7 @@ use tally_secrets::gate::{self, Content};
 
 use crate::crash::sanitize;
 
-/// The doubt about the program with this `log`, which has its name.
+/// Turns `interference` into a doubt about the verdict. The program's name is taken from the file name of its `log`.
 pub(super) fn doubt(log: &Path, interference: &Interference) -> Doubt {
     let program = log.file_stem().unwrap_or_default().display();
     Doubt::new(
@@ -18,7 +18,8 @@ pub(super) fn doubt(log: &Path, interference: &Interference) -> Doubt {
     )
 }
 
-/// Writes it beside the `log`. The supervisors of a trial share that file, so each replaces it whole.
+/// Writes `doubt` to a file beside the `log`. The supervisors of a trial share that file, so each replaces it
+/// atomically.
 pub(super) fn record(log: &Path, doubt: &Doubt) -> io::Result<()> {
     let draft = log.with_extension(INTERFERENCE);
     gate::write_file(&draft, Content::Json, serde_json::to_vec(doubt)?)?;

@@ -12,7 +12,7 @@ use crate::message::Assignment;
 use crate::program::Program;
 
 /// How much of the end of the output is kept.
-const MAX_OUTPUT: usize = 1 << 20;
+const MAX_OUTPUT_BYTES: usize = 1 << 20;
 /// Interval for polling whether the caller has cancelled, and whether killed processes are gone.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -74,13 +74,14 @@ pub(super) fn supervise(line: &CommandLine, tree: ProcessTree, stderr: PipeReade
 fn run(line: &CommandLine, tree: ProcessTree, stderr: PipeReader) -> io::Result<Exited> {
     let (stdout, writer) = io::pipe()?;
     let mut command = tree.command(line)?.stdout(writer).spawn()?;
-    let readers = [stdout, stderr].map(|pipe| std::thread::spawn(move || read_end(pipe)));
+    let readers = [stdout, stderr].map(|pipe| std::thread::spawn(move || read_tail(pipe)));
 
-    let (on_exit, ended) = sync_channel(2);
-    let on_close = on_exit.clone();
-    std::thread::spawn(move || on_exit.send(command.wait()));
+    // Wait for whichever comes first: the command exits, or Tally closes this supervisor's input.
+    let (exit_sender, ended) = sync_channel(2);
+    let input_closed_sender = exit_sender.clone();
+    std::thread::spawn(move || exit_sender.send(command.wait()));
     std::thread::spawn(move || {
-        on_close.send(child::receive::<()>().and(Err(io::ErrorKind::Interrupted.into())))
+        input_closed_sender.send(child::receive::<()>().and(Err(io::ErrorKind::Interrupted.into())))
     });
     let status = ended.recv().map_err(io::Error::other)?;
 
@@ -104,14 +105,14 @@ fn run(line: &CommandLine, tree: ProcessTree, stderr: PipeReader) -> io::Result<
     })
 }
 
-fn read_end(pipe: PipeReader) -> String {
+fn read_tail(pipe: PipeReader) -> String {
     let mut kept = Vec::new();
     while (&pipe)
-        .take(MAX_OUTPUT as u64)
+        .take(MAX_OUTPUT_BYTES as u64)
         .read_to_end(&mut kept)
         .is_ok_and(|length| length > 0)
     {
-        kept.drain(..kept.len().saturating_sub(MAX_OUTPUT));
+        kept.drain(..kept.len().saturating_sub(MAX_OUTPUT_BYTES));
     }
     String::from_utf8_lossy(&kept).into_owned()
 }

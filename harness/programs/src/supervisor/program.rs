@@ -39,12 +39,12 @@ const RESTART_DELAY: Duration = Duration::from_secs(1);
 enum Goal {
     /// It runs.
     Run,
-    /// All its processes are stopped until `until`; `acked` is set once that was reported.
-    Pause { until: Instant, acked: bool },
+    /// All its processes are stopped until `until`; `is_reported` is set once that was reported.
+    Pause { until: Instant, is_reported: bool },
     /// Asked to shut down; `Down` follows.
     Stop(Stopping),
     /// Killed, and restarted at `until`.
-    Down { until: Instant, acked: bool },
+    Down { until: Instant, is_reported: bool },
     /// The program exited by itself or could not be started, so there is no desired state.
     Exited,
     /// Shutting down; the program has until `until` to exit by itself.
@@ -60,8 +60,8 @@ struct Supervisor {
     /// The memory limit for all its processes in bytes, and when the limit ends.
     memory_limit: Option<(u64, Instant)>,
     /// The process that was started, until it is reaped.
-    first: Option<u32>,
-    /// The exit status of `first`.
+    main_process: Option<u32>,
+    /// The exit status of `main_process`.
     exit: Option<ExitStatus>,
     log: Log,
     /// Signals when there is output to read.
@@ -93,7 +93,7 @@ pub(super) async fn supervise(
         interference: None,
         goal: Goal::Run,
         memory_limit: None,
-        first: None,
+        main_process: None,
         exit: None,
         log: Log::new(Path::new(&config.log)),
         pipe: reader.try_clone()?,
@@ -166,7 +166,7 @@ impl Supervisor {
         match started {
             Ok(process) => {
                 self.log.note(&format!("started, process {process}"));
-                self.first = Some(process);
+                self.main_process = Some(process);
                 self.goal = Goal::Run;
                 report(&Event::Started(process));
             }
@@ -198,14 +198,15 @@ impl Supervisor {
             return;
         };
         let is_signalled = !matches!(self.goal, Goal::Run | Goal::Exited);
-        // The signals of a fault or of the end interrupt calls too.
+        // Only the first interference is kept. An interrupted call is ignored while Tally itself signals the program,
+        // for a fault or a shutdown, because those signals interrupt calls too.
         if self.interference.is_some() || found == Interference::InterruptedCall && is_signalled {
             return;
         }
 
         let log = Path::new(&self.config.log);
         let doubt = interference::doubt(log, &found);
-        // Among its last lines, which are all that a failed start shows.
+        // Written as the program's output, because a failed start shows only the last lines of that.
         let lines = format!("[tally] {}\n[tally] {}\n", doubt.cause, doubt.remedy);
         self.log.copy(|buffer| self.pipe.read(buffer));
         self.log.finish_output();
@@ -214,6 +215,8 @@ impl Supervisor {
         self.interference = Some(doubt);
     }
 
+    /// Changes the goal as `instruction` asks. `None` stands for the end of the input or SIGTERM, and ends the
+    /// program.
     fn apply(&mut self, instruction: Option<Instruction>) {
         self.note_interference();
         if self.config.hosts_driver {
@@ -242,7 +245,7 @@ impl Supervisor {
             (Some(Instruction::Kill(millis)), Goal::Run | Goal::Stop(_) | Goal::Pause { .. }) => {
                 self.goal = Goal::Down {
                     until: until(millis),
-                    acked: false,
+                    is_reported: false,
                 };
             }
             (Some(Instruction::PowerLoss(outage)), Goal::Run | Goal::Stop(_) | Goal::Pause { .. }) => {
@@ -253,7 +256,11 @@ impl Supervisor {
             (Some(Instruction::Stop(stop, millis)), Goal::Run | Goal::Pause { .. }) => {
                 self.log.note(&format!("sending {}", stop.signal.name()));
                 self.disk.enter(Some(Moment::Shutdown));
-                self.goal = Goal::Stop(Stopping::begin(stop, Duration::from_millis(millis), self.first));
+                self.goal = Goal::Stop(Stopping::begin(
+                    stop,
+                    Duration::from_millis(millis),
+                    self.main_process,
+                ));
             }
             (Some(Instruction::Heal), Goal::Stop(mut stopping)) => {
                 stopping.until = now;
@@ -266,14 +273,14 @@ impl Supervisor {
             (Some(Instruction::Pause(millis)), Goal::Run) => {
                 self.goal = Goal::Pause {
                     until: until(millis),
-                    acked: false,
+                    is_reported: false,
                 };
             }
             // Overlapping pauses merge into the one that ends later; a kill keeps the duration of its first instruction.
             (Some(Instruction::Pause(millis)), Goal::Pause { until: before, .. }) => {
                 self.goal = Goal::Pause {
                     until: before.max(until(millis)),
-                    acked: false,
+                    is_reported: false,
                 };
             }
             (Some(Instruction::LimitMemory(bytes, millis)), Goal::Run | Goal::Pause { .. }) => {
@@ -281,12 +288,18 @@ impl Supervisor {
                 report(&Event::Limited);
             }
             (Some(Instruction::Heal), Goal::Run) => self.memory_limit = None,
-            (Some(Instruction::Heal), Goal::Pause { acked, .. }) => {
-                self.goal = Goal::Pause { until: now, acked }
+            (Some(Instruction::Heal), Goal::Pause { is_reported, .. }) => {
+                self.goal = Goal::Pause {
+                    until: now,
+                    is_reported,
+                }
             }
-            (Some(Instruction::Heal), Goal::Down { acked, .. }) => {
+            (Some(Instruction::Heal), Goal::Down { is_reported, .. }) => {
                 self.memory_limit = None;
-                self.goal = Goal::Down { until: now, acked };
+                self.goal = Goal::Down {
+                    until: now,
+                    is_reported,
+                };
             }
             (Some(_), Goal::Stop(_) | Goal::Down { .. } | Goal::Exited | Goal::End { .. }) => {}
         }
@@ -301,7 +314,7 @@ impl Supervisor {
         if !matches!(self.goal, Goal::Exited | Goal::End { .. }) {
             self.goal = Goal::Down {
                 until: Instant::now() + down,
-                acked: false,
+                is_reported: false,
             };
         }
     }
@@ -314,9 +327,12 @@ impl Supervisor {
             Goal::Run if self.memory_limit.is_some() => Some(Instant::now() + MEMORY_INTERVAL),
             Goal::Run | Goal::Exited => None,
             Goal::Stop(stopping) => Some(stopping.until),
-            Goal::Pause { acked: false, .. } | Goal::Down { acked: false, .. } => {
-                Some(Instant::now() + POLL_INTERVAL)
+            Goal::Pause {
+                is_reported: false, ..
             }
+            | Goal::Down {
+                is_reported: false, ..
+            } => Some(Instant::now() + POLL_INTERVAL),
             Goal::Pause { until, .. } | Goal::Down { until, .. } => Some(until),
             Goal::End { until } => Some(until.max(Instant::now() + POLL_INTERVAL)),
         }
@@ -327,7 +343,11 @@ impl Supervisor {
         self.note_interference();
         self.report_driver_exits();
         let is_empty = self.tree.reap(|process, status| {
-            if self.first.take_if(|first| *first == process).is_some() {
+            if self
+                .main_process
+                .take_if(|main_process| *main_process == process)
+                .is_some()
+            {
                 self.exit = Some(status);
             }
         });
@@ -344,36 +364,47 @@ impl Supervisor {
         match goal {
             Goal::Run | Goal::Pause { .. } if self.is_over(is_empty) => {}
             // Even a short pause lasts until it is confirmed, unless a process cannot be stopped.
-            Goal::Pause { until, acked } if now >= until && (acked || now >= until + KILL_TIMEOUT) => {
+            Goal::Pause { until, is_reported }
+                if now >= until && (is_reported || now >= until + KILL_TIMEOUT) =>
+            {
                 self.tree.signal(Signal::CONT);
                 self.goal = Goal::Run;
                 report(&Event::Resumed);
             }
-            Goal::Pause { until, acked: false } => {
+            Goal::Pause {
+                until,
+                is_reported: false,
+            } => {
                 if let Some(stopped) = self.tree.pause() {
-                    self.goal = Goal::Pause { until, acked: true };
+                    self.goal = Goal::Pause {
+                        until,
+                        is_reported: true,
+                    };
                     report(&Event::Paused(stopped));
                 }
             }
             Goal::Run if self.memory_limit.is_some() => self.enforce_memory_limit(now),
             Goal::Stop(mut stopping) => {
-                self.goal = if stopping.is_over(&self.tree, self.first, is_empty, now) {
+                self.goal = if stopping.is_over(&self.tree, self.main_process, is_empty, now) {
                     Goal::Down {
                         until: now + stopping.down,
-                        acked: false,
+                        is_reported: false,
                     }
                 } else {
                     Goal::Stop(stopping)
                 };
             }
-            Goal::Down { until, acked } if is_empty => {
-                if !acked {
+            Goal::Down { until, is_reported } if is_empty => {
+                if !is_reported {
                     self.disk.program_is_gone();
                     self.note_interference();
                     let exit = self.exit.map_or_else(String::new, describe_exit);
                     self.log.note(&format!("killed ({exit})"));
                     report(&Event::Killed(exit, self.config.port.is_some_and(port::is_open)));
-                    self.goal = Goal::Down { until, acked: true };
+                    self.goal = Goal::Down {
+                        until,
+                        is_reported: true,
+                    };
                 }
                 if now >= until {
                     self.start();
@@ -404,7 +435,7 @@ impl Supervisor {
             self.tree.signal(Signal::KILL);
             self.goal = Goal::Down {
                 until: now + RESTART_DELAY,
-                acked: false,
+                is_reported: false,
             };
         }
     }
@@ -426,7 +457,10 @@ impl Supervisor {
         self.log.note(&format!("ended by itself: {text}"));
         // Exiting is a correct reaction to a failing disk: a later sync may succeed without the data.
         if let Some(until) = self.disk.restart_at(Instant::now()) {
-            self.goal = Goal::Down { until, acked: true };
+            self.goal = Goal::Down {
+                until,
+                is_reported: true,
+            };
             report(&Event::GaveUp(text));
         } else {
             self.goal = Goal::Exited;

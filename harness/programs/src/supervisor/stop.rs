@@ -22,16 +22,16 @@ pub(super) struct Stopping {
 }
 
 impl Stopping {
-    /// Signals only the `first` process, as Docker and Kubernetes do: a server stops its workers itself.
-    pub(super) fn begin(stop: Stop, down: Duration, first: Option<u32>) -> Self {
+    /// Signals only the `main_process`, as Docker and Kubernetes do: a server stops its workers itself.
+    pub(super) fn begin(stop: Stop, down: Duration, main_process: Option<u32>) -> Self {
         let signal = match stop.signal {
             StopSignal::Term => Signal::TERM,
             StopSignal::Int => Signal::INT,
             StopSignal::Quit => Signal::QUIT,
         };
         let begun = Instant::now();
-        if let Some(first) = first.and_then(|first| Pid::from_raw(first as i32)) {
-            let _already_gone = kill_process(first, signal);
+        if let Some(main_process) = main_process.and_then(|main_process| Pid::from_raw(main_process as i32)) {
+            let _already_gone = kill_process(main_process, signal);
         }
         Self {
             signal,
@@ -51,7 +51,7 @@ impl Stopping {
     pub(super) fn is_over(
         &mut self,
         tree: &ProcessTree,
-        first: Option<u32>,
+        main_process: Option<u32>,
         is_empty: bool,
         now: Instant,
     ) -> bool {
@@ -60,7 +60,7 @@ impl Stopping {
             return true;
         }
         // The server has daemonised, or was started by a shell that did not pass the signal on.
-        if first.is_none() && !std::mem::replace(&mut self.has_signalled_all, true) {
+        if main_process.is_none() && !std::mem::replace(&mut self.has_signalled_all, true) {
             tree.signal(self.signal);
         }
         false

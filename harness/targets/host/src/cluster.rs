@@ -78,6 +78,7 @@ impl Cluster {
     ) -> Result<(), TrialError> {
         let nodes = Arc::clone(&self.nodes);
         let same_program = |one: &Node, next: &Node| one.spec.group() == next.spec.group();
+        // A stage is the nodes that start together. It ends with a program that the later ones have to wait for.
         for stage in nodes.chunk_by(|one, next| !one.spec.is_awaited || same_program(one, next)) {
             in_parallel(stage, |node| prepare(node, client))
                 .into_iter()
@@ -240,10 +241,10 @@ fn prepare(node: &Node, client: &ServiceClient<'_>) -> Result<(), TrialError> {
     for (number, step) in (1..).zip(&node.init) {
         let place = format!("step {number} of `init` on `{name}`");
         client.trial.status(&place);
-        let done = node.exec(step, client.service.ready_timeout, &|| {
+        let output = node.exec(step, client.service.ready_timeout, &|| {
             client.trial.is_cancelled()
         });
-        if let Ok(CommandOutput::Failure(why)) | Err(why) = done {
+        if let Ok(CommandOutput::Failure(why)) | Err(why) = output {
             return Err(TrialError::Setup(format!("{place} failed: {why}")));
         }
     }

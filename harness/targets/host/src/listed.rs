@@ -13,7 +13,7 @@ use tally_programs::{PowerPlan, Program, Sandbox};
 use tally_request::Scope;
 use tally_trial::TrialError;
 
-/// By the name of the node.
+/// The address of each node, by its name.
 pub(crate) type Addresses = BTreeMap<String, SocketAddr>;
 
 /// Resolves the URLs. Of a host with several addresses, the first that accepts connections is taken.

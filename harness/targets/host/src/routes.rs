@@ -1,7 +1,8 @@
 //! Puts Tally between the programs whose network a fault will break. Without such a fault, all connections are direct.
 //!
 //! With namespaces, a switch forwards the packets between the nodes, and the proxy relays only what enters or leaves them: the load,
-//! probes, and connections to dependencies. It also relays those to a port whose HTTP requests a fault affects. Without them, a client is given the port of a proxy instead of the server's.
+//! probes, and connections to dependencies. It also relays those to a port whose HTTP requests a fault affects. Without
+//! namespaces, a client is given the port of a proxy instead of the server's.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -28,7 +29,8 @@ pub(crate) struct ProxiedRoutes {
     /// In the order of the proxy's routes.
     pub(crate) all: Vec<Link>,
     pub(crate) proxy: Option<Proxy>,
-    /// The port keys of the routes after those of `all`. They carry probes, and no fault hits them.
+    /// The port key of each control route. In the proxy these routes follow the routes of `all`. They carry probes,
+    /// and no fault hits them.
     control: Vec<String>,
     /// None if the programs share the host's network.
     pub(crate) network: Option<tally_network::Network>,
@@ -82,6 +84,8 @@ impl ProxiedRoutes {
                 .iter()
                 .any(|(spec, network)| link.may_be_hit(network, &spec.selector.among))
         };
+        // With namespaces, relay the load, the links to dependencies and the ports with HTTP faults. Without
+        // namespaces, relay only the links that a fault may hit.
         opened.all.retain(|link| {
             if is_isolated {
                 link.from == LOAD || service.nodes_of(&link.to).is_empty() || http_ports.contains(&link.port)
@@ -197,7 +201,7 @@ impl ProxiedRoutes {
         self.network.as_ref().map_or(0, tally_network::Network::overflows)
     }
 
-    /// Replaces the ports by which the host reaches programs with those by which `program` does.
+    /// Rewrites `ports` from the numbers that the host dials to the numbers that `program` has to dial.
     pub(crate) fn redirect(&self, program: &str, ports: &mut [(String, u16)]) {
         for (key, port) in ports {
             if self.network.is_some() {

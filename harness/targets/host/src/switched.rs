@@ -39,6 +39,7 @@ pub(crate) fn create(
         }),
     };
 
+    // Namespaces are optional but better for a cluster with any network fault, and for a fault between two peers.
     let is_preferred = !faults.is_empty() && service.has_cluster() || separates_peers(service, faults);
     if needed_by.is_none() && !is_preferred {
         return Ok(None);
@@ -100,7 +101,8 @@ fn layout(service: &Service, http_ports: &[Port], scope: &Scope) -> Layout {
     }
 }
 
-/// The number on which the owner of `port` listens. The scope has the one by which the host reaches it.
+/// The port number on which the owner of `port` listens. For a fixed port this can differ from the number in `scope`,
+/// which is the one that the host dials.
 pub(crate) fn number(port: &Port, scope: &Scope) -> Option<u16> {
     port.fixed.or_else(|| tally_load::scope::port(scope, &port.key))
 }

@@ -37,6 +37,7 @@ pub(super) fn check(history: &History, isolation: Isolation, budget: &Budget<'_>
         .next_back()
         .is_some_and(|rule| !graph.components(rule).is_empty())
     {
+        // One flag per node: the transactions, and at most as many nodes from `add_real_time`.
         let mut is_reported = vec![false; 2 * history.operations.len()];
         for rule in rules() {
             for component in graph.components(rule) {
@@ -72,9 +73,9 @@ fn add_real_time(history: &History, edges: &mut Vec<Edge>) {
         }
     }
     for (at, op) in ops.iter().enumerate() {
-        let before = commits.partition_point(|(end, _)| *end < op.start);
-        if before > 0 {
-            edges.push(edge(ops.len() + before - 1, at));
+        let earlier_commits = commits.partition_point(|(end, _)| *end < op.start);
+        if earlier_commits > 0 {
+            edges.push(edge(ops.len() + earlier_commits - 1, at));
         }
     }
 }

@@ -39,6 +39,7 @@ impl Edge {
 /// Which cycles count.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Rule {
+    /// Cycles whose edges all have this kind, or one that [`Kind`] declares before it.
     UpTo(Kind),
     /// Those that snapshot isolation forbids (Cerone and Gotsman, *Analysing Snapshot Isolation*, 2016).
     NoAdjacentReadWrite,
@@ -48,6 +49,7 @@ pub(super) enum Rule {
 type Vertex = u32;
 
 impl Rule {
+    /// The vertex that `edge` leads to, or none if the rule does not allow the edge after `from`.
     fn follow(self, from: Vertex, edge: &Edge) -> Option<Vertex> {
         match (self, edge.kind) {
             (Self::UpTo(last), kind) => (kind <= last).then_some(2 * edge.to),
@@ -102,19 +104,21 @@ impl Graph {
     /// The components that contain a cycle: Tarjan's algorithm, without recursion.
     pub(super) fn components(&self, rule: Rule) -> Vec<Component> {
         const DONE: u32 = u32::MAX;
-        // The lowest height of `open` that each vertex reaches; 0 before it is visited.
-        let mut low = vec![0; 4 * self.transactions as usize];
+        // The lowest height of `stack` that each vertex reaches; 0 before it is visited. There are up to two nodes
+        // per transaction, and two vertices per node.
+        let mut low_link = vec![0; 4 * self.transactions as usize];
         let mut components = Vec::new();
-        let mut open = Vec::new();
+        let mut stack = Vec::new();
+        // Replaces the call stack: each vertex being visited, its height in `stack`, and its remaining edges.
         let mut path = Vec::new();
 
         for root in (0..self.transactions).map(|node| 2 * node) {
-            let mut entering = Some(root).filter(|root| low[*root as usize] == 0);
+            let mut entering = Some(root).filter(|root| low_link[*root as usize] == 0);
             loop {
                 if let Some(vertex) = entering.take() {
-                    open.push(vertex);
-                    low[vertex as usize] = open.len() as u32;
-                    path.push((vertex, open.len(), self.edges_from(vertex)));
+                    stack.push(vertex);
+                    low_link[vertex as usize] = stack.len() as u32;
+                    path.push((vertex, stack.len(), self.edges_from(vertex)));
                 }
 
                 let Some((vertex, height, edges)) = path.last_mut() else {
@@ -123,26 +127,26 @@ impl Graph {
                 if let Some((edge, rest)) = edges.split_first() {
                     match rule.follow(*vertex, edge) {
                         // The edge is looked at again after the visit.
-                        Some(next) if low[next as usize] == 0 => entering = Some(next),
+                        Some(next) if low_link[next as usize] == 0 => entering = Some(next),
                         next => {
-                            low[*vertex as usize] =
-                                low[*vertex as usize].min(next.map_or(DONE, |next| low[next as usize]));
+                            low_link[*vertex as usize] = low_link[*vertex as usize]
+                                .min(next.map_or(DONE, |next| low_link[next as usize]));
                             *edges = rest;
                         }
                     }
                     continue;
                 }
 
-                if low[*vertex as usize] as usize == *height {
-                    let members = &mut open[*height - 1..];
+                if low_link[*vertex as usize] as usize == *height {
+                    let members = &mut stack[*height - 1..];
                     for member in &*members {
-                        low[*member as usize] = DONE;
+                        low_link[*member as usize] = DONE;
                     }
                     if members.len() > 1 {
                         members.sort_unstable();
                         components.push(Component(members.to_vec()));
                     }
-                    open.truncate(*height - 1);
+                    stack.truncate(*height - 1);
                 }
                 path.pop();
             }
@@ -155,7 +159,7 @@ impl Graph {
     /// The edges that leave the transactions of a cycle. It is the shortest one, unless the component is so large that only some of
     /// its transactions can be tried as a start.
     pub(super) fn short_cycle(&self, rule: Rule, component: &Component) -> Vec<Edge> {
-        let (mut best, mut work) = (Vec::new(), 0);
+        let (mut best, mut edges_visited) = (Vec::new(), 0);
         for start in component
             .0
             .iter()
@@ -163,9 +167,10 @@ impl Graph {
         {
             let limit = if best.is_empty() { usize::MAX } else { best.len() };
             best = self
-                .cycle_through(rule, component, *start, limit, &mut work)
+                .cycle_through(rule, component, *start, limit, &mut edges_visited)
                 .unwrap_or(best);
-            if best.len() == 2 || work > 200_000 + 50 * component.0.len() {
+            // No cycle is shorter than two edges. The limit on visited edges keeps the time linear.
+            if best.len() == 2 || edges_visited > 200_000 + 50 * component.0.len() {
                 break;
             }
         }
@@ -179,14 +184,14 @@ impl Graph {
         component: &Component,
         start: Vertex,
         limit: usize,
-        work: &mut usize,
+        edges_visited: &mut usize,
     ) -> Option<Vec<Edge>> {
         let mut parents = FxHashMap::<Vertex, (Vertex, Edge)>::default();
         let mut queue = VecDeque::from([(start, 1)]);
         while !parents.contains_key(&start) {
             let (vertex, length) = queue.pop_front().filter(|(_, length)| *length < limit)?;
             for edge in self.edges_from(vertex) {
-                *work += 1;
+                *edges_visited += 1;
                 let is_new =
                     |next: &Vertex| !parents.contains_key(next) && component.0.binary_search(next).is_ok();
                 let Some(next) = rule.follow(vertex, edge).filter(is_new) else {
@@ -196,6 +201,7 @@ impl Graph {
                 if edge.to < self.transactions {
                     queue.push_back((next, length + 1));
                 } else {
+                    // A point in time is no transaction, so it adds nothing to the length.
                     queue.push_front((next, length));
                 }
             }

@@ -30,6 +30,7 @@ struct Key<'a> {
     reads: Vec<Read<'a>>,
 }
 
+/// The write-write, write-read and read-write dependencies between the transactions of `history`.
 pub(super) fn dependencies(
     history: &History,
     isolation: Isolation,
@@ -53,19 +54,20 @@ pub(super) fn dependencies(
     }
 
     let mut edges = Vec::new();
-    for (done, (key, order)) in ordered().enumerate() {
+    for (keys_done, (key, order)) in ordered().enumerate() {
         let unread = key.unread(order, &committed);
-        let latest = key
+        let latest_reads = key
             .reads
             .iter()
             .filter(|read| read.list.len() == order.len())
             .count();
-        let is_full = (edges.len() + latest * unread.len()) * 2 * size_of::<Edge>() > budget.memory;
+        // Each read of the latest version can get an edge to each unread append.
+        let is_full = (edges.len() + latest_reads * unread.len()) * 2 * size_of::<Edge>() > budget.memory;
         if is_full || (budget.is_expired)() {
             let limit = if is_full { "memory" } else { "time" };
             report.cannot_tell(
                 format!(
-                    "the search for dependencies ran out of {limit} after {done} of {} key(s)",
+                    "the search for dependencies ran out of {limit} after {keys_done} of {} key(s)",
                     keys.len()
                 ),
                 "run `tally check` with a higher `--time-limit` or `--memory-limit`",
@@ -118,6 +120,7 @@ impl Key<'_> {
         self.history.symbols.show(symbol)
     }
 
+    /// Whether the transaction `txn` made the append with the index `append`.
     fn is_by(&self, append: usize, txn: usize) -> bool {
         self.appends.get(append).is_some_and(|append| append.txn == txn)
     }
@@ -132,7 +135,8 @@ impl Key<'_> {
         &before[before.partition_point(|append| append.txn < read.txn)..]
     }
 
-    /// Reports `read`; `why` gets the name of the transaction `other`.
+    /// Reports `read` as an `anomaly`. `why` gets the name of the transaction `other`, and returns the end of the
+    /// sentence.
     fn blame(
         &self,
         report: &mut Report,
@@ -316,6 +320,7 @@ impl Key<'_> {
     }
 
     fn add_edges(&self, order: &[usize], unread: &[usize], edges: &mut Vec<Edge>) {
+        // The appends that may directly follow a list of this length: the next in `order`, or else all unread ones.
         let successors = |length: usize| {
             order
                 .get(length..=length)

@@ -7,9 +7,9 @@ const MAX_BALANCES: u128 = (super::ACCOUNTS as u128) << 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// By account, without the uncertain transfers.
+    /// The balance of each account, without the uncertain transfers.
     certain: BTreeMap<i64, i128>,
-    /// What each of those adds to which accounts.
+    /// For each transfer with an unknown outcome, its changes as `(account, amount)`.
     uncertain: Vec<Vec<(i64, i128)>>,
 }
 
@@ -51,6 +51,7 @@ impl Ledger {
         }
     }
 
+    /// Whether some subset of the uncertain transfers leads to `balances`.
     fn can_reach(&self, balances: &[i64]) -> bool {
         let sorted = |mut balances: Vec<i128>| {
             balances.sort_unstable();
@@ -71,8 +72,9 @@ impl Ledger {
         })
     }
 
-    /// An account for which none of `balances` is left, with its range. If the ranges choose in the order of their ends, and each
-    /// takes the lowest balance that fits, this finds an assignment whenever there is one.
+    /// Matches each account with one of `balances` in its possible range, and returns an account that gets none, as
+    /// `(account, (lowest, highest))`. Accounts are matched in the order of their upper bounds, each with the lowest
+    /// balance that fits. This greedy order finds a complete matching whenever there is one.
     fn out_of_range(&self, balances: &[i64]) -> Option<(i64, (i128, i128))> {
         let mut ranges: BTreeMap<_, _> = self
             .certain
@@ -84,12 +86,13 @@ impl Ledger {
             *low += amount.min(0);
             *high += amount.max(0);
         }
-        let mut left: BTreeSet<(i128, usize)> = balances.iter().copied().map(i128::from).zip(0..).collect();
+        let mut unmatched: BTreeSet<(i128, usize)> =
+            balances.iter().copied().map(i128::from).zip(0..).collect();
         let mut accounts = Vec::from_iter(ranges);
         accounts.sort_by_key(|(_, (_, high))| *high);
         accounts.into_iter().find(|(_, (low, high))| {
-            let fitting = left.range((*low, 0)..=(*high, usize::MAX)).next().copied();
-            fitting.and_then(|fitting| left.take(&fitting)).is_none()
+            let fitting = unmatched.range((*low, 0)..=(*high, usize::MAX)).next().copied();
+            fitting.and_then(|fitting| unmatched.take(&fitting)).is_none()
         })
     }
 }

@@ -8,6 +8,7 @@ use rustc_hash::FxHashMap;
 use crate::history::{Action, History, Outcome};
 use crate::report::{Anomaly, Report};
 
+/// The interval in which a client certainly held a lock. `acquire` and `release` are indices into the history.
 struct Hold {
     acquire: usize,
     release: Option<usize>,
@@ -40,12 +41,13 @@ pub(super) fn check(history: &History, lease: Option<u64>, report: &mut Report) 
     }
 }
 
-/// In the order in which they were granted.
+/// The holds of one lock, in the order in which they were granted.
 fn holds(history: &History, mut indices: Vec<usize>, lease: Option<u64>) -> Vec<Hold> {
     let ops = &history.operations;
     indices.sort_by_key(|index| ops[*index].start);
     let (mut holds, mut releases) = (Vec::new(), FxHashMap::default());
     let mut next_acquires = FxHashMap::default();
+    // Going backwards, the two maps have the next release and the next acquire of each client.
     for index in indices.into_iter().rev() {
         let op = &ops[index];
         if matches!(op.action, Action::Acquire(_)) {
@@ -135,6 +137,7 @@ fn check_exclusion(history: &History, holds: &[Hold], has_lease: bool, report: &
     }
 }
 
+/// Reports each fencing token that repeats another, or is not above the token of a grant that certainly came earlier.
 fn check_tokens(history: &History, holds: &[Hold], report: &mut Report) {
     // The highest token of each prefix of `holds`, with its acquire.
     let mut highest: Vec<Option<(u64, usize)>> = vec![None];
@@ -146,16 +149,16 @@ fn check_tokens(history: &History, holds: &[Hold], report: &mut Report) {
         let completed = highest[holds[..at].partition_point(|other| other.from < start)];
         let held = previous.filter(|other| hold.is_certain() && other.until < hold.from);
         let held = held.and_then(|other| Some((other.token?, other.acquire)));
-        let same = owners.insert(token, hold.acquire).map(|other| (token, other));
-        if let Some((before, other)) = completed
+        let duplicate = owners.insert(token, hold.acquire).map(|other| (token, other));
+        if let Some((earlier_token, other)) = completed
             .max(held)
-            .max(same)
-            .filter(|(before, _)| *before >= token)
+            .max(duplicate)
+            .filter(|(earlier_token, _)| *earlier_token >= token)
         {
             report.add(Anomaly::StaleToken, || {
                 let (name, lock) = (history.name(hold.acquire), history.subject(other));
                 let sentence = format!(
-                    "{name} got fencing token {token} for {lock}, after {} had got {before}",
+                    "{name} got fencing token {token} for {lock}, after {} had got {earlier_token}",
                     history.name(other)
                 );
                 (sentence, vec![hold.acquire, other])

@@ -2,16 +2,19 @@
 //!
 //! The *guard* does so every now and then. The *witness* takes a lock before a fault and holds it until another client has asked
 //! for it afterwards. It has a key of its own if the requests have one, so that the other clients go on during the fault.
+//!
+//! A *rival* is a client that asks for a lock while the guard or the witness holds it. Times are nanoseconds since
+//! the start of the trial.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::timeline::{MILLISECOND, Timeline};
 
 /// The time from the release of one guard to the next guard.
-const INTERVAL: u64 = 250 * MILLISECOND;
+const GUARD_INTERVAL: u64 = 250 * MILLISECOND;
 /// The longest that a guard waits for a rival.
 const GUARD_LIMIT: u64 = 2_000 * MILLISECOND;
-/// How long the rival of a guard, and that of a witness, is left waiting at least, if acquires block.
+/// If acquires block, the least time that a rival is left waiting. Indexed by [`GUARD`] and [`WITNESS`].
 const PATIENCE: [u64; 2] = [20 * MILLISECOND, 250 * MILLISECOND];
 /// The time for a rival of the witness, if a fault lasts until the end of the load.
 const LAST_CHANCE: u64 = 1_500 * MILLISECOND;
@@ -51,13 +54,15 @@ struct Holder {
     /// When its first request was due.
     begun: u64,
     granted: u64,
+    /// How many rivals have had a response.
     rivals: u32,
-    /// When it had seen enough of them.
-    contended: Option<u64>,
+    /// When enough rivals had asked for the lock, so that the holder can release it.
+    contended_at: Option<u64>,
     /// When its release is due, once that is its next request.
     due: Option<u64>,
 }
 
+// The two roles, as indices into `Contention::holders`.
 const GUARD: usize = 0;
 const WITNESS: usize = 1;
 
@@ -65,12 +70,14 @@ const WITNESS: usize = 1;
 pub(super) struct Contention {
     settings: Settings,
     holders: [Option<Holder>; 2],
-    /// The attempts in progress as key, start and user, and the same by user.
+    /// The attempts in progress, as `(key, start, user)`.
     waiting: BTreeSet<(u32, u64, u32)>,
+    /// The `(key, start)` of each user's attempt in progress.
     attempts: BTreeMap<u32, (u32, u64)>,
     /// Whether the service declines an acquire of a lock that is taken, instead of blocking it.
     declines: bool,
-    fastest: u64,
+    fastest_attempt: u64,
+    /// The earliest time at which another client may become the guard.
     next_guard: u64,
     /// Whether the last attempt that could become a guard went to a key that no fault has touched.
     was_fresh: bool,
@@ -84,7 +91,7 @@ impl Contention {
             waiting: BTreeSet::new(),
             attempts: BTreeMap::new(),
             declines: false,
-            fastest: u64::MAX,
+            fastest_attempt: u64::MAX,
             next_guard: 0,
             was_fresh: false,
         }
@@ -127,12 +134,12 @@ impl Contention {
             .load_end
             .saturating_sub(LAST_CHANCE)
             .max(start.midpoint(timeline.load_end));
-        let opens = match (timeline.ended >= announced, self.settings.is_keyed) {
+        let rivals_from = match (timeline.ended >= announced, self.settings.is_keyed) {
             (true, _) => start,
             (false, true) => last_chance,
             (false, false) => last_chance.min(start + SHARED_KEY_LIMIT),
         };
-        (start, opens)
+        (start, rivals_from)
     }
 
     /// After a fault, every second guard takes a new key. A node that no longer replicates may consider the old one taken for
@@ -153,17 +160,19 @@ impl Contention {
         if !self.settings.is_keyed && self.witness_key(timeline, now).is_some() {
             self.holders.swap(GUARD, WITNESS);
         }
-        let opens = self.witness_times(timeline, now).1;
-        let key_of = |role: usize, opens: u64| {
-            let holder = self.holders[role].filter(|holder| opens <= now && holder.contended < Some(opens));
+        let rivals_from = self.witness_times(timeline, now).1;
+        let key_of = |role: usize, rivals_from: u64| {
+            let holder = self.holders[role]
+                .filter(|holder| rivals_from <= now && holder.contended_at < Some(rivals_from));
             holder.map(|holder| holder.key)
         };
-        // One at a time, because the others would block until the fault is over.
+        // Only one attempt at a time goes to the key of the witness, because others would block until the fault is
+        // over.
         let is_free = |key: &u32| {
             let latest = self.waiting_for(*key).next_back();
             latest.is_none_or(|begun| self.holders[WITNESS].is_some() && begun + PATIENCE[WITNESS] < now)
         };
-        let of_witness = key_of(WITNESS, opens).or_else(|| self.witness_key(timeline, now));
+        let of_witness = key_of(WITNESS, rivals_from).or_else(|| self.witness_key(timeline, now));
         let wanted = of_witness.filter(is_free).or_else(|| key_of(GUARD, 0));
         let key = wanted.or_else(|| self.fresh_key(timeline, now)).unwrap_or(drawn);
         self.waiting.insert((key, now, user));
@@ -189,21 +198,26 @@ impl Contention {
         }
 
         self.declines |= attempt == Attempt::Declined;
-        self.fastest = self.fastest.min(now.saturating_sub(begun));
+        self.fastest_attempt = self.fastest_attempt.min(now.saturating_sub(begun));
 
-        let (start, opens) = self.witness_times(timeline, now);
-        for (holder, counts) in self.holders.iter_mut().zip([true, start < begun && opens <= now]) {
+        let (start, rivals_from) = self.witness_times(timeline, now);
+        for (holder, counts) in self
+            .holders
+            .iter_mut()
+            .zip([true, start < begun && rivals_from <= now])
+        {
             if let Some(holder) = holder.as_mut().filter(|holder| holder.key == key) {
                 holder.rivals += u32::from(counts);
                 if counts && (!self.settings.is_spread || node != holder.node || holder.rivals >= MAX_RIVALS)
                 {
-                    holder.contended = Some(now);
+                    holder.contended_at = Some(now);
                 }
                 return;
             }
         }
 
-        // A guard needs a user to spare.
+        // A guard needs another user as its rival, besides the witness. The keys that follow the load's own, one per
+        // fault, are reserved for witnesses.
         let parked = u32::from(self.holders[WITNESS].is_some());
         let role = if [begun, now]
             .iter()
@@ -227,7 +241,7 @@ impl Contention {
                 begun,
                 granted: now,
                 rivals: 0,
-                contended: None,
+                contended_at: None,
                 due: None,
             });
         }
@@ -235,23 +249,23 @@ impl Contention {
 
     /// When `holder` is to release its lock, as things stand.
     fn release_time(&self, timeline: &Timeline, role: usize, holder: &Holder, now: u64) -> u64 {
-        let (opens, limit) = if role == WITNESS {
+        let (rivals_from, limit) = if role == WITNESS {
             (self.witness_times(timeline, now).1, u64::MAX)
         } else {
             (0, holder.granted + GUARD_LIMIT)
         };
-        let patience = PATIENCE[role].max(self.fastest.saturating_mul(4));
+        let patience = PATIENCE[role].max(self.fastest_attempt.saturating_mul(4));
         let blocked = if self.declines {
             None
         } else {
             self.waiting_for(holder.key).next()
         };
         let wanted = holder
-            .contended
-            .filter(|at| *at >= opens)
+            .contended_at
+            .filter(|at| *at >= rivals_from)
             // Only a release that is sent strictly later proves a second grant wrong.
             .map(|at| at + MILLISECOND)
-            .or_else(|| Some(blocked?.max(holder.granted).max(opens) + patience));
+            .or_else(|| Some(blocked?.max(holder.granted).max(rivals_from) + patience));
         let limit = limit
             .min(self.expiry(holder.begun))
             .min(timeline.load_end.saturating_sub(1));
@@ -282,7 +296,7 @@ impl Contention {
         if let Some(role) = self.role_of(user) {
             self.holders[role] = None;
             if role == GUARD {
-                self.next_guard = now + INTERVAL;
+                self.next_guard = now + GUARD_INTERVAL;
             }
         }
     }

@@ -14,8 +14,9 @@ const UNDELIVERED_ONE_IN: u64 = 100;
 /// The operations on one element, each list in the order of their starts.
 #[derive(Default)]
 struct Element {
-    /// Those that took effect or may have.
+    /// The enqueues that took effect or may have.
     enqueues: Vec<usize>,
+    /// An enqueue that certainly had no effect.
     failed: Option<usize>,
     dequeues: Vec<usize>,
 }
@@ -227,7 +228,7 @@ impl<'a> Queue<'a> {
             let Action::Drain(values) = &ops[drain].action else {
                 continue;
             };
-            // Of the elements after this one, that whose enqueue was acknowledged first.
+            // Among the elements later in the drain, the earliest acknowledgement of an enqueue, and its element.
             let mut oldest: Option<(i64, Symbol)> = None;
             for value in values.iter().rev() {
                 let element = &self.elements[value];
@@ -255,6 +256,7 @@ impl<'a> Queue<'a> {
         by_start.sort_by_key(|(_, element)| ops[element.enqueues[0]].start);
         let mut by_end = by_start.clone();
         by_end.sort_by_key(|(_, element)| ops[element.enqueues[0]].end);
+        // `slowest` is the older element whose first dequeue began last: `(start of the dequeue, element, dequeue)`.
         let (mut older, mut slowest) = (by_end.into_iter().peekable(), None);
         for (value, element) in by_start {
             let start = ops[element.enqueues[0]].start;

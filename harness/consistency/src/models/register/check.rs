@@ -22,9 +22,9 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
     let keys = history.by_key();
     let mut bad_reads = Vec::new();
     let mut is_tested = false;
-    let mut hard = Vec::new();
+    let mut hard_keys = Vec::new();
     let mut undecided = Vec::new();
-    let violated = |calls: &[Call], report: &mut Report| {
+    let report_violation = |calls: &[Call], report: &mut Report| {
         report.add(Anomaly::Nonlinearizable, || {
             explain::describe(history, &explain::shrink(&solver, calls))
         });
@@ -33,7 +33,7 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
     // Every key gets a short search first, so that a hard one cannot use up the time of the others.
     for indices in &keys {
         let calls: Vec<Call> = indices.iter().filter_map(|index| call(history, *index)).collect();
-        let written = calls
+        let first_write_end = calls
             .iter()
             .filter(|call| !call.effect.is_pure())
             .map(|call| call.end)
@@ -41,7 +41,7 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
         is_tested |= calls.iter().any(|call| {
             call.is_required
                 && call.effect.compared().is_some()
-                && written.is_some_and(|end| end < call.start)
+                && first_write_end.is_some_and(|end| end < call.start)
         });
 
         if history.declared.is_some() || has_unique_values(history, &calls) {
@@ -50,19 +50,19 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
         }
         match solver.decide(&calls, search::short(calls.len())) {
             Decision::Linearizable => {}
-            Decision::Violated => violated(&calls, report),
+            Decision::Violated => report_violation(&calls, report),
             Decision::Stopped {
                 limit: Limit::Steps, ..
-            } => hard.push(calls),
+            } => hard_keys.push(calls),
             Decision::Stopped { limit, ordered } => undecided.push((calls, limit, ordered)),
         }
     }
     declared::report_violations(history, bad_reads, report);
 
-    for calls in hard {
+    for calls in hard_keys {
         match solver.decide(&calls, u64::MAX) {
             Decision::Linearizable => {}
-            Decision::Violated => violated(&calls, report),
+            Decision::Violated => report_violation(&calls, report),
             Decision::Stopped { limit, ordered } => undecided.push((calls, limit, ordered)),
         }
     }
@@ -91,7 +91,7 @@ pub(super) fn check(history: &History, budget: &Budget<'_>, report: &mut Report)
     }
 }
 
-/// None if the operation neither changed the register nor revealed its value.
+/// The operation at `index` as the search sees it. None if it neither changed the register nor revealed its value.
 fn call(history: &History, index: usize) -> Option<Call> {
     let op = &history.operations[index];
     let effect = match (&op.action, op.outcome) {
@@ -121,7 +121,8 @@ fn has_unique_values(history: &History, calls: &[Call]) -> bool {
     })
 }
 
-/// The violations of a declared history go to `bad_reads`.
+/// Checks a key whose written values are unique, which needs no search. If the experiment chose the values (see
+/// [`History::declare`]), violations go to `bad_reads` instead of `report`.
 fn check_unique(
     history: &History,
     mut calls: Vec<Call>,

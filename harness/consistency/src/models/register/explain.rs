@@ -18,8 +18,9 @@ const MAX_PARTNERS: usize = 8;
 
 struct Shrinker<'a> {
     solver: &'a Solver<'a>,
-    /// In the order of their ends.
+    /// The operations that have not been weakened, in the order of their ends.
     core: Vec<Call>,
+    /// The writes that may or may not have taken effect.
     optional: Vec<Call>,
     undecided: u32,
 }
@@ -64,21 +65,23 @@ pub(super) fn shrink(solver: &Solver<'_>, calls: &[Call]) -> Vec<Call> {
         undecided: 0,
     };
     // The shortest prefix with a violation ends with the operation to blame.
-    let mut valid = 0;
-    while valid + 1 < shrinker.core.len() {
-        let length = valid.midpoint(shrinker.core.len());
+    let mut valid_length = 0;
+    while valid_length + 1 < shrinker.core.len() {
+        let length = valid_length.midpoint(shrinker.core.len());
         if !shrinker.try_keeping(|at| at < length) {
-            valid = length;
+            valid_length = length;
         }
     }
-    // Most violations need only one more, which halving could miss. A write is the clearest partner.
-    let mut partners: Vec<_> = (0..valid).rev().take(MAX_PARTNERS).collect();
+    // Most violations need only one operation besides the blamed one, its partner, which halving could miss. A write
+    // is the clearest partner.
+    let mut partners: Vec<_> = (0..valid_length).rev().take(MAX_PARTNERS).collect();
     partners.sort_by_key(|at| shrinker.core[*at].effect.is_pure());
     for partner in partners {
-        if shrinker.try_keeping(|at| at == partner || at == valid) {
+        if shrinker.try_keeping(|at| at == partner || at == valid_length) {
             break;
         }
     }
+    // Weaken runs of operations, halving their length each round.
     let mut size = shrinker.core.len();
     while size > 1 {
         size = size.min(shrinker.core.len()).div_ceil(2);

@@ -8,6 +8,9 @@
 //! - An optional operation is tried last, and never directly before a write.
 //! - A configuration is skipped if it was visited with a subset of its optional operations.
 //! - There is no backtracking past a read that overlaps nothing, because every linearization is in the same state there.
+//!
+//! A *required* operation has to appear in the linearization. An *optional* one, such as a write without a response,
+//! may be left out. To *take* an operation is to append it to the linearization.
 
 use std::collections::BTreeMap;
 
@@ -108,9 +111,9 @@ struct Configuration {
     state: State,
     /// The length of [`Search::taken`].
     taken: usize,
-    /// The Zobrist hash of these operations. With 128 bits, a collision is far less likely than a hardware error.
+    /// The Zobrist hash of the taken operations. With 128 bits, a collision is far less likely than a hardware error.
     hash: u128,
-    /// The latest start among them. An optional operation that ended earlier can no longer be used.
+    /// The latest start of a taken operation. An optional operation that ended earlier can no longer be used.
     now: i64,
     /// The optional operations that were used, as a node of [`Search::usages`].
     usage: usize,
@@ -127,9 +130,11 @@ struct Search<'a> {
     /// The remaining required operations.
     by_start: Lists,
     by_end: Lists,
-    /// Those that need each state, by end, and those that store it, by start.
+    /// For each state, the remaining required operations that need it, in the order of their ends.
     consumers: Lists,
+    /// For each state, the remaining required operations that store it, in the order of their starts.
     producers: Lists,
+    /// The linearization so far, as indices into `required`.
     taken: Vec<usize>,
     /// In the order of their effects, then of their ends.
     optional: Vec<Call<State>>,
@@ -145,7 +150,7 @@ struct Search<'a> {
     /// For each configuration, its latest entry in `visits`: a usage, and the entry before.
     visited: FxHashMap<u128, usize>,
     visits: Vec<(usize, Option<usize>)>,
-    at: Configuration,
+    current: Configuration,
     steps: u64,
 }
 
@@ -247,7 +252,7 @@ impl<'a> Search<'a> {
             used: vec![0; optional.len()],
             visited: FxHashMap::default(),
             visits: Vec::new(),
-            at: Configuration {
+            current: Configuration {
                 state,
                 now: i64::MIN,
                 ..Configuration::default()
@@ -265,7 +270,7 @@ impl<'a> Search<'a> {
         self.take_reads();
         self.list_required(&mut stack);
 
-        let mut ordered = self.at.taken;
+        let mut ordered = self.current.taken;
         let mut next_poll = POLL_INTERVAL;
         while ordered < self.required.len() {
             let Some((from, next)) = stack.pop() else {
@@ -302,7 +307,8 @@ impl<'a> Search<'a> {
                 continue;
             }
 
-            if self.at.usage == 0
+            // Past a read that overlaps nothing, with no optional operation used up, no other path can do better.
+            if self.current.usage == 0
                 && self.taken[from.taken..]
                     .iter()
                     .any(|at| self.is_isolated_read[*at])
@@ -312,7 +318,7 @@ impl<'a> Search<'a> {
                 self.visited = FxHashMap::default();
             }
             if self.is_new() {
-                ordered = ordered.max(self.at.taken);
+                ordered = ordered.max(self.current.taken);
                 self.list_required(&mut stack);
             }
         }
@@ -338,32 +344,36 @@ impl<'a> Search<'a> {
             .collect();
         self.steps += moves.len() as u64;
         if !self.optional.is_empty() && moves.iter().any(|(effect, _)| !effect.is_write()) {
-            stack.push((self.at, Move::ListOptional));
+            stack.push((self.current, Move::ListOptional));
         }
         moves.retain(|(effect, _)| self.allows(*effect));
         moves.sort_unstable();
         moves.dedup_by(|later, first| later.0 == first.0 && self.keeps_options(first.1));
         moves.sort_unstable_by_key(|(_, at)| std::cmp::Reverse(*at));
-        stack.extend(moves.into_iter().map(|(_, at)| (self.at, Move::Required(at))));
+        stack.extend(
+            moves
+                .into_iter()
+                .map(|(_, at)| (self.current, Move::Required(at))),
+        );
     }
 
     /// Whether taking this operation leaves all optional ones usable. Otherwise it is a real choice, and no shortcut applies.
     fn keeps_options(&self, at: usize) -> bool {
-        let next = self.expiries.partition_point(|end| *end < self.at.now);
+        let next = self.expiries.partition_point(|end| *end < self.current.now);
         self.expiries
             .get(next)
             .is_none_or(|end| self.required[at].start <= *end)
     }
 
     fn allows(&self, effect: Effect<State>) -> bool {
-        effect.needs().is_none_or(|state| state == self.at.state)
-            && !(self.at.is_speculative && effect.is_write())
+        effect.needs().is_none_or(|state| state == self.current.state)
+            && !(self.current.is_speculative && effect.is_write())
     }
 
     fn list_optional(&mut self, stack: &mut Vec<(Configuration, Move)>) {
         let deadline = self.deadline();
-        let unconditional = (!self.at.is_speculative || self.states.has_appends()).then_some(None);
-        let needs = unconditional.into_iter().chain([Some(self.at.state)]);
+        let unconditional = (!self.current.is_speculative || self.states.has_appends()).then_some(None);
+        let needs = unconditional.into_iter().chain([Some(self.current.state)]);
         let wanted: Vec<_> = self
             .started_by(deadline)
             .filter_map(|at| self.required[at].effect.needs())
@@ -373,7 +383,7 @@ impl<'a> Search<'a> {
             self.steps += class.len() as u64;
             let usable = class.clone().find(|at| self.is_usable(*at, deadline));
             let usable = usable.filter(|at| self.allows(self.optional[*at].effect));
-            stack.extend(usable.map(|at| (self.at, Move::Optional(at))));
+            stack.extend(usable.map(|at| (self.current, Move::Optional(at))));
         }
         // A detour would use up operations that may be needed later.
         stack[first..].sort_by_key(|(_, next)| {
@@ -382,12 +392,12 @@ impl<'a> Search<'a> {
     }
 
     fn is_usable(&self, at: usize, deadline: i64) -> bool {
-        self.used[at] == 0 && self.optional[at].start <= deadline && self.at.now <= self.optional[at].end
+        self.used[at] == 0 && self.optional[at].start <= deadline && self.current.now <= self.optional[at].end
     }
 
     /// Makes a move, and returns whether a linearization may still follow.
     fn advance(&mut self, next: Move, effect: Effect<State>) -> bool {
-        let before = self.at;
+        let before = self.current;
         let Some(state) = self.states.step(before.state, effect) else {
             return false;
         };
@@ -400,15 +410,15 @@ impl<'a> Search<'a> {
             }
             _ if state == before.state => return false,
             Move::Optional(at) if self.mode != Mode::Relaxed => {
-                self.at.usage = self.usages.len();
-                self.used[at] = self.at.usage;
+                self.current.usage = self.usages.len();
+                self.used[at] = self.current.usage;
                 self.usages.push((before.usage, at));
             }
             _ => {}
         }
-        self.at.state = state;
+        self.current.state = state;
         self.take_reads();
-        self.at.is_speculative = self.at.taken == before.taken;
+        self.current.is_speculative = self.current.taken == before.taken;
         if self.states.has_appends() {
             self.can_reach_next_read()
         } else {
@@ -426,9 +436,9 @@ impl<'a> Search<'a> {
             list.remove(at);
         }
         self.taken.push(at);
-        self.at.taken += 1;
-        self.at.hash ^= zobrist(at);
-        self.at.now = self.at.now.max(self.required[at].start);
+        self.current.taken += 1;
+        self.current.hash ^= zobrist(at);
+        self.current.now = self.current.now.max(self.required[at].start);
     }
 
     fn return_to(&mut self, earlier: Configuration) {
@@ -442,18 +452,20 @@ impl<'a> Search<'a> {
                 list.restore(at);
             }
         }
-        while self.at.usage != earlier.usage {
-            let (parent, at) = self.usages[self.at.usage];
-            (self.at.usage, self.used[at]) = (parent, 0);
+        while self.current.usage != earlier.usage {
+            let (parent, at) = self.usages[self.current.usage];
+            (self.current.usage, self.used[at]) = (parent, 0);
         }
-        self.at = earlier;
+        self.current = earlier;
     }
 
     fn take_reads(&mut self) {
         let mut next = self.by_start.first(0);
         while let Some(at) = next.filter(|at| self.required[*at].start <= self.deadline()) {
             let effect = self.required[at].effect;
-            if effect.is_pure() && self.states.step(self.at.state, effect).is_some() && self.keeps_options(at)
+            if effect.is_pure()
+                && self.states.step(self.current.state, effect).is_some()
+                && self.keeps_options(at)
             {
                 self.take(at);
             }
@@ -516,7 +528,7 @@ impl<'a> Search<'a> {
                 let stored = required
                     .chain(&self.optional)
                     .filter_map(|call| call.effect.stores());
-                [self.at.state]
+                [self.current.state]
                     .into_iter()
                     .chain(stored)
                     .any(|state| self.states.is_prefix(state, wanted))
@@ -525,8 +537,10 @@ impl<'a> Search<'a> {
 
     /// Records the current configuration, and returns whether it has to be explored.
     fn is_new(&mut self) -> bool {
-        let key = self.at.hash
-            ^ zobrist(self.required.len() + 2 * self.at.state + usize::from(self.at.is_speculative));
+        let key = self.current.hash
+            ^ zobrist(
+                self.required.len() + 2 * self.current.state + usize::from(self.current.is_speculative),
+            );
         let latest = self.visited.get(&key).copied();
         for visit in std::iter::successors(latest, |visit| self.visits[*visit].1) {
             let mut node = self.visits[visit].0;
@@ -542,7 +556,7 @@ impl<'a> Search<'a> {
             }
         }
         self.visited.insert(key, self.visits.len());
-        self.visits.push((self.at.usage, latest));
+        self.visits.push((self.current.usage, latest));
         true
     }
 }

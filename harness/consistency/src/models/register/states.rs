@@ -16,6 +16,7 @@ pub(super) enum Effect<V> {
 }
 
 impl<V: Copy> Effect<V> {
+    /// Whether the operation leaves the register unchanged.
     pub(super) const fn is_pure(self) -> bool {
         matches!(self, Self::Read(_) | Self::Differs(_))
     }
@@ -24,6 +25,7 @@ impl<V: Copy> Effect<V> {
         matches!(self, Self::Write(_))
     }
 
+    /// The value that the register must hold before the operation.
     pub(super) const fn needs(self) -> Option<V> {
         match self {
             Self::Read(value) | Self::Cas(value, _) => Some(value),
@@ -31,6 +33,7 @@ impl<V: Copy> Effect<V> {
         }
     }
 
+    /// The value that the operation found the register to hold, or not to hold.
     pub(super) const fn compared(self) -> Option<V> {
         match self {
             Self::Differs(value) => Some(value),

@@ -99,8 +99,9 @@ struct Source {
 
 #[derive(Clone, Copy, Debug)]
 struct Group {
-    /// The time, and the operation that has it; no operation for the initial value.
+    /// The earliest end in the group, and the id of that operation. The initial value has no operation.
     first: (i64, Option<u64>),
+    /// The latest start in the group, and the id of that operation.
     last: (i64, Option<u64>),
     write: Option<u64>,
 }
@@ -109,6 +110,7 @@ struct Group {
 #[derive(Debug)]
 struct Groups {
     all: Vec<Group>,
+    /// Each node has the latest start in its range, and the index of that group.
     tree: Vec<(i64, usize)>,
 }
 

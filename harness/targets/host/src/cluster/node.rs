@@ -84,12 +84,12 @@ impl Node {
         tally_load::driver::host(&mut program)?;
 
         let is_target = service.targets().iter().any(|target| target.name == *name);
-        let loaded = if is_target {
+        let load_port = if is_target {
             service.topology.port.as_deref()
         } else {
             None
         };
-        let address = |port: Option<&str>| routes.unaffected(spec.port_key(port.or(loaded)), &scope);
+        let address = |port: Option<&str>| routes.unaffected(spec.port_key(port.or(load_port)), &scope);
         let init = spec
             .init
             .iter()

@@ -35,8 +35,8 @@ pub(super) struct LinkFault<'a> {
     injection: Injection<'a>,
     victims: Vec<String>,
     /// The affected routes by index, each with its affected direction.
-    hit: Vec<(usize, tally_core::Direction)>,
-    /// In the order of `hit`.
+    affected_routes: Vec<(usize, tally_core::Direction)>,
+    /// In the order of `affected_routes`.
     injected: Vec<Injected>,
     packets: Option<PacketFault<'a>>,
 }
@@ -57,14 +57,14 @@ impl<'a> LinkFault<'a> {
             network,
             injection,
             victims: Vec::new(),
-            hit: Vec::new(),
+            affected_routes: Vec::new(),
             injected: Vec::new(),
             packets: None,
         })
     }
 
     fn links(&self) -> impl Iterator<Item = (usize, &'a Link)> {
-        self.hit
+        self.affected_routes
             .iter()
             .map(|(index, _)| (*index, &self.service.routes.all[*index]))
     }
@@ -102,6 +102,7 @@ impl<'a> LinkFault<'a> {
                     delay,
                     jitter,
                     bandwidth: bandwidth.and_then(NonZeroU64::new),
+                    // From parts per million.
                     loss: f64::from(loss) / 1e6,
                 };
                 tally_proxy::NetworkFault::Slow(slow, direction)
@@ -239,27 +240,29 @@ impl Fault for LinkFault<'_> {
 
         let links = self.service.routes.all.iter().enumerate();
         let links = links.filter(|(_, link)| self.network.links.has_port(&link.port.name));
-        let hit = links.filter_map(|(index, link)| {
+        let affected_routes = links.filter_map(|(index, link)| {
             Some((index, self.network.direction_on(&link.from, &link.to, is_hit)?))
         });
-        self.hit = hit.collect();
+        self.affected_routes = affected_routes.collect();
 
         let service = &self.service.client.service;
         let scope = &self.service.client.scope;
         let switch = self.service.peers;
-        let mut loaded = Vec::new();
+        let mut client_links = Vec::new();
+        // If the load comes from within the peers' network, its links are broken there instead of in the proxy.
         if switch.is_some_and(PeerNetwork::has_clients) {
             let links = &self.service.routes.all;
-            loaded.extend(
-                self.hit
+            client_links.extend(
+                self.affected_routes
                     .drain(..)
                     .map(|(index, direction)| (links[index].to.as_str(), direction)),
             );
         }
-        self.packets = switch
-            .and_then(|switch| PacketFault::new(switch, &self.network, service, scope, is_hit, &loaded));
+        self.packets = switch.and_then(|switch| {
+            PacketFault::new(switch, &self.network, service, scope, is_hit, &client_links)
+        });
 
-        if self.hit.is_empty() && self.packets.is_none() {
+        if self.affected_routes.is_empty() && self.packets.is_none() {
             let victims: Vec<&str> = victims.iter().map(|victim| victim.as_str()).collect();
             return Err(FaultError(format!(
                 "no connection to {} passes through Tally",
@@ -304,7 +307,7 @@ impl Fault for LinkFault<'_> {
             self.proxy
                 .inject(index, self.proxy_fault(direction), self.injection.seed)
         };
-        self.injected = self.hit.iter().map(inject).collect();
+        self.injected = self.affected_routes.iter().map(inject).collect();
         if let Some(packets) = &mut self.packets {
             packets.inject(&self.injection)?;
         }
@@ -316,11 +319,12 @@ impl Fault for LinkFault<'_> {
         // Clients are not cut off by the loss of a port that the load does not use.
         let relayed = self
             .links()
-            .zip(&self.hit)
+            .zip(&self.affected_routes)
             .filter(|((_, link), _)| link.from != LOAD || link.can_redirect);
         let relayed =
             relayed.map(|((_, link), (_, direction))| (node_name(&link.from), link.to.as_str(), *direction));
         for (client, server, direction) in relayed.chain(self.packets.iter().flat_map(PacketFault::links)) {
+            // Each one-way link is listed with the only direction of the fault that leaves it unaffected.
             let ways = [
                 (client, server, tally_core::Direction::Downstream),
                 (server, client, tally_core::Direction::Upstream),
@@ -346,7 +350,8 @@ impl Fault for LinkFault<'_> {
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        let can_probe = !self.hit.is_empty() || self.packets.as_ref().is_some_and(PacketFault::can_probe);
+        let can_probe =
+            !self.affected_routes.is_empty() || self.packets.as_ref().is_some_and(PacketFault::can_probe);
         let seen = if self.network.failure == NetworkFailure::Refuse && can_probe {
             self.is_refused()?
         } else {

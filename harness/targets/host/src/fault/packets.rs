@@ -17,6 +17,7 @@ const MAX_LISTED_LINKS: usize = 24;
 
 pub(super) struct PacketFault<'a> {
     network: &'a dyn PeerNetwork,
+    /// The name of each node index: the service's nodes, its outsiders, and last the clients.
     names: Vec<&'a str>,
     action: Action,
     rules: Vec<Rule>,
@@ -24,14 +25,15 @@ pub(super) struct PacketFault<'a> {
 }
 
 impl<'a> PacketFault<'a> {
-    /// None if `fault` affects no link in the network. `loaded` are the nodes whose links to clients in it are affected.
+    /// Builds the rules of `fault`; none if it affects no link in the network. If the load runs inside the network,
+    /// `client_links` has each node whose link to the load is affected, with the direction.
     pub(super) fn new(
         network: &'a dyn PeerNetwork,
         fault: &NetworkFault,
         service: &'a Service,
         scope: &Scope,
         is_victim: impl Fn(&str) -> bool,
-        loaded: &[(&str, Direction)],
+        client_links: &[(&str, Direction)],
     ) -> Option<Self> {
         let mut rules = Vec::new();
         let names = service.nodes().map(|node| node.name.as_str());
@@ -42,7 +44,7 @@ impl<'a> PacketFault<'a> {
                 .flat_map(|node| &node.ports)
                 .any(|port| port.name == name)
         };
-        let numbers = fault
+        let numeric_ports = fault
             .links
             .ports
             .iter()
@@ -50,15 +52,15 @@ impl<'a> PacketFault<'a> {
             .filter_map(|port| port.parse::<u16>().ok());
 
         for (server, to) in names.iter().enumerate() {
-            let named = service
+            let named_ports = service
                 .nodes()
                 .nth(server)
                 .into_iter()
                 .flat_map(|node| &node.ports)
                 .filter(|port| fault.links.ports.contains(&port.name));
-            let ports: Vec<u16> = named
+            let ports: Vec<u16> = named_ports
                 .filter_map(|port| switched::number(port, scope))
-                .chain(numbers.clone())
+                .chain(numeric_ports.clone())
                 .collect();
             if ports.is_empty() && !fault.links.ports.is_empty() {
                 continue;
@@ -80,7 +82,7 @@ impl<'a> PacketFault<'a> {
                     rules.push(rule(client, direction));
                 }
             }
-            if let Some((_, direction)) = loaded.iter().find(|(node, _)| node == to) {
+            if let Some((_, direction)) = client_links.iter().find(|(node, _)| node == to) {
                 rules.push(rule(names.len(), *direction));
             }
         }
@@ -240,6 +242,7 @@ pub fn packet_action(fault: &NetworkFault) -> Action {
             delay,
             jitter,
             bandwidth: bandwidth.and_then(NonZeroU64::new),
+            // From parts per million.
             loss: f64::from(loss) / 1e6,
         }),
         NetworkFailure::Blackhole | NetworkFailure::Partition => Action::Cut,

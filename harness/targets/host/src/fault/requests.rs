@@ -114,6 +114,7 @@ impl<'a> RequestFault<'a> {
             fault: HttpFault {
                 status: fault.status,
                 delay: fault.delay,
+                // From parts per million.
                 share: f64::from(fault.share) / 1e6,
                 methods: fault.methods.clone(),
                 path: fault.path.clone(),
@@ -226,7 +227,8 @@ impl Fault for RequestFault<'_> {
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         loop {
             let is_over = self.injection.remaining().is_zero() || self.injection.cx.is_cancelled();
-            // A request that was affected after the last count would be an error without an excuse.
+            // Heal before the last count. Otherwise a request could fail after it, while the fault is reported as
+            // having no effect.
             if is_over && let Some(active) = &self.active {
                 active.heal()?;
             }
