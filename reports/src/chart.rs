@@ -54,9 +54,9 @@ use crate::table::Table;
 /// The most rows in the data table of a chart.
 pub const ROWS: usize = 120;
 /// The most faults drawn behind a chart; more would hide it.
-const BANDS: usize = 24;
+const MAX_BANDS: usize = 24;
 /// The most faults or roles that the pointer names in one panel.
-const PERIODS: usize = 500;
+const MAX_PERIODS: usize = 500;
 
 /// A chart, ready for a page.
 #[derive(Debug, Serialize)]
@@ -141,7 +141,7 @@ impl Panel {
             .find_map(|drawing| drawing.readout.as_mut())
         {
             readout.started = started;
-            if periods.len() <= PERIODS {
+            if periods.len() <= MAX_PERIODS {
                 readout.periods = periods;
             }
         }
@@ -219,7 +219,7 @@ impl Timeline {
                 let (from, to) = (span.from as f64 / 1e9, span.to as f64 / 1e9);
                 [(0.0, from.min(end)), (to.min(end), end)]
             });
-        let faults = trial.into_iter().flat_map(|trial| &trial.faults).take(BANDS);
+        let faults = trial.into_iter().flat_map(|trial| &trial.faults).take(MAX_BANDS);
         Self {
             started: None,
             end,

@@ -63,15 +63,17 @@ impl Comparison {
             }
         };
 
-        let place = |entry: &ComparedTrial<'_>| (entry.seed(), entry.plan().to_owned(), entry.nth);
-        let places = |trials: &Vec<ComparedTrial<'_>>| -> Vec<_> { trials.iter().map(place).collect() };
-        let equal = entries.iter().all(|trials| places(trials) == places(&entries[0]));
+        let pair_key = |entry: &ComparedTrial<'_>| (entry.seed(), entry.plan().to_owned(), entry.nth);
+        let pair_keys = |trials: &Vec<ComparedTrial<'_>>| -> Vec<_> { trials.iter().map(pair_key).collect() };
+        let has_same_keys = entries
+            .iter()
+            .all(|trials| pair_keys(trials) == pair_keys(&entries[0]));
         // If a plan ran several times, only the order of the runs can pair its runs across arms.
         let repeated = entries.iter().any(|trials| {
             let plans: BTreeSet<&str> = trials.iter().map(ComparedTrial::plan).collect();
             plans.len() < trials.len()
         });
-        let paired = equal && (interleaved || !repeated);
+        let paired = has_same_keys && (interleaved || !repeated);
 
         let labels: Vec<&str> = arms.iter().map(|arm| arm.label.as_str()).collect();
         let runs = || arms.iter().flat_map(|arm| &arm.runs);
@@ -201,11 +203,11 @@ fn common<'a>(arms: &'a [Arm], subject: &Subject) -> Result<(Matched<'a>, Vec<St
     let mut kept = Vec::new();
     let mut notes = Vec::new();
     for (arm, entries) in arms.iter().zip(all) {
-        let before = entries.len();
-        let alike = arm.trial_count() - before;
-        if alike > 0 {
+        let distinct_trials = entries.len();
+        let repeated_trials = arm.trial_count() - distinct_trials;
+        if repeated_trials > 0 {
             notes.push(format!(
-                "{alike} of {} trials of {} repeat another one (same seed, in virtual time) and are left out.",
+                "{repeated_trials} of {} trials of {} repeat another one (same seed, in virtual time) and are left out.",
                 arm.trial_count(),
                 arm.label
             ));
@@ -215,10 +217,10 @@ fn common<'a>(arms: &'a [Arm], subject: &Subject) -> Result<(Matched<'a>, Vec<St
             .into_iter()
             .filter(|entry| shared.contains(&(entry.seed(), entry.plan().to_owned())))
             .collect();
-        if entries.len() < before {
+        if entries.len() < distinct_trials {
             notes.push(format!(
-                "{} of {before} trials of {} are left out: not every arm has their plan.",
-                before - entries.len(),
+                "{} of {distinct_trials} trials of {} are left out: not every arm has their plan.",
+                distinct_trials - entries.len(),
                 arm.label
             ));
         }

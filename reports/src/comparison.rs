@@ -10,7 +10,7 @@ use crate::verdict::Verdict;
 use crate::{phrase, row};
 
 /// The most values shown for one expectation on one arm.
-const VALUES: usize = 10;
+const MAX_SHOWN_VALUES: usize = 10;
 
 /// A comparison of arms.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -219,7 +219,7 @@ impl Comparison {
             }
         }
         let mut text = Text::default();
-        for (index, (outcome, times)) in groups.iter().take(VALUES).enumerate() {
+        for (index, (outcome, times)) in groups.iter().take(MAX_SHOWN_VALUES).enumerate() {
             let trial = self.arms[arm]
                 .trials
                 .iter()
@@ -235,7 +235,7 @@ impl Comparison {
         if groups.len() > 2 {
             text.summary = format!("{} values", groups.len());
         }
-        match groups.len().saturating_sub(VALUES) {
+        match groups.len().saturating_sub(MAX_SHOWN_VALUES) {
             0 => text,
             more => text.then(format!("; and {more} more")),
         }

@@ -12,7 +12,7 @@ use crate::unit;
 /// A relative difference that may be smaller than this is not called better or worse: measurements on one machine are not more precise.
 pub(crate) const NOISE: f64 = 0.02;
 /// The fewest pairs that give a 95 % interval.
-const FEWEST: usize = 6;
+const MIN_PAIRS: usize = 6;
 
 /// The unit of a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -373,7 +373,7 @@ fn verdict(metric: &ComparedMetric, interval: Option<Interval>) -> Significance 
 
 /// How many more pairs would give an interval; 0 if there are enough.
 pub(crate) const fn missing(trials: usize) -> usize {
-    FEWEST.saturating_sub(trials)
+    MIN_PAIRS.saturating_sub(trials)
 }
 
 #[cfg(test)]

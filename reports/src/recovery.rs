@@ -106,6 +106,7 @@ impl FaultRecovery {
             .iter()
             .flat_map(|run| run.report.valid_trials())
             .collect();
+        // Keeps the trials that have this fault, and in which every repetition of it took effect.
         valid.retain(|trial| {
             trial
                 .faults

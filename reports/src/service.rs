@@ -102,6 +102,7 @@ fn correctness(doc: &mut Document, found: &Correctness, recovery: Option<Vec<Tex
     let failed = found.unmet.unwrap_or(0);
     let read_back = found.reads > 0;
     const UNMET: &str = "failed a check";
+    // Each kind of violation: its count, its name, whether it is listed even with a count of 0, and its meaning.
     let kinds = [
         (
             found.lost,

@@ -53,14 +53,15 @@ pub fn median(values: &[f64]) -> Option<f64> {
 pub fn median_interval(values: &[f64]) -> Option<Interval> {
     let sorted = sorted(values);
     let n = sorted.len();
-    let mut chance = 0.5f64.powi(n as i32);
-    let (mut below, mut skipped) = (chance, 0);
-    while below <= TAIL_PROBABILITY {
+    // The number of values below the true median is binomial with p = 1/2. The loop sums its lower tail.
+    let mut probability = 0.5f64.powi(n as i32);
+    let (mut cumulative, mut skipped) = (probability, 0);
+    while cumulative <= TAIL_PROBABILITY {
         skipped += 1;
-        chance *= (n + 1 - skipped) as f64 / skipped as f64;
-        below += chance;
+        probability *= (n + 1 - skipped) as f64 / skipped as f64;
+        cumulative += probability;
     }
-    // `skipped` values at either end lie outside.
+    // The interval runs from the `skipped`th smallest value to the `skipped`th largest.
     let low = skipped.checked_sub(1)?;
     Some(Interval {
         low: sorted[low],
@@ -108,12 +109,12 @@ fn tail(family: usize) -> f64 {
     TAIL_PROBABILITY / family.max(1) as f64
 }
 
-/// The largest c with P(T+ <= c) <= `tail` of `n` signed ranks, see [`rare`].
+/// The largest c with P(T+ <= c) <= `tail` of `n` signed ranks, see [`critical_value`].
 fn signed_ranks_outside(n: usize, tail: f64) -> Option<usize> {
     let largest = n * (n + 1) / 2;
     if n > MAX_EXACT_TRIALS {
         let variance = largest as f64 * (2 * n + 1) as f64 / 12.0;
-        return rare_normal(largest as f64 / 2.0, variance, tail);
+        return approximate_critical_value(largest as f64 / 2.0, variance, tail);
     }
     // Each rank is positive or not: sums of subsets of 1..=n.
     let mut ways = vec![0.0; largest + 1];
@@ -123,19 +124,20 @@ fn signed_ranks_outside(n: usize, tail: f64) -> Option<usize> {
             ways[sum] += ways[sum - rank];
         }
     }
-    rare(&ways, tail)
+    critical_value(&ways, tail)
 }
 
-/// The largest c with P(U <= c) <= `tail` of rank sums of `m` and `n` values, see [`rare`].
+/// The largest c with P(U <= c) <= `tail` of rank sums of `m` and `n` values, see [`critical_value`].
 fn rank_sums_outside(m: usize, n: usize, tail: f64) -> Option<usize> {
     if m == 0 || n == 0 {
         return None;
     }
     if m > MAX_EXACT_TRIALS || n > MAX_EXACT_TRIALS {
         let (m, n) = (m as f64, n as f64);
-        return rare_normal(m * n / 2.0, m * n * (m + n + 1.0) / 12.0, tail);
+        return approximate_critical_value(m * n / 2.0, m * n * (m + n + 1.0) / 12.0, tail);
     }
-    // Orders of the first i and j values by their sum: the largest belongs to the first, above all j, or to the second.
+    // After round i, `rows[j][u]` counts the orderings of i values of one sample and j of the other that have U = u. The
+    // largest value is either of the first sample, which adds j to U, or of the second, which adds nothing.
     let mut rows: Vec<Vec<f64>> = vec![vec![1.0]; n + 1];
     for i in 1..=m {
         let mut next: Vec<Vec<f64>> = vec![vec![1.0]];
@@ -151,12 +153,12 @@ fn rank_sums_outside(m: usize, n: usize, tail: f64) -> Option<usize> {
         }
         rows = next;
     }
-    rare(&rows[n], tail)
+    critical_value(&rows[n], tail)
 }
 
 /// The largest c with P(sum <= c) <= `tail`, where `ways` counts the ways to get each sum. If there is none, 0 provided that this
 /// is enough for a single 95 % interval; otherwise none.
-fn rare(ways: &[f64], tail: f64) -> Option<usize> {
+fn critical_value(ways: &[f64], tail: f64) -> Option<usize> {
     let all: f64 = ways.iter().sum();
     let within = |tail: f64| {
         let mut below = 0.0;
@@ -169,7 +171,7 @@ fn rare(ways: &[f64], tail: f64) -> Option<usize> {
     within(tail).or_else(|| within(TAIL_PROBABILITY).map(|_| 0))
 }
 
-fn rare_normal(mean: f64, variance: f64, tail: f64) -> Option<usize> {
+fn approximate_critical_value(mean: f64, variance: f64, tail: f64) -> Option<usize> {
     Some((mean - normal(tail) * variance.sqrt() - 0.5).floor().max(0.0) as usize)
 }
 
@@ -177,9 +179,9 @@ fn rare_normal(mean: f64, variance: f64, tail: f64) -> Option<usize> {
 /// Functions*, 26.2.23.
 fn normal(tail: f64) -> f64 {
     let t = (-2.0 * tail.ln()).sqrt();
-    let above = 2.515_517 + t * (0.802_853 + t * 0.010_328);
-    let below = 1.0 + t * (1.432_788 + t * (0.189_269 + t * 0.001_308));
-    t - above / below
+    let numerator = 2.515_517 + t * (0.802_853 + t * 0.010_328);
+    let denominator = 1.0 + t * (1.432_788 + t * (0.189_269 + t * 0.001_308));
+    t - numerator / denominator
 }
 
 fn sorted(values: &[f64]) -> Vec<f64> {

@@ -98,6 +98,7 @@ pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {
     exit
 }
 
+/// The verdict of a run with its JSON report, or the exit code with the reason why the run cannot be checked.
 type Checked = Result<(Exit, Value), (Exit, String)>;
 
 fn check_run(run: &RunReader, args: &Check, output: &Output) -> Checked {
@@ -209,9 +210,9 @@ fn is_evidence(file: &Path) -> bool {
 }
 
 /// Why parts of a run cannot be checked, even if the rest is correct.
-fn gaps(run: &RunReader, stored: usize) -> Vec<String> {
+fn gaps(run: &RunReader, stored_trials: usize) -> Vec<String> {
     let mut gaps = Vec::new();
-    let early = match run.record().status {
+    let why_unfinished = match run.record().status {
         RunStatus::Complete => None,
         RunStatus::Running => Some("it is still running: check it again when it is over"),
         RunStatus::Interrupted => Some("it was interrupted, so its record is incomplete"),
@@ -221,13 +222,13 @@ fn gaps(run: &RunReader, stored: usize) -> Vec<String> {
             None
         }
     };
-    gaps.extend(early.map(str::to_owned));
+    gaps.extend(why_unfinished.map(str::to_owned));
     let planned = run
         .resolved::<Value>()
         .ok()
         .and_then(|resolved| resolved["trials"].as_u64());
-    if let Some(planned) = planned.filter(|planned| *planned > stored as u64) {
-        gaps.push(format!("{stored} of its {planned} trials have a record"));
+    if let Some(planned) = planned.filter(|planned| *planned > stored_trials as u64) {
+        gaps.push(format!("{stored_trials} of its {planned} trials have a record"));
     }
     gaps
 }

@@ -14,30 +14,30 @@ use toml::{Table, Value};
 
 use crate::experiment_file::{USUAL, table, text};
 
-/// A backlog shows as a difference between seconds.
+/// A backlog is detected by comparing the seconds of a run, so a run needs at least two.
 const MIN_RUN_DURATION: Duration = Duration::from_secs(2);
 
 /// An experiment file whose loads get constant rates, in fixed proportions.
 struct Scalable<'a> {
     file: Table,
-    first: &'a Experiment,
+    original: &'a Experiment,
     /// The arrivals per second of each load as the file has it.
     rates: Vec<f64>,
     warmup: Duration,
 }
 
 impl<'a> Scalable<'a> {
-    fn new(source: &str, first: &'a Experiment, service: &Service) -> Option<Self> {
+    fn new(source: &str, original: &'a Experiment, service: &Service) -> Option<Self> {
         let mut file = source.parse::<Table>().ok()?;
         let mut rates = Vec::new();
-        let mut warmup = first.phases.warmup;
+        let mut warmup = original.phases.warmup;
 
         let tables = file
             .get_mut("load")?
             .as_array_mut()?
             .iter_mut()
             .filter_map(Value::as_table_mut);
-        for ((table, load), spec) in tables.zip(&first.loads).zip(&service.loads) {
+        for ((table, load), spec) in tables.zip(&original.loads).zip(&service.loads) {
             let think = match (spec.think, &load.pattern) {
                 (Some(think), _) => think.max,
                 (None, Pattern::Closed { think, .. }) => *think,
@@ -63,7 +63,7 @@ impl<'a> Scalable<'a> {
         file.retain(|key, _| !matches!(key, "compare" | "trials"));
 
         // Latency covers successful requests only, so a bound on it alone would hold for a service that rejects most.
-        let mut metrics = first
+        let mut metrics = original
             .expectations
             .iter()
             .flat_map(|one| one.metrics())
@@ -76,7 +76,7 @@ impl<'a> Scalable<'a> {
 
         Some(Self {
             file,
-            first,
+            original,
             rates,
             warmup,
         })
@@ -86,13 +86,13 @@ impl<'a> Scalable<'a> {
         self.rates.iter().sum()
     }
 
-    /// The file at this total `rate`, after a number of `earlier` runs.
-    fn source(&self, rate: u64, is_long: bool, earlier: u32) -> String {
-        let (mut file, phases) = (self.file.clone(), self.first.phases);
+    /// The experiment's text at a total of `rate` arrivals per second. With `is_long`, the measured phase is twice as long.
+    fn source(&self, rate: u64, is_long: bool, earlier_runs: u32) -> String {
+        let (mut file, phases) = (self.file.clone(), self.original.phases);
         // With one seed, every run would repeat the generated values of the first, such as its UUIDs.
         file.insert(
             "seed".to_owned(),
-            seed(self.first.seed, earlier).cast_signed().into(),
+            seed(self.original.seed, earlier_runs).cast_signed().into(),
         );
         let times = [
             ("warmup", self.warmup),
@@ -108,19 +108,20 @@ impl<'a> Scalable<'a> {
             .into_iter()
             .flatten()
             .filter_map(Value::as_table_mut);
-        for (load, own) in loads.zip(&self.rates) {
-            let own = Rate::from_micro((rate as f64 * 1e6 * (own / self.total())) as u64);
-            load.insert("rate".to_owned(), text(&own.to_string()));
+        for (load, load_rate) in loads.zip(&self.rates) {
+            let load_rate = Rate::from_micro((rate as f64 * 1e6 * (load_rate / self.total())) as u64);
+            load.insert("rate".to_owned(), text(&load_rate.to_string()));
         }
         file.to_string()
     }
 }
 
+/// Whether a key of a load says how much is sent, as `rate` and `users` do.
 fn is_amount(key: &str) -> bool {
     amount_keys().any(|known| known == key.replace('-', "_"))
 }
 
-/// Whether the search replaces the value at this path, having started from it.
+/// Whether the search sets the key at `path` itself. A `--set` of such a key only affects where the search starts.
 fn is_replaced(path: &str) -> bool {
     match path.split('.').collect::<Vec<_>>()[..] {
         ["load", _, key, ..] => is_amount(key),
@@ -129,21 +130,21 @@ fn is_replaced(path: &str) -> bool {
     }
 }
 
-/// `first` is the experiment of `source` with `overrides`.
+/// Searches for the highest rate at which the expectations hold. `original` is `source` parsed with `overrides`.
 pub(crate) fn run(
     source: &str,
-    first: &Experiment,
+    original: &Experiment,
     overrides: &[(String, String)],
     settings: &Settings,
     output: &Output,
 ) -> Exit {
-    let (phases, output) = (first.phases, &output.with_one_clock());
+    let (phases, output) = (original.phases, &output.with_one_clock());
 
-    let service = first
+    let service = original
         .service()
         .filter(|service| service.loads.iter().all(|spec| spec.model.is_none()));
     let Some((service, file)) =
-        service.and_then(|service| Some((service, Scalable::new(source, first, service)?)))
+        service.and_then(|service| Some((service, Scalable::new(source, original, service)?)))
     else {
         output.error(
             "--find-rate needs loads of requests or steps on your own service",
@@ -171,16 +172,16 @@ pub(crate) fn run(
     };
 
     let parse = |source: &str| tally_config::parse_with(source, &overrides, &tally_runner::registry().format);
-    let at_rate = |rate, is_long, earlier| {
-        let source = file.source(rate, is_long, earlier);
+    let at_rate = |rate, is_long, earlier_runs| {
+        let source = file.source(rate, is_long, earlier_runs);
         let mut experiment = parse(&source).map_err(|problems| {
             output.diagnostics(&format!("the experiment at {rate}/s"), &source, &problems);
             Exit::BadInput
         })?;
-        if let Some(own) = experiment.service_mut() {
-            own.folder.clone_from(&service.folder);
-            for (spec, read) in own.loads.iter_mut().zip(&service.loads) {
-                spec.contents.clone_from(&read.contents);
+        if let Some(scaled_service) = experiment.service_mut() {
+            scaled_service.folder.clone_from(&service.folder);
+            for (spec, original_spec) in scaled_service.loads.iter_mut().zip(&service.loads) {
+                spec.contents.clone_from(&original_spec.contents);
             }
         }
         Ok((source, experiment))
@@ -192,10 +193,10 @@ pub(crate) fn run(
             .as_ref()
             .map_or(1.0, Scenario::requests_per_iteration)
     });
-    let per_arrival = requests.sum::<f64>() / file.total();
-    let longest = (file.warmup + 2 * phases.measure).as_secs_f64();
-    let highest = (first.safety.max_rate.micro() as f64 / 1e6 / per_arrival)
-        .min(MAX_OPEN_SERVICE as f64 / longest)
+    let requests_per_arrival = requests.sum::<f64>() / file.total();
+    let longest_run_seconds = (file.warmup + 2 * phases.measure).as_secs_f64();
+    let highest_rate = (original.safety.max_rate.micro() as f64 / 1e6 / requests_per_arrival)
+        .min(MAX_OPEN_SERVICE as f64 / longest_run_seconds)
         .max(1.0) as u64;
 
     // At a lower rate, a run has too few requests for the percentiles that are expected.
@@ -203,9 +204,9 @@ pub(crate) fn run(
         parse(&file.source(*rate, false, 0))
             .is_err_and(|problems| problems.iter().any(|problem| problem.code == TOO_FEW_REQUESTS))
     };
-    let lowest = (1..highest).collect::<Vec<_>>().partition_point(is_too_low) as u64 + 1;
+    let lowest_rate = (1..highest_rate).collect::<Vec<_>>().partition_point(is_too_low) as u64 + 1;
 
-    let directory = match tally_history::comparison_directory(&settings.runs_dir, &first.name) {
+    let directory = match tally_history::comparison_directory(&settings.runs_dir, &original.name) {
         Ok(directory) => directory,
         Err(error) => {
             output.error(&error.to_string(), Some("choose another place with --runs-dir"));
@@ -214,14 +215,14 @@ pub(crate) fn run(
     };
 
     let search = RateSearch {
-        start: (file.total().ceil() as u64).clamp(lowest, highest),
-        rates: lowest..=highest,
+        start: (file.total().ceil() as u64).clamp(lowest_rate, highest_rate),
+        rates: lowest_rate..=highest_rate,
         connections: (!service.connection.http2).then_some(service.connection.max_connections),
         requests_per_iteration: service
             .loads
             .iter()
             .any(|spec| spec.scenario.is_some())
-            .then_some(per_arrival),
+            .then_some(requests_per_arrival),
         settings,
         directory: &directory,
     };

@@ -42,7 +42,7 @@ pub type ReplayTrial = fn(&RunReader, &TrialReader, bool, &Output) -> Result<Opt
 /// Prints every reconcile of every live autoscaler. A difference from the model is a finding about the model, not a failure of
 /// the run, so it does not change the exit code.
 pub fn run(args: &HpaReplay, plugin: ReplayTrial, global: &Global, output: &Output) -> Exit {
-    let others = match args
+    let alternatives = match args
         .manifest
         .iter()
         .map(|file| settings(file))
@@ -66,7 +66,7 @@ pub fn run(args: &HpaReplay, plugin: ReplayTrial, global: &Global, output: &Outp
     for wanted in &args.runs {
         let found = RunReader::open(&global.runs_dir, wanted)
             .map_err(|error| error.to_string())
-            .and_then(|run| replay_one(&run, &others, plugin, output));
+            .and_then(|run| replay_run(&run, &alternatives, plugin, output));
         match found {
             Ok(entries) => runs.push(entries),
             Err(problem) => {
@@ -92,9 +92,9 @@ fn settings(file: &std::path::Path) -> Result<Settings, (String, String)> {
     Ok(Settings { name, spec })
 }
 
-fn replay_one(
+fn replay_run(
     run: &RunReader,
-    others: &Alternatives,
+    alternatives: &Alternatives,
     plugin: ReplayTrial,
     output: &Output,
 ) -> Result<Value, String> {
@@ -102,9 +102,9 @@ fn replay_one(
     for trial in run.trials().map_err(|error| error.to_string())? {
         let lines = trial.workload().map_err(|error| error.to_string())?.0;
         let entries = if lines.is_empty() {
-            plugin(run, &trial, *others != Alternatives::default(), output)?
+            plugin(run, &trial, *alternatives != Alternatives::default(), output)?
         } else {
-            Some(of_workload(run, &trial, &lines, others, output)?)
+            Some(replay_workload(run, &trial, &lines, alternatives, output)?)
         };
         trials.extend(entries);
     }
@@ -115,14 +115,14 @@ fn replay_one(
 }
 
 /// What other settings would have done with the load of one trial.
-fn of_workload(
+fn replay_workload(
     run: &RunReader,
     trial: &TrialReader,
     lines: &[WorkloadLine],
-    others: &Alternatives,
+    alternatives: &Alternatives,
     output: &Output,
 ) -> Result<Value, String> {
-    let tried = try_settings(lines, others)
+    let tried = try_settings(lines, alternatives)
         .map_err(|problem| format!("{} trial {}: {problem}", run.id(), trial.number()))?;
     output.line(&format!(
         "{} trial {}: {} on Kubernetes {}: the model matches {} of {} HPA decisions",

@@ -72,7 +72,7 @@ pub(crate) struct Import {
 }
 
 /// The bounds of `bucket`, the seconds in which one minute of the trace is replayed.
-const BUCKET: std::ops::RangeInclusive<f64> = 0.01..=86_400.0;
+const BUCKET_SECONDS: std::ops::RangeInclusive<f64> = 0.01..=86_400.0;
 
 /// The value of `--function` that adds all functions up.
 const ALL_AS_ONE: &str = "*";
@@ -115,13 +115,13 @@ fn import(args: &Import) -> Result<String, Vec<TableError>> {
     let recorded = read_trace(invocations, durations, part)?;
     let counts = trace_experiment::scaled(&recorded.counts, args.scale);
     if counts.iter().all(|count| *count == 0) {
-        return Err(vec![silent(args, &recorded)]);
+        return Err(vec![no_invocations_error(args, &recorded)]);
     }
     let text = trace_experiment::write(args, &recorded, bucket);
     match tally_config::parse(&text, &tally_runner::registry().format) {
         Ok(_) => Ok(text),
         Err(found) => {
-            let entries = |problem: tally_base::Diagnostic| {
+            let to_table_error = |problem: tally_base::Diagnostic| {
                 let message = format!("the experiment would not be valid: {}", problem.message);
                 let help = problem.help.unwrap_or_default();
                 TableError::new(
@@ -129,7 +129,7 @@ fn import(args: &Import) -> Result<String, Vec<TableError>> {
                     format!("{help}; take fewer --minutes, or another --scale or --bucket"),
                 )
             };
-            Err(found.into_iter().map(entries).collect())
+            Err(found.into_iter().map(to_table_error).collect())
         }
     }
 }
@@ -139,7 +139,7 @@ fn check_flags(args: &Import) -> Result<Duration, TableError> {
     let refuse = |flag: &str, value: String, help: &str| {
         Err(TableError::new(format!("`{flag} {value}` cannot be"), help))
     };
-    if !BUCKET.contains(&args.bucket) {
+    if !BUCKET_SECONDS.contains(&args.bucket) {
         return refuse(
             "--bucket",
             args.bucket.to_string(),
@@ -160,7 +160,7 @@ fn check_flags(args: &Import) -> Result<Duration, TableError> {
     Ok(Duration::from_micros((args.bucket * 1e6).round() as u64))
 }
 
-fn silent(args: &Import, recorded: &Recorded) -> TableError {
+fn no_invocations_error(args: &Import, recorded: &Recorded) -> TableError {
     let help = match recorded.busy {
         Some(_) if recorded.counts.iter().any(|count| *count > 0) => {
             "a larger --scale leaves some".to_owned()

@@ -22,7 +22,7 @@ use tally_runner::run::Launcher as _;
 use tally_runner::run::{Interrupt, Settings, execute, sets};
 
 /// The flags that mean nothing beside `--once` and `--find-rate`.
-const ALONE: [&str; 8] = [
+const FULL_RUN_FLAGS: [&str; 8] = [
     "against",
     "fail_if",
     "trials",
@@ -65,10 +65,10 @@ pub struct Run {
     #[arg(long)]
     pub(crate) dry_run: bool,
     /// Send one iteration of each load, without faults, and print every request, response, capture and check.
-    #[arg(long, conflicts_with_all = ALONE, conflicts_with = "find_rate")]
+    #[arg(long, conflicts_with_all = FULL_RUN_FLAGS, conflicts_with = "find_rate")]
     pub(crate) once: bool,
     /// Search for the highest rate of requests or iterations at which the expectations hold.
-    #[arg(long, conflicts_with_all = ALONE)]
+    #[arg(long, conflicts_with_all = FULL_RUN_FLAGS)]
     pub(crate) find_rate: bool,
     /// Send the load from N processes, each with an equal share of the plan.
     #[arg(long, value_name = "N")]

@@ -11,7 +11,7 @@ use crate::table::{Table, named_row};
 use crate::unit;
 
 /// The number of points of a line that is sampled from several trials.
-const GRID: usize = 240;
+const SAMPLE_POINTS: usize = 240;
 
 /// The timeline of an arm: the faults and the measure phase of its first trial.
 pub(super) fn timeline(arm: Option<&ArmTrials<'_>>, end: f64) -> Timeline {
@@ -26,10 +26,10 @@ pub fn longest_trial(arms: &[ArmTrials<'_>]) -> f64 {
 }
 
 /// For each second, the median of a value over the trials; none where it is 0 in all of them.
-pub fn median_per_second(trials: &[ComparedTrial<'_>], of: fn(&Second) -> u64) -> Vec<Point> {
+pub fn median_per_second(trials: &[ComparedTrial<'_>], value_of: fn(&Second) -> u64) -> Vec<Point> {
     let seconds = || trials.iter().map(|entry| &entry.trial.summary.seconds);
     let point = |second: usize| {
-        let values = seconds().filter_map(|all| all.get(second)).map(of);
+        let values = seconds().filter_map(|all| all.get(second)).map(value_of);
         let values: Vec<f64> = values
             .filter(|value| *value > 0)
             .map(|value| value as f64)
@@ -45,16 +45,16 @@ pub fn median_per_second(trials: &[ComparedTrial<'_>], of: fn(&Second) -> u64) -
 pub fn median_over_time(
     trials: &[ComparedTrial<'_>],
     end: f64,
-    of: &dyn Fn(&TrialReport, u64) -> Option<f64>,
+    value_of: &dyn Fn(&TrialReport, u64) -> Option<f64>,
 ) -> Vec<Point> {
     let point = |step: usize| {
-        let at = end * step as f64 / GRID as f64;
+        let at = end * step as f64 / SAMPLE_POINTS as f64;
         let values = trials
             .iter()
-            .filter_map(|entry| of(entry.trial, (at * 1e9) as u64));
+            .filter_map(|entry| value_of(entry.trial, (at * 1e9) as u64));
         (at, median(&values.collect::<Vec<_>>()))
     };
-    (0..=GRID).map(point).collect()
+    (0..=SAMPLE_POINTS).map(point).collect()
 }
 
 /// The name and the value of the tail latency that the arms have enough requests for.
@@ -68,10 +68,10 @@ pub(super) fn tail(arms: &[ArmTrials<'_>]) -> (&'static str, fn(&Second) -> u64)
 }
 
 pub(crate) fn latency(arms: &[ArmTrials<'_>]) -> Result<Chart, Error> {
-    let (name, of) = tail(arms);
+    let (name, value_of) = tail(arms);
     let lines = |arm: &ArmTrials<'_>| {
         [
-            Line::straight(Style::series(1), median_per_second(&arm.trials, of)),
+            Line::straight(Style::series(1), median_per_second(&arm.trials, value_of)),
             Line::straight(
                 Style::series(0),
                 median_per_second(&arm.trials, |second| second.p50),
@@ -111,18 +111,18 @@ pub fn per_arm(
     chart.legend = timeline(arms.first(), end).legend(chart.legend);
     let series = || lines.iter().map(|lines| lines[0].points.as_slice());
     let longest = series().max_by_key(|points| points.len()).unwrap_or_default();
-    let each = longest.len().div_ceil(12).max(1);
+    let points_per_column = longest.len().div_ceil(12).max(1);
     let starts = longest
         .iter()
-        .step_by(each)
+        .step_by(points_per_column)
         .map(|point| format!("from {} s", point.0.floor()));
-    let most = |group: &[Point]| group.iter().filter_map(|point| point.1).reduce(f64::max);
+    let highest = |group: &[Point]| group.iter().filter_map(|point| point.1).reduce(f64::max);
     let rows = arms.iter().zip(series()).map(|(arm, points)| {
         named_row(
             &arm.arm.label,
             points
-                .chunks(each)
-                .map(|group| most(group).map_or_else(|| "none".into(), show)),
+                .chunks(points_per_column)
+                .map(|group| highest(group).map_or_else(|| "none".into(), show)),
         )
     });
     let table = Table::new([name.to_owned()].into_iter().chain(starts), rows);

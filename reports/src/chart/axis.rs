@@ -1,4 +1,6 @@
 //! Axes: the position of a value, and labels at round values.
+//!
+//! A place is a value's coordinate on the axis: the value itself on a linear scale, its logarithm on a logarithmic one.
 
 use std::ops::Range;
 
@@ -43,15 +45,15 @@ pub(crate) const SHARES: [(f64, &str); 7] = [
 ];
 
 impl Axis {
-    /// From 0 to `end` seconds with at most `most` steps.
-    pub(crate) fn time(end: f64, most: usize) -> Self {
+    /// From 0 to `end` seconds with at most `max_steps` steps.
+    pub(crate) fn time(end: f64, max_steps: usize) -> Self {
         const STEPS: [u64; 19] = [
             1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1_800, 3_600, 7_200, 14_400, 21_600, 43_200, 86_400,
             864_000,
         ];
         let step = STEPS
             .into_iter()
-            .find(|step| end / *step as f64 <= most as f64)
+            .find(|step| end / *step as f64 <= max_steps as f64)
             .unwrap_or(86_400_000);
         let label = |second: u64| match step {
             0..60 => format!("{second} s"),
@@ -69,13 +71,13 @@ impl Axis {
         }
     }
 
-    /// From 0 to `end` seconds, however short, with at most `most` steps.
-    pub fn span(end: f64, most: usize) -> Self {
-        let magnitude = 10f64.powf((end / most as f64).log10().floor());
+    /// From 0 to `end` seconds, however short, with at most `max_steps` steps.
+    pub fn span(end: f64, max_steps: usize) -> Self {
+        let magnitude = 10f64.powf((end / max_steps as f64).log10().floor());
         let steps = [1.0, 2.0, 5.0, 10.0].map(|factor| factor * magnitude);
         let step = steps
             .into_iter()
-            .find(|step| end / step <= most as f64)
+            .find(|step| end / step <= max_steps as f64)
             .unwrap_or(end);
         let label = |at: f64| (at, unit::nanos((at * 1e9).round() as u64));
         Self {
@@ -133,15 +135,15 @@ impl Axis {
                 .collect()
         };
         let exponents = low.log10().floor() as i32 - 1..=high.log10().ceil() as i32 + 1;
-        let all: Vec<f64> = exponents.flat_map(round).collect();
+        let round_values: Vec<f64> = exponents.flat_map(round).collect();
 
         // A little beyond both ends, so that no line runs along the frame.
-        let from = all
+        let from = round_values
             .iter()
             .copied()
             .rfind(|place| *place < low * 0.99)
             .unwrap_or(low);
-        let to = all
+        let to = round_values
             .iter()
             .copied()
             .find(|place| *place > high * 1.01)
@@ -149,9 +151,9 @@ impl Axis {
 
         let decades = (to / from).log10();
         // Beyond three decades, only powers of ten get a label.
-        let named = |value: f64| {
-            let first = value / 10f64.powf(value.log10().floor());
-            decades <= 3.2 || !(1.5..=9.5).contains(&first)
+        let has_label = |value: f64| {
+            let mantissa = value / 10f64.powf(value.log10().floor());
+            decades <= 3.2 || !(1.5..=9.5).contains(&mantissa)
         };
 
         Self {
@@ -159,9 +161,9 @@ impl Axis {
             show: |nanos| unit::nanos(nanos as u64),
             from: from.log10(),
             to: to.log10(),
-            ticks: all
+            ticks: round_values
                 .into_iter()
-                .filter(|value| *value >= from * 0.99 && *value <= to * 1.01 && named(*value))
+                .filter(|value| *value >= from * 0.99 && *value <= to * 1.01 && has_label(*value))
                 .map(|value| (value.log10(), unit::nanos(value.round() as u64)))
                 .collect(),
         }
@@ -203,10 +205,10 @@ impl Axis {
         let finite = values
             .into_iter()
             .filter(|value| *value > 0.0 && value.is_finite());
-        let reach = finite.fold(1.15f64, |most, value| most.max(value).max(1.0 / value)) * 1.02;
-        let inside = NAMED.into_iter().filter(|(factor, _)| *factor <= reach);
+        let max_factor = finite.fold(1.15f64, |most, value| most.max(value).max(1.0 / value)) * 1.02;
+        let inside = NAMED.into_iter().filter(|(factor, _)| *factor <= max_factor);
         let named: Vec<(f64, &str)> = inside
-            .filter(|(factor, _)| has_room(*factor, reach, narrow))
+            .filter(|(factor, _)| has_room(*factor, max_factor, narrow))
             .collect();
 
         let below = named
@@ -230,8 +232,8 @@ impl Axis {
         Self {
             scale: Scale::Log,
             show: unit::digits,
-            from: -reach.log10(),
-            to: reach.log10(),
+            from: -max_factor.log10(),
+            to: max_factor.log10(),
             ticks: ticks.collect(),
         }
     }
@@ -274,6 +276,7 @@ impl Axis {
 
     /// Pads the labels to `width` pixels, so that plots above each other begin at the same place.
     pub(crate) fn pad_labels(&mut self, width: u32) {
+        // A character is about 7 pixels wide.
         let width = width as usize / 7;
         for (_, label) in &mut self.ticks {
             *label = format!("{label:>width$}");
@@ -295,14 +298,14 @@ fn elapsed(seconds: f64) -> String {
     }
 }
 
-/// True if a tick at `factor` has room on an axis that reaches `reach`. Ticks near the middle are left out, more of them on a
+/// True if a tick at `factor` has room on an axis that reaches `max_factor`. Ticks near the middle are left out, more of them on a
 /// narrow axis, and a long axis keeps only the powers of ten.
-fn has_room(factor: f64, reach: f64, narrow: bool) -> bool {
-    let share = factor.ln() / reach.ln();
+fn has_room(factor: f64, max_factor: f64, narrow: bool) -> bool {
+    let share = factor.ln() / max_factor.ln();
     let decade = factor >= 10.0 && (factor.log10() - factor.log10().round()).abs() < 1e-9;
     share >= if narrow { 0.3 } else { 0.12 }
-        && (reach < 15.0 || decade)
-        && !(narrow && factor == 1.5 && reach > 1.9)
+        && (max_factor < 15.0 || decade)
+        && !(narrow && factor == 1.5 && max_factor > 1.9)
 }
 
 /// For plotters an axis is a range of places that names its ticks itself.

@@ -31,6 +31,8 @@ struct Lanes {
 }
 
 impl Lanes {
+    /// Adds a bar, in seconds, to the last lane if that is called `lane`, or else to a new lane. `meaning` is the text for the
+    /// legend and the pointer; an empty one adds neither.
     fn bar(&mut self, lane: &str, (from, to): (f64, f64), style: Style, meaning: &str) {
         if self.rows.last().is_none_or(|row| row.name != lane) {
             self.rows.push(Row {
@@ -46,6 +48,7 @@ impl Lanes {
         }
         let (step, last) = (self.end / STEPS, self.rows.len() - 1);
         let bars = &mut self.rows[last].bars;
+        // A bar is `(from, to, style)`. If the new one touches the latest bar of its style, that bar is extended instead.
         match bars
             .iter_mut()
             .rfind(|bar| bar.2 == style)

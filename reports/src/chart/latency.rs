@@ -33,9 +33,9 @@ fn series(seconds: &[Second]) -> Vec<Series> {
 /// Latency over time, on a logarithmic scale.
 pub(crate) fn latency(time: &Timeline, seconds: &[Second]) -> Result<Chart, Error> {
     let series = series(seconds);
-    let points = |of: fn(&Second) -> u64| -> Vec<Point> {
+    let points = |value_of: fn(&Second) -> u64| -> Vec<Point> {
         let point = |second: &Second| {
-            let value = of(second);
+            let value = value_of(second);
             // In the middle of its second; a second without responses has no latency.
             (second.second as f64 + 0.5, (value > 0).then_some(value as f64))
         };
@@ -43,7 +43,7 @@ pub(crate) fn latency(time: &Timeline, seconds: &[Second]) -> Result<Chart, Erro
     };
     let lines: Vec<Line> = series
         .iter()
-        .map(|(_, style, of)| Line::straight(*style, points(*of)))
+        .map(|(_, style, value_of)| Line::straight(*style, points(*value_of)))
         .collect();
     let panel = time.panel("", [300, 240], &Axis::durations(values(&lines)), &lines, &[])?;
     let legend = time.legend(
@@ -51,10 +51,11 @@ pub(crate) fn latency(time: &Timeline, seconds: &[Second]) -> Result<Chart, Erro
             .iter()
             .map(|(name, style, _)| LegendEntry::line(*style, name)),
     );
-    let each = per_row(seconds.len(), ROWS);
-    let note = (each > 1).then(|| format!("Each row has the highest values of {each} seconds."));
+    let seconds_per_row = per_row(seconds.len(), ROWS);
+    let note = (seconds_per_row > 1)
+        .then(|| format!("Each row has the highest values of {seconds_per_row} seconds."));
     let chart = Chart::new("Latency over time", describe(seconds), vec![panel], legend);
-    Ok(chart.data(table(seconds, &series, each), note))
+    Ok(chart.data(table(seconds, &series, seconds_per_row), note))
 }
 
 fn describe(seconds: &[Second]) -> String {
@@ -69,10 +70,10 @@ fn describe(seconds: &[Second]) -> String {
     }
 }
 
-fn table(seconds: &[Second], series: &[Series], each: usize) -> Table {
+fn table(seconds: &[Second], series: &[Series], seconds_per_row: usize) -> Table {
     let row = |group: &[Second]| {
-        let most = |(_, _, of): &Series| {
-            let value = group.iter().map(of).max().unwrap_or(0);
+        let highest = |(_, _, value_of): &Series| {
+            let value = group.iter().map(value_of).max().unwrap_or(0);
             if value == 0 {
                 "none".into()
             } else {
@@ -81,11 +82,14 @@ fn table(seconds: &[Second], series: &[Series], each: usize) -> Table {
         };
         let from = format!("{} s", group.first().map_or(0, |second| second.second));
         std::iter::once(from)
-            .chain(series.iter().map(most))
+            .chain(series.iter().map(highest))
             .collect::<Vec<String>>()
     };
     let names = series.iter().map(|(name, ..)| *name);
-    Table::new(["from"].into_iter().chain(names), seconds.chunks(each).map(row))
+    Table::new(
+        ["from"].into_iter().chain(names),
+        seconds.chunks(seconds_per_row).map(row),
+    )
 }
 
 #[cfg(test)]

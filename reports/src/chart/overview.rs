@@ -43,9 +43,9 @@ pub(crate) fn overview(
         });
     }
 
-    let (name, of) = tail(arms);
+    let (name, value_of) = tail(arms);
     let lines = per_arm(arms, |style, trials| {
-        Line::straight(style, median_per_second(trials, of))
+        Line::straight(style, median_per_second(trials, value_of))
     });
     series.push(Series {
         label: format!("latency, {name} of each second"),
@@ -54,9 +54,13 @@ pub(crate) fn overview(
         show: |nanos| unit::nanos(nanos as u64),
     });
 
-    let width = series.iter().map(|one| one.y.label_width()).max().unwrap_or(0);
-    for one in &mut series {
-        one.y.pad_labels(width);
+    let width = series
+        .iter()
+        .map(|one_series| one_series.y.label_width())
+        .max()
+        .unwrap_or(0);
+    for one_series in &mut series {
+        one_series.y.pad_labels(width);
     }
 
     let mut time = timeline(arms.iter().find(|arm| !arm.trials.is_empty()), end);
@@ -72,10 +76,17 @@ pub(crate) fn overview(
     legend.extend((!time.bands.is_empty()).then(|| LegendEntry::line(Style::Requested, "fault injected")));
     legend.extend(time.unmeasured());
 
+    // Pixels in a wide and in a narrow window, for load, ready workers (if known) and latency.
     let heights = [[90, 80], [130, 110], [170, 140]];
-    let panels = series.iter().enumerate().map(|(index, one)| {
+    let panels = series.iter().enumerate().map(|(index, one_series)| {
         let height = if index + 1 == series.len() { 2 } else { index };
-        time.panel(&one.label, heights[height], &one.y, &one.lines, &[])
+        time.panel(
+            &one_series.label,
+            heights[height],
+            &one_series.y,
+            &one_series.lines,
+            &[],
+        )
     });
     let mut description = "Medians over the trials; latency is on a logarithmic scale.".to_owned();
     if all.len() > MAX_ARMS {
@@ -96,8 +107,8 @@ pub(crate) fn overview(
 }
 
 fn per_arm(arms: &[ArmTrials<'_>], line: impl Fn(Style, &[ComparedTrial<'_>]) -> Line) -> Vec<Line> {
-    let one = |(index, arm): (usize, &ArmTrials<'_>)| line(Style::series(index), &arm.trials);
-    arms.iter().enumerate().map(one).collect()
+    let line_of_arm = |(index, arm): (usize, &ArmTrials<'_>)| line(Style::series(index), &arm.trials);
+    arms.iter().enumerate().map(line_of_arm).collect()
 }
 
 /// Arms of an open workload get the same requests, so one line stands for all. Under a closed one each arm has its own rate.
@@ -143,9 +154,9 @@ fn load(arms: &[ArmTrials<'_>]) -> Series {
 /// One column for each line, with its highest value in each interval.
 fn table(arms: &[ArmTrials<'_>], series: &[Series], end: f64, step: usize) -> Table {
     let mut head = vec!["from".to_owned()];
-    for one in series {
-        let name = one.label.split(',').next().unwrap_or_default();
-        if one.lines.len() == arms.len() {
+    for one_series in series {
+        let name = one_series.label.split(',').next().unwrap_or_default();
+        if one_series.lines.len() == arms.len() {
             head.extend(arms.iter().map(|arm| format!("{name}: {}", arm.arm.label)));
         } else {
             head.push(name.to_owned());
@@ -154,10 +165,11 @@ fn table(arms: &[ArmTrials<'_>], series: &[Series], end: f64, step: usize) -> Ta
     let row = |from: usize| {
         let within = |point: &&Point| (from as f64..(from + step) as f64).contains(&point.0);
         let mut cells = vec![format!("{from} s")];
-        for one in series {
-            cells.extend(one.lines.iter().map(|line| {
+        for one_series in series {
+            cells.extend(one_series.lines.iter().map(|line| {
                 let seen = line.points.iter().filter(within).filter_map(|point| point.1);
-                seen.reduce(f64::max).map_or_else(|| "-".to_owned(), one.show)
+                seen.reduce(f64::max)
+                    .map_or_else(|| "-".to_owned(), one_series.show)
             }));
         }
         cells

@@ -141,11 +141,11 @@ fn chart(
         }),
     };
 
-    let each = per_row(length, ROWS / 2);
-    let rows = (0..length).step_by(each).map(|from| {
+    let seconds_per_row = per_row(length, ROWS / 2);
+    let rows = (0..length).step_by(seconds_per_row).map(|from| {
         let highest = series
             .iter()
-            .map(|(_, values)| values.iter().skip(from).take(each).max().copied());
+            .map(|(_, values)| values.iter().skip(from).take(seconds_per_row).max().copied());
         named_row(
             format!("{from} s"),
             highest.map(|value| value.map(show).unwrap_or_default()),
@@ -159,7 +159,8 @@ fn chart(
     );
 
     let panel = time.panel("", [180, 170], &y, &lines, &[])?;
-    let note = (each > 1).then(|| format!("Each row has the highest values of {each} seconds."));
+    let note = (seconds_per_row > 1)
+        .then(|| format!("Each row has the highest values of {seconds_per_row} seconds."));
     Ok(Some(
         Chart::new(title, description, vec![panel], time.legend(legend)).data(table, note),
     ))

@@ -21,7 +21,7 @@ type Root<'b> = DrawingArea<SVGBackend<'b>, Shift>;
 /// Font size; plotters divides by 1.24, so this comes out as 12 pixels.
 const FONT_SIZE: f64 = 12.0 * 1.24;
 /// Room above for the numbers of faults.
-const HEAD: u32 = 18;
+const FAULT_LABEL_HEIGHT: u32 = 18;
 
 /// How large a drawing is, in pixels at its natural size.
 #[derive(Clone, Copy, Debug)]
@@ -105,18 +105,22 @@ impl<'a> Plot<'a> {
             let root =
                 SVGBackend::with_string(&mut svg, (self.size.width, self.size.height)).into_drawing_area();
             let mut chart = ChartBuilder::on(&root)
-                .margin_top(if self.bands.is_empty() { 8 } else { HEAD })
+                .margin_top(if self.bands.is_empty() {
+                    8
+                } else {
+                    FAULT_LABEL_HEIGHT
+                })
                 .margin_right(24)
                 .x_label_area_size(24)
                 .y_label_area_size(self.y.label_width() + 12)
                 .build_cartesian_2d(self.x.clone(), self.y.clone())?;
             Self::mesh(&mut chart)?;
-            self.behind(&mut chart)?;
+            self.draw_background(&mut chart)?;
             for line in self.lines {
                 self.line(&mut chart, line)?;
             }
-            self.above(&mut chart)?;
-            self.numbers(&root, &chart)?;
+            self.draw_limit_and_marks(&mut chart)?;
+            self.draw_fault_numbers(&root, &chart)?;
             root.present()?;
             chart.plotting_area().get_pixel_range().0
         };
@@ -146,7 +150,7 @@ impl<'a> Plot<'a> {
     }
 
     /// What was not measured, and the windows of the faults.
-    fn behind(&self, chart: &mut Context) -> Result<(), Error> {
+    fn draw_background(&self, chart: &mut Context) -> Result<(), Error> {
         let bottom = self.y.from;
         let top = self.y.to;
         let filled = |style: Style, from: f64, to: f64| {
@@ -199,22 +203,24 @@ impl<'a> Plot<'a> {
     }
 
     /// The limit and the marks, over the lines.
-    fn above(&self, chart: &mut Context) -> Result<(), Error> {
+    fn draw_limit_and_marks(&self, chart: &mut Context) -> Result<(), Error> {
         if let Some(level) = self.level.and_then(|level| self.y.place(level)) {
             let across = [(self.x.from, level), (self.x.to, level)];
             chart.draw_series([PathElement::new(across, stroke(Style::Bound))])?;
         }
         let place = |mark: &Mark| Some((self.x.place(mark.at)?, self.y.place(mark.value)?));
-        let of = |style: Style| {
+        let marks_of = |style: Style| {
             self.marks
                 .iter()
                 .filter(move |mark| mark.style == style)
                 .filter_map(place)
         };
         chart.draw_series(
-            of(Style::Decision).map(|at| TriangleMarker::new(at, 5, Style::Decision.color().filled())),
+            marks_of(Style::Decision).map(|at| TriangleMarker::new(at, 5, Style::Decision.color().filled())),
         )?;
-        chart.draw_series(of(Style::Ready).map(|at| Circle::new(at, 3, Style::Ready.color().filled())))?;
+        chart.draw_series(
+            marks_of(Style::Ready).map(|at| Circle::new(at, 3, Style::Ready.color().filled())),
+        )?;
         let dots = self
             .marks
             .iter()
@@ -226,19 +232,19 @@ impl<'a> Plot<'a> {
     }
 
     /// The numbers of the faults, side by side where their windows touch; those without room are in the fault log.
-    fn numbers(&self, root: &Root, chart: &Context) -> Result<(), Error> {
-        let mut free = 0;
+    fn draw_fault_numbers(&self, root: &Root, chart: &Context) -> Result<(), Error> {
+        let mut next_free_x = 0;
         for band in self.bands {
             let Some(at) = self.x.place(band.start()) else {
                 continue;
             };
             let (x, _) = chart.backend_coord(&(at, self.y.to));
-            let x = x.max(free);
+            let x = x.max(next_free_x);
             let width = band.label.len() as i32 * 8;
             if x + width > self.size.width as i32 {
                 break;
             }
-            free = x + width + 4;
+            next_free_x = x + width + 4;
             root.draw(&Text::new(band.label.clone(), (x, 2), font()))?;
         }
         Ok(())

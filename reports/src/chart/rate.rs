@@ -9,7 +9,7 @@ use crate::unit;
 
 const TITLE: &str = "Latency against rate";
 /// The most dots of one series.
-const DOTS: usize = 60;
+const MAX_DOTS: usize = 60;
 
 /// A dot for each measured second outside the faults; none if there are fewer than two.
 pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, Error> {
@@ -28,23 +28,28 @@ pub(crate) fn latency_against_rate(summary: &Summary) -> Result<Option<Chart>, E
     }
 
     seconds.sort_by_key(|second| second.offered);
-    let each = per_row(seconds.len(), DOTS);
+    let seconds_per_dot = per_row(seconds.len(), MAX_DOTS);
     let dot = |group: &[&Second]| {
-        let middle = |of: fn(&Second) -> u64| {
-            median(&group.iter().map(|second| of(second) as f64).collect::<Vec<_>>())
+        let median_of = |value_of: fn(&Second) -> u64| {
+            median(
+                &group
+                    .iter()
+                    .map(|second| value_of(second) as f64)
+                    .collect::<Vec<_>>(),
+            )
         };
         (
-            middle(|second| second.offered).unwrap_or(0.0),
-            [middle(|second| second.p50), middle(|second| second.p99)],
+            median_of(|second| second.offered).unwrap_or(0.0),
+            [median_of(|second| second.p50), median_of(|second| second.p99)],
         )
     };
-    let dots: Vec<_> = seconds.chunks(each).map(dot).collect();
+    let dots: Vec<_> = seconds.chunks(seconds_per_dot).map(dot).collect();
 
     let names = ["p50", if supports_p99(seconds) { "p99" } else { "max" }];
-    let what = if each == 1 {
+    let what = if seconds_per_dot == 1 {
         "one second".to_owned()
     } else {
-        format!("the median of {each} seconds with a similar rate")
+        format!("the median of {seconds_per_dot} seconds with a similar rate")
     };
     let description = format!(
         "Each dot is {what}, outside the faults. Latency that climbs with the rate shows saturation."

@@ -105,15 +105,20 @@ fn collect(line: &Line, x: &Axis, stops: &[f64], extremes: &mut [Extremes]) {
         let Some(value) = value.filter(|_| !x.is_time() || at < x.to) else {
             continue;
         };
-        let first = stops.partition_point(|stop| *stop <= at).saturating_sub(1);
+        let first_stop = stops.partition_point(|stop| *stop <= at).saturating_sub(1);
+        // The value of a stepped line also applies to every stop before its next point.
         let next: Option<&Point> = if line.steps {
             line.points.get(index + 1)
         } else {
             None
         };
-        let held = next.map_or(0, |next| stops.partition_point(|stop| *stop < next.0));
+        let end_stop = next.map_or(0, |next| stops.partition_point(|stop| *stop < next.0));
 
-        for known in extremes.iter_mut().take(held.max(first + 1)).skip(first) {
+        for known in extremes
+            .iter_mut()
+            .take(end_stop.max(first_stop + 1))
+            .skip(first_stop)
+        {
             let (low, high) = known.unwrap_or((value, value));
             *known = Some((low.min(value), high.max(value)));
         }

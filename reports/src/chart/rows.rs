@@ -13,11 +13,11 @@ use super::readout::Readout;
 use super::{Drawing, Error, Panel, Size};
 
 /// Pixels of one row.
-const ROW: u32 = 26;
+const ROW_HEIGHT: u32 = 26;
 /// Pixels below and around the rows.
-const FRAME: u32 = 44;
+const FRAME_HEIGHT: u32 = 44;
 /// Maximum length of a name, in wide and in narrow windows.
-const NAMES: [usize; 2] = [28, 14];
+const MAX_NAME_CHARS: [usize; 2] = [28, 14];
 
 /// One row.
 #[derive(Clone, Debug, Default)]
@@ -28,7 +28,7 @@ pub struct Row {
     pub interval: Option<(f64, f64)>,
     /// Single values.
     pub dots: Vec<(f64, Style)>,
-    /// Bars side by side.
+    /// Bars side by side, each as its start, its end and its style.
     pub bars: Vec<(f64, f64, Style)>,
 }
 
@@ -45,13 +45,13 @@ pub struct Rows<'a> {
     pub upright: Option<f64>,
 }
 
-/// Truncates `text` to `most` characters; the last is an ellipsis if it was longer.
-fn truncated(text: &str, most: usize) -> String {
+/// Truncates `text` to `max_chars` characters; the last is an ellipsis if it was longer.
+fn truncated(text: &str, max_chars: usize) -> String {
     let text = crate::table::sanitize(text);
-    if text.chars().count() <= most {
+    if text.chars().count() <= max_chars {
         return text;
     }
-    let kept: String = text.chars().take(most - 1).collect();
+    let kept: String = text.chars().take(max_chars - 1).collect();
     kept + "\u{2026}"
 }
 
@@ -61,15 +61,17 @@ impl Rows<'_> {
     /// # Errors
     /// If they cannot be drawn, which is a bug.
     pub fn panel(&self, label: &str) -> Result<Panel, Error> {
-        Panel::new(label, [self.rows.len() as u32 * ROW + FRAME; 2], |size| {
-            self.draw(size)
-        })
+        Panel::new(
+            label,
+            [self.rows.len() as u32 * ROW_HEIGHT + FRAME_HEIGHT; 2],
+            |size| self.draw(size),
+        )
     }
 
     fn draw(&self, size: Size) -> Result<Drawing, Error> {
         let narrow = usize::from(size.is_narrow());
         let x = self.x[narrow];
-        let cut = |row: &Row| truncated(&row.name, NAMES[narrow]);
+        let cut = |row: &Row| truncated(&row.name, MAX_NAME_CHARS[narrow]);
         let y = Axis::names(self.rows.iter().map(cut));
 
         let mut svg = String::new();

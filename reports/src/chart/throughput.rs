@@ -6,10 +6,10 @@ use super::{Axis, Chart, Error, LegendEntry, Line, ROWS, Style, Timeline, per_ro
 use crate::table::{Table, named_row};
 use crate::unit;
 
-type Of = fn(&Second) -> u64;
+type ValueOf = fn(&Second) -> u64;
 
 /// The columns of the data table, and the style of those that are drawn.
-const SERIES: [(&str, Of, Option<Style>); 4] = [
+const SERIES: [(&str, ValueOf, Option<Style>); 4] = [
     ("requests", |second| second.offered, Some(Style::Series(0))),
     ("of those succeeded", |second| second.answered, None),
     (
@@ -25,13 +25,14 @@ const SERIES: [(&str, Of, Option<Style>); 4] = [
 ];
 
 pub(crate) fn throughput(time: &Timeline, seconds: &[Second]) -> Result<Chart, Error> {
-    let totals = |group: &[Second]| SERIES.map(|(_, of, _)| group.iter().map(of).sum::<u64>());
+    let totals = |group: &[Second]| SERIES.map(|(_, value_of, _)| group.iter().map(value_of).sum::<u64>());
     let (mut lines, mut legend) = (Vec::new(), Vec::new());
-    for (index, ((name, of, style), total)) in SERIES.into_iter().zip(totals(seconds)).enumerate() {
+    for (index, ((name, value_of, style), total)) in SERIES.into_iter().zip(totals(seconds)).enumerate() {
+        // The last series, errors, is drawn only if there were any.
         if let Some(style) = style
             && (index < 3 || total > 0)
         {
-            let point = |second: &Second| (second.second as f64 + 0.5, Some(of(second) as f64));
+            let point = |second: &Second| (second.second as f64 + 0.5, Some(value_of(second) as f64));
             lines.push(Line::straight(style, seconds.iter().map(point).collect()));
             legend.push(LegendEntry::line(style, name));
         }
@@ -46,9 +47,9 @@ pub(crate) fn throughput(time: &Timeline, seconds: &[Second]) -> Result<Chart, E
     let [offered, succeeded, _, errors] = totals(seconds).map(unit::count);
     let description =
         format!("Of {offered} requests in all phases, {succeeded} succeeded and {errors} ended in an error.");
-    let each = per_row(seconds.len(), ROWS);
+    let seconds_per_row = per_row(seconds.len(), ROWS);
     let rows = seconds
-        .chunks(each)
+        .chunks(seconds_per_row)
         .map(|group| named_row(format!("{} s", group[0].second), totals(group).map(unit::count)));
     let table = Table::new(["from"].into_iter().chain(SERIES.map(|(name, ..)| name)), rows);
     let chart = Chart::new(
@@ -59,6 +60,6 @@ pub(crate) fn throughput(time: &Timeline, seconds: &[Second]) -> Result<Chart, E
     );
     Ok(chart.data(
         table,
-        (each > 1).then(|| format!("Each row is the sum of {each} seconds.")),
+        (seconds_per_row > 1).then(|| format!("Each row is the sum of {seconds_per_row} seconds.")),
     ))
 }

@@ -3,7 +3,7 @@
 use tally_history::{Second, Window};
 
 use super::{
-    Arrangement, Axis, BANDS, Band, Chart, Error, LegendEntry, Line, Mark, Point, ROWS, Style, Timeline,
+    Arrangement, Axis, Band, Chart, Error, LegendEntry, Line, MAX_BANDS, Mark, Point, ROWS, Style, Timeline,
     per_row, supports_p99, values,
 };
 use crate::run_report::{ExpectedLatency, TrialReport};
@@ -56,7 +56,7 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
         .map(|(index, fault)| Band::of(index, fault, time.end));
     let bands: Vec<Band> = bands.collect();
     let mut strips = vec![load(seconds), latency(trial), errors(trial)];
-    if bands.len() > BANDS {
+    if bands.len() > MAX_BANDS {
         time.bands.clear();
         strips.push(active_faults(&bands, seconds.len()));
     }
@@ -104,13 +104,14 @@ pub(crate) fn timeline(trial: &TrialReport) -> Result<Option<Chart>, Error> {
         description += " A limit applies to its whole window, not to each second.";
     }
 
-    let each = per_row(seconds.len(), ROWS / 2);
-    let note = (each > 1).then(|| format!("Each row has the highest values of {each} seconds."));
+    let seconds_per_row = per_row(seconds.len(), ROWS / 2);
+    let note = (seconds_per_row > 1)
+        .then(|| format!("Each row has the highest values of {seconds_per_row} seconds."));
     let chart = Chart::new("Timeline", description, panels, time.legend(legend));
     Ok(Some(
         chart
             .arranged(Arrangement::Opening)
-            .data(table(&strips, seconds.len(), each), note),
+            .data(table(&strips, seconds.len(), seconds_per_row), note),
     ))
 }
 
@@ -230,19 +231,19 @@ fn active_faults(bands: &[Band], length: usize) -> Strip {
     Strip::of_counts("active faults", 70, vec![line])
 }
 
-fn table(strips: &[Strip], length: usize, each: usize) -> Table {
+fn table(strips: &[Strip], length: usize, seconds_per_row: usize) -> Table {
     let lines = strips
         .iter()
         .flat_map(|strip| strip.lines.iter().map(|line| (line, strip.y.show)));
     let columns: Vec<_> = lines.filter(|(line, _)| line.style != Style::Bound).collect();
 
-    let rows = (0..length).step_by(each).map(|from| {
+    let rows = (0..length).step_by(seconds_per_row).map(|from| {
         let cells = columns.iter().map(|(line, show)| {
             let known = line
                 .points
                 .iter()
                 .skip(from)
-                .take(each)
+                .take(seconds_per_row)
                 .filter_map(|point: &Point| point.1);
             known.reduce(f64::max).map_or_else(|| "none".to_owned(), show)
         });

@@ -12,11 +12,17 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
         return Ok(None);
     };
 
-    let line = |style, which: usize| {
+    // Each size is `[desired, current, ready]`.
+    let line = |style, size_index: usize| {
         let sizes = summary.sizes.iter();
-        let points = sizes.map(|(at, size)| ((*at as f64 / 1e9).min(time.end), Some(f64::from(size[which]))));
+        let points = sizes.map(|(at, size)| {
+            (
+                (*at as f64 / 1e9).min(time.end),
+                Some(f64::from(size[size_index])),
+            )
+        });
         // The last value holds until the end.
-        let end = (time.end, Some(f64::from(last.1[which])));
+        let end = (time.end, Some(f64::from(last.1[size_index])));
         Line::stepped(style, points.chain([end]).collect())
     };
     let mut lines = vec![line(Style::Series(0), 2), line(Style::Series(1), 0)];
@@ -39,14 +45,14 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
     }
 
     let sizes = summary.sizes.iter().flat_map(|(_, size)| *size).map(f64::from);
-    let most = sizes
+    let max_pods = sizes
         .chain(summary.demand.iter().map(|(_, pods)| *pods))
         .fold(1.0, f64::max);
-    let y = Axis::counts(most + 0.5);
+    let y = Axis::counts(max_pods + 0.5);
     let panel = time.panel("", [150, 150], &y, &lines, &[])?;
 
-    let each = per_row(summary.sizes.len(), ROWS);
-    let rows = summary.sizes.iter().step_by(each);
+    let changes_per_row = per_row(summary.sizes.len(), ROWS);
+    let rows = summary.sizes.iter().step_by(changes_per_row);
     let rows = rows.map(|(at, size)| named_row(unit::moment(*at), size.map(|pods| pods.to_string())));
     let table = Table::new(["at", "desired", "current", "ready"], rows);
 
@@ -54,6 +60,6 @@ pub(crate) fn pods(time: &Timeline, summary: &WorkloadSummary) -> Result<Option<
     let chart = Chart::new("Pods", description, vec![panel], time.legend(legend));
     Ok(Some(chart.data(
         table,
-        (each > 1).then(|| format!("One in {each} changes.")),
+        (changes_per_row > 1).then(|| format!("One in {changes_per_row} changes.")),
     )))
 }

@@ -9,7 +9,7 @@ use crate::comparison::Differing;
 use crate::plugin::{Plugins, Subject};
 
 /// Settings that must be equal on all arms, by their path in `resolved.json`. The workload is compared by its fingerprint.
-const SHARED: [&str; 2] = ["phases", "faults"];
+const MUST_BE_EQUAL: [&str; 2] = ["phases", "faults"];
 /// Settings that say nothing about the system under test.
 const IGNORED: [&str; 7] = [
     "name",
@@ -29,7 +29,8 @@ pub struct NotComparable {
     pub problems: Vec<String>,
 }
 
-/// Settings that differ between arms and may. An arm is its label and the settings (`resolved.json`) of its runs.
+/// Returns the settings that differ between arms and are allowed to. Each arm is given as its label and the settings
+/// (`resolved.json`) of its runs.
 ///
 /// # Errors
 /// Every field that must be equal and is not.
@@ -76,7 +77,7 @@ fn check<'a>(
         let added = plugins.iter().flat_map(|plugin| of(plugin.subject()));
         own.iter().chain(added).copied().collect()
     };
-    let shared = paths(&SHARED, |subject| subject.shared_settings);
+    let shared = paths(&MUST_BE_EQUAL, |subject| subject.shared_settings);
     let varying = paths(&[], |subject| subject.varying_settings);
     let ignored = paths(&IGNORED, |subject| subject.ignored_settings);
     let (mut differing, mut problems) = (Vec::new(), Vec::new());

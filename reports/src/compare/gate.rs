@@ -10,13 +10,13 @@ use crate::plugin::Plugins;
 use crate::unit;
 
 impl Comparison {
-    /// Holds each of `arms`, of which this is the comparison, against the first.
+    /// Evaluates every gate for each arm against the baseline. `arms` are those that this comparison was made from.
     pub fn apply_gates(&mut self, gates: &[Gate], arms: &[Arm], plugins: Plugins<'_>) {
         let trials = common(arms, sections_of_arms(arms, plugins).subject())
             .unwrap_or_default()
             .0;
         // The intervals hold jointly, so that more gates do not mean more false alarms.
-        let family = gates.len() * arms.len().saturating_sub(1);
+        let family_size = gates.len() * arms.len().saturating_sub(1);
 
         for gate in gates {
             let value = |entry: &ComparedTrial<'_>| {
@@ -35,7 +35,7 @@ impl Comparison {
                     &arm.label,
                     [&base, &other],
                     self.pairing == Pairing::Paired,
-                    family,
+                    family_size,
                 );
 
                 // A trial that never recovered, or in which nothing succeeded, has no value: leaving it out would flatter the arm.
@@ -61,8 +61,9 @@ fn judge(
     arm: &str,
     [base, other]: [&[Option<f64>]; 2],
     paired: bool,
-    family: usize,
+    family_size: usize,
 ) -> GateResult {
+    // A relative shift is the logarithm of a ratio; this turns it into a relative change, where 0.1 is 10 % more.
     let unscaled = |value: f64| {
         if gate.is_relative {
             value.exp_m1().min(1e9)
@@ -70,7 +71,7 @@ fn judge(
             value
         }
     };
-    let found = shift(gate.is_relative, base, other, paired, family);
+    let found = shift(gate.is_relative, base, other, paired, family_size);
     let estimate = found.map(|(shift, _)| unscaled(shift.estimate));
     let interval = found
         .and_then(|(shift, _)| shift.interval)
@@ -94,14 +95,14 @@ fn judge(
         Some((estimate, interval)) => {
             let [estimate, low, high] =
                 [estimate, interval.low, interval.high].map(|value| signed(gate, value));
-            let is_open = is_beyond(interval.low) != is_beyond(interval.high);
-            let remark = if is_open {
+            let straddles_limit = is_beyond(interval.low) != is_beyond(interval.high);
+            let remark = if straddles_limit {
                 "; the interval includes the limit, so more trials may change this"
             } else {
                 ""
             };
             (
-                Some(is_open || !is_beyond(interval.low)),
+                Some(straddles_limit || !is_beyond(interval.low)),
                 format!("{estimate} [{low}, {high}] in {trials} trials{remark}"),
             )
         }

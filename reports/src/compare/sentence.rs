@@ -6,7 +6,7 @@ use crate::metric::{Difference, METRICS, MetricResult, NOISE, Significance, miss
 use crate::unit::{self, list};
 
 /// With up to this many arms, each gets its own sentence.
-const FEW: usize = 4;
+const MAX_NAMED_ARMS: usize = 4;
 
 /// The title of a comparison: that of the experiment of the `first` arm, and the `labels` of its arms.
 pub fn title(first: &Arm, labels: &[impl AsRef<str>]) -> String {
@@ -18,7 +18,7 @@ pub fn title(first: &Arm, labels: &[impl AsRef<str>]) -> String {
     // A title may be a question.
     let stop = if what.ends_with('?') { "" } else { ":" };
     match labels.len() {
-        0..=FEW => format!("{what}{stop} {}", list(labels)),
+        0..=MAX_NAMED_ARMS => format!("{what}{stop} {}", list(labels)),
         count => format!("{what}{stop} {count} arms"),
     }
 }
@@ -120,7 +120,7 @@ fn certainty(comparison: &Comparison) -> Option<String> {
 pub(super) fn sentences(comparison: &Comparison, cost: Option<&str>) -> Vec<String> {
     let cost = cost.and_then(|key| comparison.metric(key));
     let mut sentences = Vec::new();
-    if comparison.arms.len() <= FEW {
+    if comparison.arms.len() <= MAX_NAMED_ARMS {
         for arm in 1..comparison.arms.len() {
             sentences.extend(latency(comparison, arm));
             sentences.extend(cost.and_then(|cost| cost_sentence(comparison, cost, arm)));
@@ -128,11 +128,11 @@ pub(super) fn sentences(comparison: &Comparison, cost: Option<&str>) -> Vec<Stri
     } else {
         sentences.extend(best(comparison, cost));
     }
-    let few = low_success_rates(comparison);
-    if !few.is_empty() {
+    let low_rates = low_success_rates(comparison);
+    if !low_rates.is_empty() {
         sentences.push(format!(
             "Not all requests succeeded; the success rate was {}.",
-            list(&few)
+            list(&low_rates)
         ));
     }
     sentences.push(safety(comparison));
@@ -145,11 +145,11 @@ fn low_success_rates(comparison: &Comparison) -> Vec<String> {
         .metric("success_rate")
         .into_iter()
         .flat_map(|metric| &metric.arms);
-    let few = shares.zip(&comparison.arms).filter_map(|(share, arm)| {
+    let low_rates = shares.zip(&comparison.arms).filter_map(|(share, arm)| {
         let share = share.median.filter(|share| *share < 0.99)?;
         Some(format!("{} % on {}", unit::digits(share * 100.0), arm.label))
     });
-    few.collect()
+    low_rates.collect()
 }
 
 /// Latency is measured on responses, which stand for all requests only if nearly all got one.
@@ -168,22 +168,22 @@ fn latency(comparison: &Comparison, arm: usize) -> Option<String> {
         let difference = metric.differences[arm].as_ref();
         difference.is_some_and(|found| matches!(found.verdict, Significance::Better | Significance::Worse))
     };
-    let middle = comparison.metric(METRICS[1].key)?;
+    let p50_metric = comparison.metric(METRICS[1].key)?;
     let (metric, percentile) = match comparison.metric(METRICS[0].key).filter(has_values) {
-        Some(metric) if differs(metric) || !differs(middle) => (metric, "p99"),
-        _ => (middle, "p50"),
+        Some(metric) if differs(metric) || !differs(p50_metric) => (metric, "p99"),
+        _ => (p50_metric, "p50"),
     };
     let (base, label) = (&comparison.arms.first()?.label, &comparison.arms[arm].label);
     let shown = |arm: usize| Some(unit::nanos(metric.arms[arm].median? as u64));
-    let Some(mine) = shown(arm) else {
+    let Some(arm_value) = shown(arm) else {
         return Some(format!("{label} {}.", no_latency(comparison, arm)));
     };
-    let start = format!("{percentile}{}: {label} {mine}, {base}", scope(comparison));
-    let Some(other) = shown(0) else {
+    let start = format!("{percentile}{}: {label} {arm_value}, {base}", scope(comparison));
+    let Some(baseline_value) = shown(0) else {
         return Some(format!("{start} {}.", no_latency(comparison, 0)));
     };
     Some(format!(
-        "{start} {other}{}",
+        "{start} {baseline_value}{}",
         compared(comparison, metric, arm, ["faster", "slower"])
     ))
 }
@@ -205,14 +205,14 @@ fn no_latency(comparison: &Comparison, arm: usize) -> &'static str {
 }
 
 fn cost_sentence(comparison: &Comparison, metric: &MetricResult, arm: usize) -> Option<String> {
-    let (mine, other) = (metric.arms[arm].median?, metric.arms[0].median?);
+    let (arm_value, baseline_value) = (metric.arms[arm].median?, metric.arms[0].median?);
     Some(format!(
         "Cost in {}: {} {}, {} {}{}",
         metric.name,
         comparison.arms[arm].label,
-        unit::digits(mine),
+        unit::digits(arm_value),
         comparison.arms[0].label,
-        unit::digits(other),
+        unit::digits(baseline_value),
         compared(comparison, metric, arm, ["less", "more"])
     ))
 }
@@ -226,10 +226,11 @@ fn compared(comparison: &Comparison, metric: &MetricResult, arm: usize, words: [
         return " (no difference shown).".into();
     }
     let medians = metric.arms[arm].median.zip(metric.arms[0].median);
-    let surprises =
-        medians.is_some_and(|(mine, other)| (mine / other / (1.0 + difference.estimate) - 1.0).abs() > NOISE);
+    let disagrees_with_medians = medians.is_some_and(|(arm_value, baseline_value)| {
+        (arm_value / baseline_value / (1.0 + difference.estimate) - 1.0).abs() > NOISE
+    });
     let basis = match comparison.pairing {
-        _ if !surprises => "",
+        _ if !disagrees_with_medians => "",
         Pairing::Paired => "; estimated pair by pair, not from these medians",
         Pairing::Unpaired => "; estimated trial against trial, not from these medians",
     };
@@ -238,29 +239,35 @@ fn compared(comparison: &Comparison, metric: &MetricResult, arm: usize, words: [
 
 /// `4.6 times faster, 95 % interval 4 to 5.3`, `6 % more in the only trial`.
 fn size(difference: &Difference, [low, high]: [&str; 2]) -> String {
-    let down = difference.estimate < 0.0;
+    let is_lower = difference.estimate < 0.0;
     // Both ways as a factor above one: half the time is twice as fast.
-    let factor = |ratio: f64| if down { 1.0 / (1.0 + ratio) } else { 1.0 + ratio };
-    let large = factor(difference.estimate) >= 1.5 && low == "faster";
+    let factor = |ratio: f64| {
+        if is_lower {
+            1.0 / (1.0 + ratio)
+        } else {
+            1.0 + ratio
+        }
+    };
+    let shows_factor = factor(difference.estimate) >= 1.5 && low == "faster";
     let show = |ratio: f64| {
-        unit::digits(if large {
+        unit::digits(if shows_factor {
             factor(ratio)
         } else {
             (ratio * 100.0).abs()
         })
     };
-    let (mark, after) = if large { ("times", "") } else { ("%", " %") };
+    let (mark, after) = if shows_factor { ("times", "") } else { ("%", " %") };
     let what = match difference.interval {
         None if difference.estimate.abs() <= NOISE => "the same, within 2 %,".to_owned(),
         _ => format!(
             "{} {mark} {}",
             show(difference.estimate),
-            if down { low } else { high }
+            if is_lower { low } else { high }
         ),
     };
     match (difference.interval, difference.trials) {
         (Some(interval), _) => {
-            let (near, far) = if down {
+            let (near, far) = if is_lower {
                 (interval.high, interval.low)
             } else {
                 (interval.low, interval.high)

@@ -20,9 +20,9 @@ pub(super) const FORMAT: Format = Format {
 };
 
 /// The maximum width of a column at the default line width; a longer cell pushes the rest of its row aside.
-const WIDEST: usize = 44;
+const MAX_COLUMN_WIDTH: usize = 44;
 /// The width to which the headers of a wide table are wrapped.
-const HEADER: usize = 11;
+const HEADER_WIDTH: usize = 11;
 
 /// A run on one screen.
 pub fn screen(report: &RunReport, options: Options<'_>) -> String {
@@ -184,15 +184,15 @@ impl Terminal {
     fn numbers(&mut self, table: &Table, rows: &[Vec<String>]) {
         let columns = table.head.len();
         let numeric = columns - usize::from(table.layout == Layout::Verdicts);
-        let widest = WIDEST.max(self.width * 2 / 5);
+        let widest = MAX_COLUMN_WIDTH.max(self.width * 2 / 5);
         let lines = |head: &[Vec<String>], from: usize, to: usize| {
             let part = |row: &Vec<String>| {
                 let rest = row.iter().take(to).skip(from);
                 row.iter().take(1).chain(rest).cloned().collect()
             };
             let cells: Vec<Vec<String>> = head.iter().chain(rows).map(part).collect();
-            let right: Vec<usize> = (1..=to.min(numeric).saturating_sub(from)).collect();
-            align(&cells, &right, widest)
+            let right_aligned: Vec<usize> = (1..=to.min(numeric).saturating_sub(from)).collect();
+            align(&cells, &right_aligned, widest)
         };
         let mut head = vec![table.head.clone()];
         if !lines(&head, 1, columns).iter().all(|line| self.fits(line)) {
@@ -239,7 +239,7 @@ impl Terminal {
 
     /// A row that is too long continues below its first two cells, so that it does not tear the columns apart.
     fn words(&mut self, table: &Table, rows: &[Vec<String>]) {
-        let is_long = |row: &[String]| row.get(1).is_some_and(|cell| length(cell) > WIDEST);
+        let is_long = |row: &[String]| row.get(1).is_some_and(|cell| length(cell) > MAX_COLUMN_WIDTH);
         let aligned = |row: &Vec<String>| row[..if is_long(row) { 1 } else { row.len() }].to_vec();
         let lines = grid(&rows.iter().map(aligned).collect::<Vec<_>>(), &[]);
         let first = rows
@@ -247,8 +247,9 @@ impl Terminal {
             .map(|row| length(&row[0]))
             .max()
             .unwrap_or(0)
-            .min(WIDEST);
+            .min(MAX_COLUMN_WIDTH);
         for ((line, row), cells) in lines.iter().zip(rows).zip(&table.rows) {
+            // A row stays on one line if it has a single cell, or if its second cell is short and the line fits.
             if row.len() < 2 || !is_long(row) && self.fits(line) {
                 self.line(2, line, badge(cells));
             } else {
@@ -298,7 +299,7 @@ const fn color(tone: Tone) -> &'static str {
 
 /// Headers on as many lines as keep them narrow, aligned to the bottom.
 fn wrapped_head(head: &[String]) -> Vec<Vec<String>> {
-    let names: Vec<Vec<String>> = head.iter().map(|name| wrap(name, HEADER)).collect();
+    let names: Vec<Vec<String>> = head.iter().map(|name| wrap(name, HEADER_WIDTH)).collect();
     let lines = names.iter().map(Vec::len).max().unwrap_or(0);
     let cell = |name: &Vec<String>, line: usize| {
         let at = (line + name.len()).checked_sub(lines);
@@ -308,12 +309,12 @@ fn wrapped_head(head: &[String]) -> Vec<Vec<String>> {
     (0..lines).map(line).collect()
 }
 
-/// Rows with aligned columns; those in `right` are aligned to the right.
-pub fn grid(rows: &[Vec<String>], right: &[usize]) -> Vec<String> {
-    align(rows, right, WIDEST)
+/// Rows with aligned columns; those in `right_aligned` are aligned to the right.
+pub fn grid(rows: &[Vec<String>], right_aligned: &[usize]) -> Vec<String> {
+    align(rows, right_aligned, MAX_COLUMN_WIDTH)
 }
 
-fn align(rows: &[Vec<String>], right: &[usize], widest: usize) -> Vec<String> {
+fn align(rows: &[Vec<String>], right_aligned: &[usize], widest: usize) -> Vec<String> {
     let rows: Vec<Vec<String>> = rows
         .iter()
         .map(|row| row.iter().map(|cell| sanitize(cell)).collect())
@@ -335,7 +336,7 @@ fn align(rows: &[Vec<String>], right: &[usize], widest: usize) -> Vec<String> {
             .zip(&widths)
             .enumerate()
             .map(|(column, (cell, width))| {
-                if right.contains(&column) {
+                if right_aligned.contains(&column) {
                     format!("{cell:>width$}")
                 } else {
                     format!("{cell:<width$}")
@@ -346,18 +347,18 @@ fn align(rows: &[Vec<String>], right: &[usize], widest: usize) -> Vec<String> {
     rows.iter().map(line).collect()
 }
 
-/// `values` as at most `room` bars; each is the maximum of the values that it covers.
-fn sparkline(values: &[u64], room: usize) -> String {
+/// `values` as at most `max_bars` bars; each is the maximum of the values that it covers.
+fn sparkline(values: &[u64], max_bars: usize) -> String {
     const BARS: [char; 8] = [
         '\u{2581}', '\u{2582}', '\u{2583}', '\u{2584}', '\u{2585}', '\u{2586}', '\u{2587}', '\u{2588}',
     ];
-    let each = values.len().div_ceil(room.max(1)).max(1);
+    let values_per_bar = values.len().div_ceil(max_bars.max(1)).max(1);
     let highest = values.iter().copied().max().unwrap_or(0).max(1);
     let bar = |group: &[u64]| match group.iter().copied().max().unwrap_or(0) {
         0 => ' ',
         value => BARS[((value as f64 / highest as f64 * 7.0).round() as usize).min(7)],
     };
-    values.chunks(each).map(bar).collect()
+    values.chunks(values_per_bar).map(bar).collect()
 }
 
 /// Wraps `text` at spaces to `width` columns, as far as its words allow; later lines leave room for an indent of

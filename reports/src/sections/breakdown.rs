@@ -78,15 +78,15 @@ fn statuses(counts: &BTreeMap<String, u64>) -> impl Iterator<Item = (String, u64
     })
 }
 
-/// The `most` frequent: `200 (1,197), 503 (3)`.
-fn counted(mut counts: Vec<(String, u64)>, most: usize) -> String {
+/// Lists the most frequent names with their counts, and sums up those beyond `max_entries`: `200 (1,197), 503 (3)`.
+fn counted(mut counts: Vec<(String, u64)>, max_entries: usize) -> String {
     counts.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
     let mut parts: Vec<String> = counts
         .iter()
-        .take(most)
+        .take(max_entries)
         .map(|(name, count)| format!("{name} ({})", unit::count(*count)))
         .collect();
-    let others: u64 = counts.iter().skip(most).map(|(_, count)| count).sum();
+    let others: u64 = counts.iter().skip(max_entries).map(|(_, count)| count).sum();
     if others > 0 {
         parts.push(format!("others ({})", unit::count(others)));
     }
@@ -134,11 +134,11 @@ pub(super) fn groups(doc: &mut Document, breakdown: &Breakdown, time: &Timeline,
     }
 }
 
-/// At most `most` characters of `name`, from both of its ends.
-pub(super) fn shortened(name: &str, most: usize) -> String {
+/// At most `max_chars` characters of `name`, from both of its ends.
+pub(super) fn shortened(name: &str, max_chars: usize) -> String {
     let mut characters: Vec<char> = name.chars().collect();
-    if let Some(excess @ 1..) = characters.len().checked_sub(most) {
-        characters.splice(most / 2..=most / 2 + excess, ['\u{2026}']);
+    if let Some(excess @ 1..) = characters.len().checked_sub(max_chars) {
+        characters.splice(max_chars / 2..=max_chars / 2 + excess, ['\u{2026}']);
     }
     characters.into_iter().collect()
 }

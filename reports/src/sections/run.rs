@@ -150,13 +150,13 @@ fn page(doc: &mut Document, report: &RunReport, system: &dyn Sections) {
 /// What a page opens with: the evidence for the verdict, then the timeline and the tables of the worst trial.
 fn overview(doc: &mut Document, report: &RunReport, subject: &Subject) {
     let worst = report.worst_trial();
-    let which = match worst {
+    let heading_suffix = match worst {
         Some(worst) if report.trials.len() > 1 => format!(" from trial {}", worst.number),
         _ => String::new(),
     };
 
     if let Some(worst) = worst {
-        doc.section(Full, format!("evidence{which}"), |doc| {
+        doc.section(Full, format!("evidence{heading_suffix}"), |doc| {
             evidence::opening(doc, worst);
         });
     }
@@ -169,20 +169,24 @@ fn overview(doc: &mut Document, report: &RunReport, subject: &Subject) {
     };
 
     doc.tiles(tiles(report, subject));
-    doc.section(Full, format!("timeline{which}"), |doc| {
+    doc.section(Full, format!("timeline{heading_suffix}"), |doc| {
         trial::truncated(doc, worst);
         trial::invalid(doc, worst, subject, "");
         doc.chart(|| chart::timeline(worst));
     });
 
     if let Some(groups) = &worst.summary.breakdown {
-        doc.section(Full, format!("endpoints{which}"), |doc| {
+        doc.section(Full, format!("endpoints{heading_suffix}"), |doc| {
             breakdown::table(doc, "endpoint", &groups.endpoints);
         });
     }
-    doc.section(Full, format!("checks{which}"), |doc| checks::checks(doc, worst));
+    doc.section(Full, format!("checks{heading_suffix}"), |doc| {
+        checks::checks(doc, worst)
+    });
     if let Some(whole) = worst.summary.window("") {
-        doc.section(Full, format!("errors{which}"), |doc| errors::causes(doc, whole));
+        doc.section(Full, format!("errors{heading_suffix}"), |doc| {
+            errors::causes(doc, whole)
+        });
     }
 }
 
@@ -265,7 +269,7 @@ pub(super) fn expectations(doc: &mut Document, lines: &[&ExpectationLine]) {
     }
 }
 
-pub(super) fn warnings(doc: &mut Document, report: &RunReport, most: usize) {
+pub(super) fn warnings(doc: &mut Document, report: &RunReport, max_shown: usize) {
     // If nothing ran, the sentence at the top already says why.
     if report.trials.is_empty()
         && matches!(&report.warnings[..], [only] if only.code == WarningCode::NotPlayed)
@@ -276,16 +280,16 @@ pub(super) fn warnings(doc: &mut Document, report: &RunReport, most: usize) {
     let item = |Warning {
                     code, text, remedy, ..
                 }: &Warning| {
-        let is_closed = remedy.is_empty() || text.ends_with(['.', '?', '!']);
+        let needs_no_semicolon = remedy.is_empty() || text.ends_with(['.', '?', '!']);
         let item = Text::from(text)
-            .then(if is_closed { " " } else { "; " })
+            .then(if needs_no_semicolon { " " } else { "; " })
             .then(remedy);
         item.note(code.label())
     };
     let heading = format!("warnings ({})", report.warnings.len());
     doc.section(Brief, heading, |doc| {
-        doc.warnings(report.warnings.iter().take(most).map(item));
-        doc.more(report.warnings.len().saturating_sub(most), "warning");
+        doc.warnings(report.warnings.iter().take(max_shown).map(item));
+        doc.more(report.warnings.len().saturating_sub(max_shown), "warning");
     });
 }
 
@@ -383,11 +387,11 @@ fn name_window(tile: &mut Text, window: &str) {
 fn over_trials(
     report: &RunReport,
     missing: &str,
-    of: impl Fn(&TrialReport) -> Option<f64>,
+    value_of: impl Fn(&TrialReport) -> Option<f64>,
     show: fn(f64) -> String,
 ) -> Text {
     let valid = report.valid_trials();
-    let mut values: Vec<f64> = valid.iter().filter_map(|trial| of(trial)).collect();
+    let mut values: Vec<f64> = valid.iter().filter_map(|trial| value_of(trial)).collect();
     values.sort_by(f64::total_cmp);
     let Some(middle) = median(&values) else {
         let invalid = report.trials.iter().find_map(|trial| trial.validity().reason());

@@ -200,15 +200,15 @@ pub(super) fn label(trial: &TrialReport) -> String {
 }
 
 /// Warns above the timings of an invalid trial.
-pub(super) fn invalid(doc: &mut Document, trial: &TrialReport, subject: &Subject, which: &str) {
+pub(super) fn invalid(doc: &mut Document, trial: &TrialReport, subject: &Subject, prefix: &str) {
     if let Some(reason) = trial.validity().reason() {
         // An expectation that holds is listed nearby, and must not seem to contradict this.
         let name = subject.name;
         let text = if trial.validity().reasons() == [InvalidReason::GeneratorLate] {
-            format!("{which}{reason}, so its timings are only upper bounds for the {name}")
+            format!("{prefix}{reason}, so its timings are only upper bounds for the {name}")
         } else {
             format!(
-                "{which}{reason}, so its timings say nothing about the {name}. Checks of correctness still count"
+                "{prefix}{reason}, so its timings say nothing about the {name}. Checks of correctness still count"
             )
         };
         doc.paragraph(Text::badge(Tone::Doubtful, "invalid").then(text));
@@ -229,12 +229,12 @@ fn windows(doc: &mut Document, trial: &TrialReport) {
         .filter(|window| window.name.starts_with("during:"))
         .count()
         == 1;
-    let repeats = |all: &WindowSummary| {
-        let own = format!("{}:", all.name);
+    let repeats = |combined: &WindowSummary| {
+        let fault_prefix = format!("{}:", combined.name);
         is_single
-            && used
-                .iter()
-                .any(|one| one.name.starts_with(&own) && one.counts.offered == all.counts.offered)
+            && used.iter().any(|one| {
+                one.name.starts_with(&fault_prefix) && one.counts.offered == combined.counts.offered
+            })
     };
     let rows = used.iter().filter(|window| !repeats(window));
     let rows = rows.map(|window| (phrase::window(&window.name), *window));

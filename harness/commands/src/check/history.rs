@@ -20,7 +20,7 @@ use tally_secrets::gate::{self, Content};
 use crate::overwrite::{self, Kind};
 
 /// About five million transactions.
-const MAX_FILE: u64 = 2 << 30;
+const MAX_FILE_BYTES: u64 = 2 << 30;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Histories in files")]
@@ -64,22 +64,23 @@ fn page(text: &str) -> Result<PathBuf, &'static str> {
 }
 
 impl HistoryFlags {
-    /// The model, or the first flag that belongs to another.
+    /// The model that `--model` names, if any. The error names the first flag that does not apply to that model.
     pub(super) fn model(&self) -> Result<Option<AnyModel>, String> {
-        let taking = |key| {
+        let models_taking = |key| {
             KINDS
                 .iter()
                 .filter(|kind| kind.takes(key))
                 .map(|kind| kind.name)
                 .collect()
         };
+        // Each flag, the models that it applies to, and whether it was given.
         let flags: [(_, Vec<&str>, _); 7] = [
-            ("isolation", taking("isolation"), self.isolation.is_some()),
-            ("delivery", taking("delivery"), self.delivery.is_some()),
-            ("fifo", taking("fifo"), self.fifo),
+            ("isolation", models_taking("isolation"), self.isolation.is_some()),
+            ("delivery", models_taking("delivery"), self.delivery.is_some()),
+            ("fifo", models_taking("fifo"), self.fifo),
             (
                 "read-your-writes",
-                taking("read_your_writes"),
+                models_taking("read_your_writes"),
                 self.read_your_writes,
             ),
             ("initial", vec!["register", "bank"], self.initial.is_some()),
@@ -156,7 +157,7 @@ pub(super) fn run(
         .color(output.is_colored());
 
     for file in files {
-        let text = tally_tables::read_text(Path::new(file), MAX_FILE)
+        let text = tally_tables::read_text(Path::new(file), MAX_FILE_BYTES)
             .map_err(|error| error.of(Some(file)).to_string());
         match text.and_then(|text| {
             let model = flags.promised(model, Origin::of(&text));
@@ -216,8 +217,9 @@ fn check(file: &str, imported: &Imported, options: &Options, output: &Output) ->
     let start = Instant::now();
     let progress = RefCell::new((0, None));
     let found = check_history(history, options, &|| {
-        let ((shown, display), seconds) = (&mut *progress.borrow_mut(), start.elapsed().as_secs());
-        if std::mem::replace(shown, seconds) < seconds {
+        let ((last_shown_second, display), seconds) =
+            (&mut *progress.borrow_mut(), start.elapsed().as_secs());
+        if std::mem::replace(last_shown_second, seconds) < seconds {
             let status = format!(
                 "{file}: searching, {seconds} s of at most {} s",
                 options.time_limit.as_secs()
@@ -240,11 +242,11 @@ fn check(file: &str, imported: &Imported, options: &Options, output: &Output) ->
         }
     });
 
-    // One of each kind comes first.
+    // Sorts by the rank within each kind, so that the list begins with one violation of every kind.
     let mut violations = violations.collect::<Vec<_>>();
-    let mut seen = BTreeMap::new();
+    let mut count_by_kind = BTreeMap::new();
     violations.sort_by_cached_key(|violation| {
-        *seen
+        *count_by_kind
             .entry(violation.kind.clone())
             .and_modify(|count| *count += 1)
             .or_insert(0)

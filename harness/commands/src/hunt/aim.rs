@@ -1,4 +1,7 @@
 //! Builds a run from faults and their follow-ups. Times are in milliseconds.
+//!
+//! A site is a kind of disk call on a file, at one moment of a program's life. To strike a site is to trigger a fault on that
+//! call. The follow-up is the restart after a fault, which shows what the fault left on the disk.
 
 use tally_core::Moment;
 use tally_disk::Site;
@@ -20,12 +23,12 @@ const RETRY_WAIT: u64 = 2000;
 /// How much time a run leaves the service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Patience {
-    /// About as much as it was seen to need.
+    /// About as much time as the service was seen to need.
     #[default]
     Brief,
-    /// Several times that, and the file's whole load.
+    /// Several times the brief allowance, and the whole load of the experiment file.
     Ample,
-    /// Also the load outlasts the deadline for recovery.
+    /// Like `Ample`, and the load also outlasts the deadline for recovery.
     PastDeadline,
 }
 
@@ -33,10 +36,11 @@ pub(super) enum Patience {
 #[derive(Clone)]
 pub(super) struct Block {
     pub(super) faults: Vec<Occurrence>,
-    /// When the program should have recovered from the last.
+    /// When the program should have recovered from the last of the faults.
     pub(super) recovered: u64,
 }
 
+/// The settings and observed timings from which the faults on one program are scheduled.
 pub(super) struct Aim<'a> {
     pub(super) original: &'a Case,
     pub(super) allowed: &'a Allowed,
@@ -47,7 +51,7 @@ pub(super) struct Aim<'a> {
     pub(super) gap: u64,
     /// How long errors are excused after a fault.
     pub(super) deadline: u64,
-    /// The wait for a call during the first start counts against this.
+    /// How long the program may take to become ready. Waiting for a disk call during its first start uses up this time.
     pub(super) ready_timeout: u64,
     pub(super) patience: Patience,
 }
@@ -70,11 +74,12 @@ impl Aim<'_> {
         })
     }
 
-    /// The first fault with the others inside it, and then a restart. It comes `after` a time, or else first in its run.
+    /// One fault of each of the `kinds`, overlapping, and then a restart. `after` is when the previous block of the run ends,
+    /// or none for the first block. Returns none if the file does not allow these faults together.
     pub(super) fn chain(&self, kinds: &[&str], after: Option<u64>) -> Option<Block> {
         let mut faults = Vec::new();
         for kind in kinds {
-            let at = after.unwrap_or(self.lead()) + faults.len() as u64 * HEAD_START;
+            let at = after.unwrap_or(self.load_before_first_fault()) + faults.len() as u64 * HEAD_START;
             let fault = self.allowed.fault(kind, &[])?;
             if !faults.iter().all(|outer| self.allowed.may_overlap(outer, &fault)) {
                 return None;
@@ -86,7 +91,8 @@ impl Aim<'_> {
         Some(self.followed_up(faults, at))
     }
 
-    /// The next fault for a site, and then a restart. None if it cannot come `after` another, because only a fresh start leads there.
+    /// The next fault for a site, and then a restart. `after` is when the previous block of the run ends. Returns none if there
+    /// is such a block and the site needs a freshly started program.
     pub(super) fn strike(&self, site: &Site, progress: &Progress, after: Option<u64>) -> Option<Block> {
         let (fault, round, cause) = self.route(site, progress)?;
         let (at, wait) = match site.during {
@@ -98,23 +104,25 @@ impl Aim<'_> {
             }
             Moment::Load | Moment::Recovery | Moment::Shutdown => {
                 // Later rounds find the program with more data.
-                let halves = if progress.is_elusive() {
+                let half_measures = if progress.is_elusive() {
                     progress.misses
                 } else {
                     round
                 } % 3;
-                let first = self.lead().max(self.original.measure * halves as u64 / 2);
-                (after.unwrap_or(first), HEAD_START + self.recovery())
+                let default_start = self
+                    .load_before_first_fault()
+                    .max(self.original.measure * half_measures as u64 / 2);
+                (after.unwrap_or(default_start), HEAD_START + self.recovery())
             }
         };
 
         let mut fault = placed(fault, at);
-        let mut over = at + wait;
+        let mut latest_end = at + wait;
         if fault.is_disk_error() {
             fault.length = wait;
         } else {
             fault.keys.insert("within".into(), time(wait).into());
-            over = if fault.is_at_startup() { 0 } else { over } + 2 * fault.length;
+            latest_end = if fault.is_at_startup() { 0 } else { latest_end } + 2 * fault.length;
         }
         if fault.get("during") == Some("load") {
             fault.keys.remove("during");
@@ -127,7 +135,7 @@ impl Aim<'_> {
         } else {
             self.recovery()
         };
-        let recovered = over.max(end(&faults)) + pause;
+        let recovered = latest_end.max(end(&faults)) + pause;
         Some(self.followed_up(faults, recovered))
     }
 
@@ -156,7 +164,8 @@ impl Aim<'_> {
                 .zip(self.allowed.fault(STOP, &[]))
                 .filter(|((fault, ..), stop)| self.allowed.may_overlap(fault, stop))
                 .map(|((fault, round, _), stop)| (fault, round, Some(stop))),
-            // It was only seen after a restart, so it may be recovery that goes on once the program is ready.
+            // The site was only seen after a restart, so it may belong to recovery work that goes on once the program is
+            // ready.
             Moment::Load if progress.stats.times.is_empty() && !progress.takes_detour => {
                 armed(Moment::Recovery)
             }
@@ -175,13 +184,14 @@ impl Aim<'_> {
     ) -> Option<(u64, u64)> {
         let period = progress.period();
         if let Some(period) = period.filter(|period| *period <= 2 * self.gap && !progress.is_elusive()) {
-            return Some((after.unwrap_or(self.lead()), period + self.gap));
+            return Some((after.unwrap_or(self.load_before_first_fault()), period + self.gap));
         }
 
         let (at, wait) = self.window(&progress.stats.times, round);
         match after {
             None => Some((at, wait)),
-            // After a restart its time is unknown. The follow-up of an error could come too late, once the damage is repaired.
+            // After a restart, the time of the disk call is unknown. The follow-up of a disk error could then come too late,
+            // once the damage is repaired.
             Some(_) if fault.is_disk_error() || progress.misses > 0 => None,
             Some(after) => Some((after.max(at), period? + self.gap)),
         }
@@ -197,10 +207,11 @@ impl Aim<'_> {
         }
 
         // The second occurrence comes first, because the first compaction has no old files to lose.
-        let early = times
+        let too_early_count = times
             .partition_point(|at| *at < LOAD_BEFORE_FAULT)
             .min(times.len() - 1);
-        let index = early + (round ^ 1) % (times.len() - early);
+        // `round ^ 1` visits the occurrences in the order 1, 0, 3, 2, and so on.
+        let index = too_early_count + (round ^ 1) % (times.len() - too_early_count);
         let previous = index.checked_sub(1).map_or(0, |index| times[index]);
         let at = previous.midpoint(times[index]);
 
@@ -216,7 +227,7 @@ impl Aim<'_> {
         if is_hurried { self.gap } else { self.recovery() }
     }
 
-    fn lead(&self) -> u64 {
+    fn load_before_first_fault(&self) -> u64 {
         match self.patience {
             Patience::Brief => LOAD_BEFORE_FAULT.max(2 * self.gap),
             Patience::Ample | Patience::PastDeadline => self.original.measure,
@@ -252,6 +263,7 @@ impl Aim<'_> {
         Block { faults, recovered }
     }
 
+    /// The original case with the faults of `blocks`, and a load that lasts long enough for them.
     pub(super) fn case(&self, blocks: &[Block]) -> Case {
         let recovered = blocks.last().map_or(0, |block| block.recovered);
         let mut faults: Vec<_> = blocks.iter().flat_map(|block| block.faults.clone()).collect();
@@ -280,6 +292,7 @@ impl Aim<'_> {
     }
 }
 
+/// Schedules `fault` for the time `at`. Unless it is a disk error or has `pick` or `role`, it is shortened to [`DOWN`].
 fn placed(mut fault: Occurrence, at: u64) -> Occurrence {
     fault.at = at;
     if !fault.is_disk_error() && fault.get("pick").is_none() && fault.get("role").is_none() {

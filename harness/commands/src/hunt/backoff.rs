@@ -17,18 +17,18 @@ const BACKOFF_RESET_AFTER: u64 = 600_000;
 /// The search leaves out a fault that may cost a longer wait.
 const MAX_AFFORDABLE_WAIT: u64 = 40_000;
 
-/// It changes no case unless the target is on Kubernetes.
+/// A model of the kubelet's back-off for each node. It changes no case unless the target is on Kubernetes.
 #[derive(Clone, Default)]
 pub(super) struct Backoff {
     /// The possible victims of each fault of the file that ends a container.
     candidates: BTreeMap<String, Vec<String>>,
-    /// By node.
+    /// The current back-off of each node.
     waits: BTreeMap<String, Wait>,
 }
 
 #[derive(Clone, Copy, Default)]
 struct Wait {
-    /// Before the next restart.
+    /// How long the kubelet will wait before the next restart.
     length: u64,
     /// When the last restart was over.
     since: u64,
@@ -53,7 +53,7 @@ impl Backoff {
         }
     }
 
-    /// The same for new pods.
+    /// A copy without any back-off, as for newly created pods.
     pub(super) fn afresh(&self) -> Self {
         Self {
             candidates: self.candidates.clone(),
@@ -76,7 +76,7 @@ impl Backoff {
             .retain(|_, wait| now - wait.since <= BACKOFF_RESET_AFTER);
     }
 
-    /// Without the faults that may cost a long wait. One episode stays in any case.
+    /// Returns `case` without the episodes that may cost a long back-off. If that leaves none, the first episode stays.
     pub(super) fn thinned(&self, mut case: Case) -> Case {
         let episodes = case.episodes();
         let mut state = self.clone();
@@ -100,7 +100,7 @@ impl Backoff {
         case
     }
 
-    /// With each wait added to the pause that follows it.
+    /// Returns `case` with the pause after each fault lengthened by the back-off that the fault may cause.
     pub(super) fn stretched(&self, case: &Case) -> Case {
         let mut state = self.clone();
         let mut faults = Vec::new();

@@ -24,9 +24,9 @@ const MAX_KEPT: usize = 3;
 pub(super) struct Run {
     pub(super) trial: TrialReport,
     pub(super) finding: Option<Finding>,
-    /// Why it could not have shown a violation.
+    /// Why the run could not have shown a violation; none if it was checked.
     pub(super) doubt: Option<String>,
-    /// By node.
+    /// The disk calls that were observed, by node.
     pub(super) sites: BTreeMap<String, SiteTable>,
 }
 
@@ -76,12 +76,13 @@ pub(super) struct Runner<'a> {
     pub(super) set_aside: u32,
     /// The runs that could not be checked, and may hide a violation.
     pub(super) kept: Vec<(PathBuf, String)>,
-    /// Unset for a run that is repeated if in doubt, and once a violation is being shrunk.
+    /// Whether the directories of inconclusive runs are kept. False for a run that will be repeated if it is inconclusive, and
+    /// while a violation is being shrunk.
     pub(super) keeps_doubts: bool,
     pub(super) backoff: Backoff,
     started: Instant,
     /// How many runs were kept although their schedule tested nothing.
-    untested: usize,
+    kept_untested_runs: usize,
     folder: &'a Path,
     settings: Settings,
     interrupt: Interrupt,
@@ -97,7 +98,7 @@ impl<'a> Runner<'a> {
         Self {
             status: String::new(),
             set_aside: 0,
-            untested: 0,
+            kept_untested_runs: 0,
             kept: Vec::new(),
             keeps_doubts: true,
             backoff,
@@ -200,8 +201,8 @@ impl<'a> Runner<'a> {
                 self.kept.push((directory, doubt.clone()));
                 (None, Some(doubt))
             }
-            Shown::Untested(doubt) if self.keeps_doubts && self.untested < MAX_KEPT => {
-                self.untested += 1;
+            Shown::Untested(doubt) if self.keeps_doubts && self.kept_untested_runs < MAX_KEPT => {
+                self.kept_untested_runs += 1;
                 (None, Some(format!("{doubt}; see {}", directory.display())))
             }
             Shown::Unchecked(doubt) | Shown::Untested(doubt) => {
@@ -234,7 +235,8 @@ impl<'a> Runner<'a> {
         (finding, doubt)
     }
 
-    /// Whether `case` fails as in `first`; then it replaces `latest`. None if no more can be run.
+    /// Runs `case`, and returns whether it fails in the same way as `first`. If so, its finding replaces `latest`. Returns none
+    /// if no further run may start.
     pub(super) fn reproduces(
         &mut self,
         case: &Case,
@@ -303,6 +305,8 @@ fn kinds(trial: &TrialReport) -> Vec<String> {
     kinds
 }
 
+/// The names of the faults that may have caused the failure: those that a checker blames, the first healed one that left
+/// requests failing, and those that never healed.
 fn suspects(trial: &TrialReport) -> Vec<String> {
     let blamed = trial
         .correctness
@@ -343,12 +347,12 @@ fn examine(trial: &TrialReport, claims: &[Claim]) -> Shown {
     if trial.correctness.as_ref().is_none_or(|found| found.accepted == 0) {
         return Shown::Unchecked("no request succeeded".to_owned());
     }
-    weigh(claims, ends_failing(&trial.faults))
+    examine_claims(claims, ends_failing(&trial.faults))
 }
 
 /// A schedule may leave a checker nothing to test, as with a fault before the first write. But coverage is also missing where the
 /// service `is_failing` at the end, and that is worth a look.
-fn weigh(claims: &[Claim], is_failing: bool) -> Shown {
+fn examine_claims(claims: &[Claim], is_failing: bool) -> Shown {
     // Whatever else is unknown, each of these may hide a violation.
     let unchecked = claims.iter().filter(|claim| {
         matches!(
@@ -402,8 +406,8 @@ mod tests {
                 "stalled",
             ),
         ];
-        assert!(matches!(weigh(&claims[..1], false), Shown::NoViolation));
-        assert!(matches!(weigh(&claims, false), Shown::Unchecked(_)));
+        assert!(matches!(examine_claims(&claims[..1], false), Shown::NoViolation));
+        assert!(matches!(examine_claims(&claims, false), Shown::Unchecked(_)));
     }
 
     #[test]
@@ -417,7 +421,7 @@ mod tests {
                 checkers: vec![result],
                 ..Default::default()
             };
-            weigh(&of_checkers(&check, Extent::Whole, None), is_failing)
+            examine_claims(&of_checkers(&check, Extent::Whole, None), is_failing)
         };
         assert!(matches!(shown(None, false), Shown::Untested(_)));
         assert!(matches!(shown(None, true), Shown::Unchecked(_)));

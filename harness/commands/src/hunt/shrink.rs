@@ -7,9 +7,9 @@ use super::case::{Case, end, moved};
 
 /// Pauses between faults are not shortened below this many milliseconds.
 const MIN_PAUSE: u64 = 1000;
-/// Nor faults below this.
+/// Faults are not shortened below this many milliseconds.
 const MIN_LENGTH: u64 = 200;
-/// Nor rates below this many requests per unit of time.
+/// Rates are not lowered below this many requests per unit of time.
 const MIN_RATE: f64 = 10.0;
 /// How many blamed faults are tried alone.
 const MAX_SUSPECTS: usize = 3;
@@ -19,7 +19,7 @@ pub(super) type Test<'a> = &'a mut dyn FnMut(&Case) -> Option<bool>;
 
 /// In how many of two runs a smaller case must fail.
 #[derive(Clone, Copy, PartialEq)]
-enum Needs {
+enum RequiredFailures {
     One,
     /// For changes that are not worth a less reliable case.
     Both,
@@ -27,7 +27,7 @@ enum Needs {
 
 /// `suspects` are the names of the faults that the violation was blamed on.
 pub(super) fn shrink(mut case: Case, suspects: &[String], test: Test<'_>) -> Case {
-    let alone = |case: &Case| {
+    let each_suspect_alone = |case: &Case| {
         let only = |name: &String| changed(case, |case| case.faults.retain(|fault| fault.name == *name));
         let cases = suspects
             .iter()
@@ -42,36 +42,37 @@ pub(super) fn shrink(mut case: Case, suspects: &[String], test: Test<'_>) -> Cas
         parts
     };
     // An aimed case is short already, and other times or rates would miss its site.
-    let passes: &[(&dyn Fn(&Case) -> Vec<Case>, Needs)] = if case.is_aimed {
+    let passes: &[(&dyn Fn(&Case) -> Vec<Case>, RequiredFailures)] = if case.is_aimed {
         &[
-            (&parts, Needs::Both),
-            (&fewer_faults, Needs::Both),
-            (&simpler_states, Needs::Both),
-            (&fewer_loads, Needs::Both),
+            (&parts, RequiredFailures::Both),
+            (&fewer_faults, RequiredFailures::Both),
+            (&simpler_states, RequiredFailures::Both),
+            (&fewer_loads, RequiredFailures::Both),
         ]
     } else {
         &[
-            (&alone, Needs::One),
-            (&shorter_run, Needs::One),
-            (&fewer_faults, Needs::One),
-            (&shorter_run, Needs::One),
-            (&simpler_faults, Needs::Both),
-            (&less_load, Needs::Both),
+            (&each_suspect_alone, RequiredFailures::One),
+            (&shorter_run, RequiredFailures::One),
+            (&fewer_faults, RequiredFailures::One),
+            (&shorter_run, RequiredFailures::One),
+            (&simpler_faults, RequiredFailures::Both),
+            (&less_load, RequiredFailures::Both),
         ]
     };
 
     let mut tried = vec![case.clone()];
-    for &(candidates, needs) in passes {
+    for &(candidates, required) in passes {
         while let Some(candidate) = candidates(&case)
             .into_iter()
             .find(|candidate| !tried.contains(candidate))
         {
             tried.push(candidate.clone());
-            let first = test(&candidate);
-            match if first == Some(needs == Needs::Both) {
+            let first_run_failed = test(&candidate);
+            // A second run is needed if the first failed and both must fail, or if the first passed and one failure is enough.
+            match if first_run_failed == Some(required == RequiredFailures::Both) {
                 test(&candidate)
             } else {
-                first
+                first_run_failed
             } {
                 Some(true) => case = candidate,
                 Some(false) => {}
@@ -91,18 +92,18 @@ fn changed(case: &Case, change: impl FnOnce(&mut Case)) -> Case {
 /// Shortens the pauses before, between and after the faults. The warm-up becomes a part of the first.
 fn with_pauses(case: &Case, limit: impl Fn(u64) -> u64) -> Case {
     let shorten = |pause: u64| pause.min(limit(pause).max(MIN_PAUSE));
-    let (mut faults, mut previous) = (Vec::new(), 0);
+    let (mut faults, mut previous_end) = (Vec::new(), 0);
     for episode in case.episodes() {
-        let pause = shorten((case.warmup + episode[0].at).saturating_sub(previous));
+        let pause = shorten((case.warmup + episode[0].at).saturating_sub(previous_end));
         let at = if episode[0].is_at_startup() {
             0
         } else {
             end(&faults) + pause
         };
         faults.extend(moved(episode, at));
-        previous = case.warmup + end(episode);
+        previous_end = case.warmup + end(episode);
     }
-    let measure = end(&faults) + shorten((case.warmup + case.measure).saturating_sub(previous));
+    let measure = end(&faults) + shorten((case.warmup + case.measure).saturating_sub(previous_end));
     changed(case, |case| {
         (case.warmup, case.measure, case.faults) = (0, measure, faults);
     })
@@ -118,7 +119,7 @@ fn shorter_run(case: &Case) -> Vec<Case> {
     ]
 }
 
-/// Without all faults, without each half, each quarter, and so on.
+/// Candidates that leave out all faults, then each half of them, each quarter, and so on.
 fn fewer_faults(case: &Case) -> Vec<Case> {
     let count = case.faults.len();
     let sizes = std::iter::successors(Some(count.max(1)), |size| (*size > 1).then(|| size.div_ceil(2)));
@@ -149,16 +150,16 @@ fn simpler_faults(case: &Case) -> Vec<Case> {
         }
         if fault.length >= 2 * MIN_LENGTH {
             all.push(changed(case, |case| {
-                let before = end(&case.faults);
+                let old_end = end(&case.faults);
                 case.faults[index].length /= 2;
-                case.measure -= before - end(&case.faults);
+                case.measure -= old_end - end(&case.faults);
             }));
         }
     }
     all
 }
 
-/// With a crash state that more file systems leave.
+/// Candidates in which one fault has a more common crash state, which more file systems can leave behind.
 fn simpler_states(case: &Case) -> Vec<Case> {
     let mut all = Vec::new();
     for index in 0..case.faults.len() {

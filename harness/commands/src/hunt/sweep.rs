@@ -1,4 +1,7 @@
 //! Decides what to strike next: observes each program, tries chains of faults, and then visits its sites, the rarest first.
+//!
+//! A site is a kind of disk call on a file, at one moment of a program's life. To strike a site is to trigger a fault on that
+//! call. Times are in milliseconds, except in fault records, which have nanoseconds.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,7 +18,7 @@ use super::sites::SiteCoverage;
 use super::strikes;
 
 /// The runs before the first site. An error comes first in its run, long before a compaction could repair its damage.
-const OPENING: [&[Goal]; 4] = [
+const OPENING_RUNS: [&[Goal]; 4] = [
     &[Goal::Observe],
     &[Goal::Chain(&[STOP])],
     &[Goal::Chain(&[FAIL]), Goal::Chain(&[KILL])],
@@ -65,6 +68,7 @@ struct Program {
     allowed: Allowed,
     sites: BTreeMap<Site, Progress>,
     is_truncated: bool,
+    /// How long the latest restarts took, newest first.
     restarts: VecDeque<u64>,
 }
 
@@ -72,17 +76,17 @@ pub(super) struct Sweep<'a> {
     original: &'a Case,
     deadline: u64,
     ready_timeout: u64,
-    /// The shortest that a run has called for.
+    /// The time between two faults: the shortest in which any run so far had [`GAP_REQUESTS`] requests accepted, on average.
     gap: Option<u64>,
     programs: Vec<Program>,
-    /// What comes before the next site.
+    /// The opening runs and repetitions, which are run before the next site is chosen.
     queue: VecDeque<Attempt>,
 }
 
 impl<'a> Sweep<'a> {
     pub(super) fn new(original: &'a Case, experiment: &Experiment, allowed: Vec<Allowed>) -> Self {
         let mut queue = VecDeque::new();
-        for goals in OPENING {
+        for goals in OPENING_RUNS {
             queue.extend((0..allowed.len()).map(|program| Attempt {
                 program,
                 goals: goals.to_vec(),
@@ -139,15 +143,15 @@ impl<'a> Sweep<'a> {
             }
         }
         due.sort_by_key(|(rank, ..)| *rank);
-        let &(best, program, ..) = due.first()?;
-        due.retain(|(rank, index, ..)| *index == program && rank.turn <= best.turn + 1);
+        let &(best_rank, program, ..) = due.first()?;
+        due.retain(|(rank, index, ..)| *index == program && rank.turn <= best_rank.turn + 1);
 
         // Only one site of a run can have the fresh start.
         let aim = self.aim(program, Patience::Brief, 0);
-        let first = due
+        let needing_fresh_start = due
             .iter()
             .position(|(_, _, site, progress)| aim.strike(site, progress, Some(0)).is_none());
-        let (_, _, site, progress) = due.remove(first.unwrap_or(0));
+        let (_, _, site, progress) = due.remove(needing_fresh_start.unwrap_or(0));
         let mut attempt = Attempt {
             program,
             goals: vec![Goal::Strike(site.clone())],
@@ -199,16 +203,17 @@ impl<'a> Sweep<'a> {
         let mut parts = Vec::new();
 
         for goal in &attempt.goals {
-            let earlier = blocks.iter().map(|block| block.faults.len()).sum();
+            let earlier_faults = blocks.iter().map(|block| block.faults.len()).sum();
             let after = blocks.last().map(|block| block.recovered);
-            let Some(block) = program.block(&aim, goal, after, earlier) else {
+            let Some(block) = program.block(&aim, goal, after, earlier_faults) else {
                 continue;
             };
 
-            // Alone, it may still need the data that the load has written by then.
-            let early = program.block(&aim, goal, None, earlier);
+            // Shrinking tries each block alone: at the start of a run, and also at its present time, because the block may
+            // need the data that the load has written by then.
+            let block_at_start = program.block(&aim, goal, None, earlier_faults);
             parts.extend(
-                early
+                block_at_start
                     .into_iter()
                     .chain([block.clone()])
                     .map(|alone| aim.case(&[alone])),
@@ -247,13 +252,13 @@ impl<'a> Sweep<'a> {
             }
         }
 
-        let longer = run.and_then(|run| match attempt.patience {
+        let retry_patience = run.and_then(|run| match attempt.patience {
             _ if run.trial.faults.iter().all(|fault| fault.effective.is_none()) => None,
             Patience::Brief if run.doubt.is_some() || run.ends_failing() => Some(Patience::Ample),
             Patience::Ample if run.ends_failing() => Some(Patience::PastDeadline),
             _ => None,
         });
-        if let Some(patience) = longer {
+        if let Some(patience) = retry_patience {
             return self.queue.push_front(Attempt {
                 patience,
                 seed: Some(seed),
@@ -277,8 +282,8 @@ impl<'a> Sweep<'a> {
 }
 
 impl Program {
-    /// The faults for a goal, numbered after the `earlier` ones of their run.
-    fn block(&self, aim: &Aim<'_>, goal: &Goal, after: Option<u64>, earlier: usize) -> Option<Block> {
+    /// The faults for a goal. Their numbers continue from `earlier_faults`, the count of faults before them in the run.
+    fn block(&self, aim: &Aim<'_>, goal: &Goal, after: Option<u64>, earlier_faults: usize) -> Option<Block> {
         let mut block = match goal {
             Goal::Observe => aim.observation(),
             Goal::Chain(kinds) => aim.chain(kinds, after),
@@ -286,7 +291,7 @@ impl Program {
         }?;
 
         for (index, fault) in block.faults.iter_mut().enumerate() {
-            fault.number(earlier + index + 1);
+            fault.number(earlier_faults + index + 1);
         }
         Some(block)
     }
@@ -309,7 +314,7 @@ impl Program {
 
                 let Progress { stats, strikes, .. } = self.sites.entry(site.clone()).or_default();
                 stats.is_struck |= seen.is_struck && run.doubt.is_none();
-                // Once its turns have begun, its list of strikes must not change.
+                // These figures determine the list of strikes for a site, which must not change after the first strike.
                 if *strikes == 0 {
                     stats.calls = stats.calls.max(seen.calls);
                     stats.pending_names = stats.pending_names.max(seen.pending_names);
@@ -332,14 +337,14 @@ impl Program {
                     .any(|node| self.allowed.nodes.contains(node))
             {
                 // Outages that follow closely merge into one, which ends only after the last of them.
-                let begins = faults.iter().filter_map(|other| other.requested);
+                let fault_starts = faults.iter().filter_map(|other| other.requested);
                 let recovered = fault.recovered.as_ref().map_or(0, |recovered| recovered.at);
-                let serves = begins
+                let serving_again_at = fault_starts
                     .filter(|at| *at > healed.at)
                     .fold(recovered, u64::min)
                     .max(healed.at);
                 self.restarts
-                    .push_front(serves.saturating_sub(effective.at + fault.duration) / 1_000_000);
+                    .push_front(serving_again_at.saturating_sub(effective.at + fault.duration) / 1_000_000);
             }
         }
         self.restarts.truncate(RESTART_SAMPLES);

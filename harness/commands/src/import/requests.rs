@@ -20,14 +20,14 @@ const MAX_HAR_BYTES: u64 = 1 << 30;
 /// The largest file of curl commands.
 const MAX_CURL_BYTES: u64 = 16 << 20;
 /// The most requests of an experiment.
-const MOST_REQUESTS: usize = 2_000;
+const MAX_REQUESTS: usize = 2_000;
 /// How many leading bytes are read to detect the kind of file.
 const DETECTION_BYTES: u64 = 64 << 10;
 
 /// The most names in a list of a message.
-const MOST_SHOWN: usize = 10;
+const MAX_LISTED_NAMES: usize = 10;
 /// The most characters of a message, which may quote the file.
-const MOST_CHARACTERS: usize = 400;
+const MAX_MESSAGE_CHARS: usize = 400;
 
 /// The text of a file of requests.
 struct Source {
@@ -40,7 +40,7 @@ struct Converted {
     text: String,
     imported: Imported,
     /// Servers whose requests were left out, and how many each had.
-    others: BTreeMap<String, usize>,
+    other_servers: BTreeMap<String, usize>,
     /// See [`Recorded::stale_tokens`].
     stale_tokens: BTreeSet<String>,
     static_files: usize,
@@ -48,13 +48,13 @@ struct Converted {
 
 /// Makes an experiment from a file of requests; none if the file is a trace.
 pub(super) fn import(args: &Import, output: &Output) -> Option<Exit> {
-    let made = match read(&args.file) {
-        Ok(None) if !is_of_requests(args) => return None,
+    let converted = match read(&args.file) {
+        Ok(None) if !has_request_flags(args) => return None,
         Ok(None) => Err(TableError::new(
             "this is neither a HAR file nor curl commands, which `--rate`, `--for`, `--host`, `--no-static` and `--secrets` are for",
             "for a trace, leave them out",
         )),
-        Ok(Some(_)) if is_of_trace(args) => Err(TableError::new(
+        Ok(Some(_)) if has_trace_flags(args) => Err(TableError::new(
             "this file has requests; a second file and the flags of traces mean nothing for it",
             "leave them out",
         )),
@@ -62,17 +62,17 @@ pub(super) fn import(args: &Import, output: &Output) -> Option<Exit> {
         Err(problem) => Err(problem),
     };
     // Before the secrets are written, because their file must be new at the next try too.
-    if let (Ok(made), Some(file)) = (&made, &args.out)
-        && let Err(exit) = crate::overwrite::check_experiment(file, &made.text, output)
+    if let (Ok(converted), Some(file)) = (&converted, &args.out)
+        && let Err(exit) = crate::overwrite::check_experiment(file, &converted.text, output)
     {
         return Some(exit);
     }
-    let made = made.and_then(|made| match &args.secrets {
-        Some(file) => secrets::write(file, &made.imported.secrets).map(|()| made),
-        None => Ok(made),
+    let converted = converted.and_then(|converted| match &args.secrets {
+        Some(file) => secrets::write(file, &converted.imported.secrets).map(|()| converted),
+        None => Ok(converted),
     });
-    Some(match made {
-        Ok(made) => print(args, &made, output),
+    Some(match converted {
+        Ok(converted) => print(args, &converted, output),
         Err(mut problem) => {
             clip(&mut problem.message);
             clip(&mut problem.help);
@@ -88,15 +88,15 @@ pub(super) fn import(args: &Import, output: &Output) -> Option<Exit> {
 }
 
 fn clip(text: &mut String) {
-    if let Some((end, _)) = text.char_indices().nth(MOST_CHARACTERS) {
+    if let Some((end, _)) = text.char_indices().nth(MAX_MESSAGE_CHARS) {
         text.replace_range(end.., "...");
     }
 }
 
 /// The first few `names`, for a message.
 fn first_names(names: impl ExactSizeIterator<Item = String>) -> String {
-    let more = names.len().saturating_sub(MOST_SHOWN);
-    let mut list = names.take(MOST_SHOWN).collect::<Vec<_>>().join(", ");
+    let more = names.len().saturating_sub(MAX_LISTED_NAMES);
+    let mut list = names.take(MAX_LISTED_NAMES).collect::<Vec<_>>().join(", ");
     clip(&mut list);
     if more > 0 {
         format!("{list} and {more} more")
@@ -124,7 +124,7 @@ fn is_meant_as_har(file: &Path, start: &str) -> bool {
     is_har(start) || (resembles && !is_curl(start) && !is_trace())
 }
 
-fn is_of_requests(args: &Import) -> bool {
+fn has_request_flags(args: &Import) -> bool {
     args.host.is_some()
         || args.no_static
         || args.secrets.is_some()
@@ -132,7 +132,7 @@ fn is_of_requests(args: &Import) -> bool {
         || args.length != "30s"
 }
 
-fn is_of_trace(args: &Import) -> bool {
+fn has_trace_flags(args: &Import) -> bool {
     args.durations.is_some()
         || args.function.is_some()
         || (args.from, args.minutes) != (0, 60)
@@ -187,7 +187,7 @@ fn read(file: &Path) -> Result<Option<Source>, TableError> {
 
 fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Result<Converted, TableError> {
     let folder = args.file.parent().unwrap_or(Path::new(""));
-    let body = |name: &str| {
+    let read_body_file = |name: &str| {
         let bytes = tally_tables::read_bytes(&folder.join(name), tally_config::MAX_FILE_BYTES as u64);
         let text = bytes.map_err(|problem| problem.to_string()).and_then(|bytes| {
             let text = body_text(&bytes).map(str::to_owned);
@@ -204,7 +204,7 @@ fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Re
     let read = if *is_har {
         har(&source)
     } else {
-        curl(&source, &body)
+        curl(&source, &read_body_file)
     };
     let mut imported = read.map_err(|flaw| {
         let line = source[..source.floor_char_boundary(flaw.start)]
@@ -213,7 +213,7 @@ fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Re
             + 1;
         TableError::new(flaw.message, flaw.help).at(line)
     })?;
-    let (mut requests, others) = requests_to_server(&imported.requests, args.host.as_deref())?;
+    let (mut requests, other_servers) = requests_to_server(&imported.requests, args.host.as_deref())?;
     // A later request may need a value from the headers of a static file.
     let is_static = |one: &Recorded| one.is_static && one.captures.is_empty();
     let static_files = requests.iter().filter(|one| is_static(one)).count();
@@ -227,9 +227,9 @@ fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Re
             "leave out --no-static, or choose another --host",
         ));
     }
-    if requests.len() > MOST_REQUESTS {
+    if requests.len() > MAX_REQUESTS {
         let message = format!(
-            "there are {} requests, and the limit is {MOST_REQUESTS}",
+            "there are {} requests, and the limit is {MAX_REQUESTS}",
             requests.len()
         );
         return Err(TableError::new(
@@ -256,13 +256,13 @@ fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Re
         Ok(_) => Ok(Converted {
             text,
             imported,
-            others,
+            other_servers,
             stale_tokens,
             static_files,
         }),
         Err(problems) => {
-            let entries = problems.into_iter().next();
-            let (message, help) = entries.map_or_else(Default::default, |first| {
+            let first_problem = problems.into_iter().next();
+            let (message, help) = first_problem.map_or_else(Default::default, |first| {
                 (first.message, first.help.unwrap_or_default())
             });
             let message = format!("the experiment would not be valid: {message}");
@@ -294,26 +294,26 @@ fn requests_to_server<'a>(
             format!("there is {}", first_names(hosts.into_iter())),
         ));
     };
-    let mut others = BTreeMap::new();
+    let mut other_servers = BTreeMap::new();
     let mut requests = Vec::new();
     for one in all {
         if one.origin == first.origin {
             requests.push(one);
         } else {
-            *others.entry(one.origin.clone()).or_default() += 1;
+            *other_servers.entry(one.origin.clone()).or_default() += 1;
         }
     }
-    Ok((requests, others))
+    Ok((requests, other_servers))
 }
 
 /// Prints or writes the experiment, with remarks about what was left out or changed.
-fn print(args: &Import, made: &Converted, output: &Output) -> Exit {
-    let exit = super::print(args, &made.text, output);
+fn print(args: &Import, converted: &Converted, output: &Output) -> Exit {
+    let exit = super::print(args, &converted.text, output);
     if exit != Exit::Pass {
         return exit;
     }
 
-    let reasons = made.imported.left_out.iter();
+    let reasons = converted.imported.left_out.iter();
     let reasons: Vec<String> = reasons
         .map(|(reason, count)| format!("{count} {reason}"))
         .collect();
@@ -321,30 +321,34 @@ fn print(args: &Import, made: &Converted, output: &Output) -> Exit {
         output.note(&format!("left out: {}", reasons.join(", ")));
     }
 
-    if made.static_files > 0 && !args.no_static {
+    if converted.static_files > 0 && !args.no_static {
         output.note(&format!(
             "{} request(s) are for static files; --no-static leaves them out",
-            made.static_files
+            converted.static_files
         ));
     }
 
-    if !made.others.is_empty() {
-        let mut others: Vec<_> = made.others.iter().collect();
-        others.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
-        let others = first_names(others.iter().map(|(origin, count)| format!("{origin} ({count})")));
+    if !converted.other_servers.is_empty() {
+        let mut other_servers: Vec<_> = converted.other_servers.iter().collect();
+        other_servers.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+        let other_servers = first_names(
+            other_servers
+                .iter()
+                .map(|(origin, count)| format!("{origin} ({count})")),
+        );
         output.note(&format!(
-            "not taken over, for another server: {others}; --host chooses"
+            "not taken over, for another server: {other_servers}; --host chooses"
         ));
     }
 
-    if !made.stale_tokens.is_empty() {
-        let names = first_names(made.stale_tokens.iter().map(|name| format!("`{name}`")));
+    if !converted.stale_tokens.is_empty() {
+        let names = first_names(converted.stale_tokens.iter().map(|name| format!("`{name}`")));
         output.note(&format!(
             "sent as recorded, because no recorded response has the value: {names}; record from the first page on, with the content of responses"
         ));
     }
 
-    for secret in &made.imported.secrets {
+    for secret in &converted.imported.secrets {
         output.note(&format!("to be set: {}, for {}", secret.variable, secret.place));
     }
     if let Some(file) = &args.secrets {

@@ -11,13 +11,13 @@ use super::{Import, steps};
 use crate::experiment_file::{USUAL, Wrong, connect_to, file, table, text};
 use crate::load::MOST_REDIRECTS;
 
-/// A header.
-type Pair = (String, Template);
+/// The name and the value of a header.
+type Header = (String, Template);
 
 /// The experiment file that sends `requests`, all to one server: as a scenario if they are one session, or else in turns.
 pub(super) fn experiment(
     args: &Import,
-    wishes: &ConnectionOptions,
+    connection: &ConnectionOptions,
     requests: &[&Recorded],
     is_session: bool,
 ) -> Result<String, Wrong> {
@@ -29,13 +29,13 @@ pub(super) fn experiment(
         if let Some(body) = &request.body {
             table.insert("body".to_owned(), text(body.text()));
         }
-        let own: Vec<&Pair> = request
+        let own_headers: Vec<&Header> = request
             .headers
             .iter()
             .filter(|pair| !common.contains(pair))
             .collect();
-        if !own.is_empty() {
-            table.insert("headers".to_owned(), headers(&own));
+        if !own_headers.is_empty() {
+            table.insert("headers".to_owned(), headers(&own_headers));
         }
         table
     };
@@ -68,7 +68,8 @@ pub(super) fn experiment(
             load.insert("connect".to_owned(), text("per-user"));
             load.insert("steps".to_owned(), Value::Array(all));
             // The last step is first reached after all the pauses.
-            let [warmup, drain] = [0, 10].map(|more| text(&format!("{}s", thinking.as_secs() + more)));
+            let [warmup, drain] =
+                [0, 10].map(|extra_seconds| text(&format!("{}s", thinking.as_secs() + extra_seconds)));
             phases = table([
                 ("warmup", warmup),
                 ("measure", text(&args.length)),
@@ -82,29 +83,29 @@ pub(super) fn experiment(
     }
 
     let origin = requests.first().map_or("", |one| one.origin.as_str());
-    let whole = file([
+    let file_text = file([
         ("version", Value::Integer(1)),
         ("name", text(&name(&args.file))),
         ("phases", phases),
-        ("target", target(origin, &common, wishes)?),
+        ("target", target(origin, &common, connection)?),
         ("load", Value::Array(vec![Value::Table(load)])),
         ("check", Value::Array(checks)),
         ("expect", Value::Array(vec![table([("that", text(USUAL))])])),
     ])?;
 
-    if whole.len() > MAX_FILE_BYTES {
+    if file_text.len() > MAX_FILE_BYTES {
         return Err(too_large());
     }
-    Ok(whole)
+    Ok(file_text)
 }
 
 /// The headers that all of several requests have, which are written once.
-fn common_headers<'a>(requests: &[&'a Recorded]) -> Result<Vec<&'a Pair>, Wrong> {
+fn common_headers<'a>(requests: &[&'a Recorded]) -> Result<Vec<&'a Header>, Wrong> {
     let &[first, _, ..] = requests else {
         return Ok(Vec::new());
     };
-    let is_common = |pair: &&Pair| requests.iter().all(|one| one.request.headers.contains(pair));
-    let common: Vec<&Pair> = first.request.headers.iter().filter(is_common).collect();
+    let is_common = |pair: &&Header| requests.iter().all(|one| one.request.headers.contains(pair));
+    let common: Vec<&Header> = first.request.headers.iter().filter(is_common).collect();
     let size = |recorded: &&Recorded| {
         let request = &recorded.request;
         let headers = request.headers.iter().filter(|pair| !common.contains(pair));
@@ -125,7 +126,7 @@ fn too_large() -> Wrong {
     )
 }
 
-fn target(origin: &str, common: &[&Pair], wishes: &ConnectionOptions) -> Result<Value, Wrong> {
+fn target(origin: &str, common: &[&Header], connection: &ConnectionOptions) -> Result<Value, Wrong> {
     let url = Url::parse(origin).map_err(|(problem, help)| (format!("`{origin}`: {problem}"), help))?;
     let mut target = Table::new();
     let mut put = |key: &str, value: Value| drop(target.insert(key.to_owned(), value));
@@ -133,25 +134,25 @@ fn target(origin: &str, common: &[&Pair], wishes: &ConnectionOptions) -> Result<
     if !common.is_empty() {
         put("headers", headers(common));
     }
-    if wishes.insecure {
+    if connection.insecure {
         put("insecure", Value::Boolean(true));
     }
-    if wishes.http2 {
+    if connection.http2 {
         put("http", text("2"));
     }
-    if wishes.location {
+    if connection.location {
         put("redirects", Value::Integer(MOST_REDIRECTS));
     }
-    if let Some(time) = wishes.patience {
+    if let Some(time) = connection.patience {
         put("timeout", text(&format!("{}ms", time.as_millis().max(1))));
     }
-    if let Some(place) = &wishes.connect_to {
+    if let Some(place) = &connection.connect_to {
         put("connect_to", text(&connect_to(place)?));
     }
     let files = [
-        ("ca", &wishes.authorities),
-        ("cert", &wishes.certificate),
-        ("key", &wishes.key),
+        ("ca", &connection.authorities),
+        ("cert", &connection.certificate),
+        ("key", &connection.key),
     ];
     for (key, file) in files {
         if let Some(file) = file {
@@ -161,7 +162,7 @@ fn target(origin: &str, common: &[&Pair], wishes: &ConnectionOptions) -> Result<
     Ok(Value::Table(target))
 }
 
-fn headers(pairs: &[&Pair]) -> Value {
+fn headers(pairs: &[&Header]) -> Value {
     let pairs = pairs
         .iter()
         .map(|(name, value)| (name.clone(), text(value.text())));
@@ -171,14 +172,14 @@ fn headers(pairs: &[&Pair]) -> Value {
 /// Derives an experiment name from a file name.
 fn name(file: &Path) -> String {
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
-    let fits = |c: char| {
+    let to_name_char = |c: char| {
         if c.is_ascii_alphanumeric() {
             c.to_ascii_lowercase()
         } else {
             '-'
         }
     };
-    let name: String = stem.chars().map(fits).take(40).collect();
+    let name: String = stem.chars().map(to_name_char).take(40).collect();
     match name.trim_matches('-') {
         "" | "latest" | "comparisons" => "requests".to_owned(),
         name => name.to_owned(),

@@ -96,10 +96,10 @@ that = "time_to_recover < 30s"
 /// The parts of the experiment that follow from the services. A key that the file does not show is commented out.
 struct Draft {
     target: String,
-    /// It changes nothing.
+    /// The request of the load, which must not change any data.
     request: String,
     victim: String,
-    /// Each follows "cannot tell".
+    /// What the Compose file does not show. Each entry is printed after the words "cannot tell".
     doubts: Vec<String>,
     /// What the user must do before the experiment can run.
     preparation: Option<String>,

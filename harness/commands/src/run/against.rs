@@ -118,7 +118,8 @@ fn compare(
     }
 }
 
-/// Reads the experiment once per arm and pair, so that all problems are reported before anything runs.
+/// Reads the experiment once per arm and pair, so that all problems are reported before anything runs. A pair is the set of
+/// trials, one of each arm, that share a seed.
 pub(super) fn plan(
     file: &std::path::Path,
     args: &Run,
@@ -131,9 +132,9 @@ pub(super) fn plan(
 
     let of_file = own.compare.as_ref().map(|compare| compare.arms.as_slice());
     // `--against` replaces the arms of the file.
-    let list = if args.against.is_empty() { of_file } else { None };
-    let is_complete = list.is_some_and(|arms| arms.len() > 1);
-    let names = list.unwrap_or(&args.against);
+    let arms_from_file = if args.against.is_empty() { of_file } else { None };
+    let is_complete = arms_from_file.is_some_and(|arms| arms.len() > 1);
+    let names = arms_from_file.unwrap_or(&args.against);
     let arms = match plugin {
         Some(plugin) if own.service().is_none() => plugin.arms(names, is_complete, &own, output),
         _ => Arm::parse_all(names, &own, &|text| Arm::of_service(text, &own)).map(|mut arms| {
@@ -153,9 +154,9 @@ pub(super) fn plan(
 
     let load = if is_live { load_live } else { load };
     if is_live {
-        let alone = own;
+        let without_live_table = own;
         (source, own) = load(file, overrides, output)?;
-        if own != alone {
+        if own != without_live_table {
             let file = file.display();
             output.note(&format!(
                 "an arm is a live HorizontalPodAutoscaler, so [live] of {file} applies to every arm"
@@ -218,10 +219,10 @@ fn must_start_alike(
     }
 
     if let Some((other, pods)) = starts.iter().find(|(_, pods)| *pods != starts[0].1) {
-        let (first, least) = starts[0];
+        let (first, first_pods) = starts[0];
         output.error(
             &format!(
-                "`{first}` would begin with {least} pod(s) and `{other}` with {pods}, so no trial would count"
+                "`{first}` would begin with {first_pods} pod(s) and `{other}` with {pods}, so no trial would count"
             ),
             Some("give all arms the same minimum; to see what another one gives, run each by itself"),
         );
@@ -242,7 +243,7 @@ fn must_be_fair(arms: &[Arm], experiments: &[Vec<Experiment>], output: &Output) 
         .map(|(arm, settings)| (arm.label.as_str(), vec![settings]))
         .collect();
     let Err(unfair) = tally_reports::check_comparable(&labelled, &tally_runner::registry().reports) else {
-        return must_ask_the_same(arms, experiments, output);
+        return must_send_same_requests(arms, experiments, output);
     };
     for problem in &unfair.problems {
         let help = "arms share everything but what is compared: scaler, protocol, suite, dispatch; change it for all with --set";
@@ -252,15 +253,19 @@ fn must_be_fair(arms: &[Arm], experiments: &[Vec<Experiment>], output: &Output) 
 }
 
 /// Refuses arms of a service whose loads differ: the comparison is between services, not between loads.
-fn must_ask_the_same(arms: &[Arm], experiments: &[Vec<Experiment>], output: &Output) -> Result<(), Exit> {
+fn must_send_same_requests(
+    arms: &[Arm],
+    experiments: &[Vec<Experiment>],
+    output: &Output,
+) -> Result<(), Exit> {
     let first = experiments.iter().filter_map(|pairs| pairs.first());
-    let requested = |one: &Experiment| {
+    let plan_fingerprint = |one: &Experiment| {
         one.service()
             .is_some()
             .then(|| Plan::expand(one, &tally_runner::registry().format).fingerprint)
     };
-    let plans: Vec<Option<String>> = first.map(requested).collect();
-    let Some(other) = plans.iter().position(|plan| *plan != plans[0]) else {
+    let fingerprints: Vec<Option<String>> = first.map(plan_fingerprint).collect();
+    let Some(other) = fingerprints.iter().position(|plan| *plan != fingerprints[0]) else {
         return Ok(());
     };
     let (one, other) = (&arms[0].label, &arms[other].label);

@@ -1,4 +1,6 @@
 //! Containers during a trial: readiness, roles, capabilities, and what became of each node.
+//!
+//! A node that this host cannot dial directly is reached through a tunnel: a connection that the node agent relays.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::Ordering;
@@ -40,10 +42,10 @@ struct Containers<'a> {
     service: LocalService<'a>,
     links: Links,
     interceptors: Interceptors,
-    /// The nodes from this one on receive the load.
+    /// The index of the first node that receives the load. All later nodes receive it too.
     first_target: usize,
     /// Whether faults need agents.
-    is_entered: bool,
+    faults_need_agents: bool,
     _runtime: tokio::runtime::Runtime,
 }
 
@@ -63,7 +65,8 @@ pub fn deploy<'a>(
     let failed =
         |error: std::io::Error| TrialError::Environment(format!("cannot relay to the containers: {error}"));
 
-    // It outlives the runtime: an engine blocks when it is dropped, which it must not do in a task.
+    // `fleet` is declared first so that it outlives the runtime: an engine blocks when it is dropped, which it must not do in
+    // a task.
     let (fleet, scope);
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -85,13 +88,13 @@ pub fn deploy<'a>(
 
     let mut ports = Vec::new();
     for (index, node) in service.nodes().enumerate() {
-        for (outside, inside) in node
+        for (local_port, container_port) in node
             .ports
             .iter()
             .filter_map(|port| scope::port(&scope, &port.key).zip(port.fixed))
         {
-            relay::open(&fleet, outside, Destination::Node(index, inside)).map_err(failed)?;
-            ports.push(inside);
+            relay::open(&fleet, local_port, Destination::Node(index, container_port)).map_err(failed)?;
+            ports.push(container_port);
         }
     }
 
@@ -132,7 +135,7 @@ pub fn deploy<'a>(
             ports,
             clients: OnceLock::new(),
         },
-        is_entered: trial
+        faults_need_agents: trial
             .plan
             .faults
             .iter()
@@ -167,15 +170,15 @@ impl Subject for Containers<'_> {
             return Ok(());
         }
         let port = client.service.running[node].ports.first();
-        let Some((outside, inside)) =
+        let Some((local_port, container_port)) =
             port.and_then(|port| scope::port(&client.scope, &port.key).zip(port.fixed))
         else {
             return Ok(());
         };
-        client.probe.ask_at(loopback_address(outside)).map_err(|why| {
+        client.probe.ask_at(loopback_address(local_port)).map_err(|why| {
             format!(
-                "port {inside} (`port` of [target]): {}",
-                why.replace(&loopback_address(outside).to_string(), &instance.name)
+                "port {container_port} (`port` of [target]): {}",
+                why.replace(&loopback_address(local_port).to_string(), &instance.name)
             )
         })
     }
@@ -217,7 +220,8 @@ impl Containers<'_> {
             if self.fleet().notes()[node].ended.as_ref() == Some(&instance.incarnation) {
                 continue;
             }
-            if self.is_entered && instance.machine.is_some() || self.is_tunnelled(node, instance) {
+            // An agent is needed to inject faults into a container, or to relay connections to it.
+            if self.faults_need_agents && instance.machine.is_some() || self.is_tunnelled(node, instance) {
                 self.fleet()
                     .agent(instance, &|| self.service.client.trial.is_cancelled())?;
             }
@@ -257,7 +261,7 @@ impl Containers<'_> {
         let client = &self.service.client;
         let fleet = self.fleet();
         let poller = Poller::new(client.service.ready_timeout, POLL_INTERVAL);
-        let before = fleet.notes().clone();
+        let initial_notes = fleet.notes().clone();
         loop {
             fleet.note_restarts();
             let victims = faults
@@ -276,7 +280,7 @@ impl Containers<'_> {
                 .map(|node| (node, fleet.notes()[node].restarts))
                 .find(|(_, restarts)| restarts.may_go_on(Instant::now()))?;
             if poller.is_expired() || client.trial.is_cancelled() {
-                return (restarts.count > before[node].restarts.count + 1)
+                return (restarts.count > initial_notes[node].restarts.count + 1)
                     .then(|| (node, format!("it keeps crashing: {} restarts", restarts.count)));
             }
             client
@@ -321,7 +325,7 @@ impl Containers<'_> {
     }
 
     /// A figure of the slowest agent, if this process reaches the nodes through agents.
-    fn tunnel(&self, figure: fn(&RoundTrips) -> Duration) -> Option<Duration> {
+    fn slowest_round_trip(&self, figure: fn(&RoundTrips) -> Duration) -> Option<Duration> {
         let is_tunnelled = self
             .fleet()
             .instances()
@@ -351,7 +355,7 @@ impl Containers<'_> {
             .service
             .nodes()
             .any(|node| !node.roles.is_empty());
-        self.tunnel(|all| all.longest)
+        self.slowest_round_trip(|all| all.longest)
             .filter(|longest| *longest > limit && (has_roles || self.relays_load()))
     }
 }
@@ -506,7 +510,7 @@ impl Deployment for Containers<'_> {
     }
 
     fn crashes(&self, faults: &[FaultRecord]) -> Vec<Crash> {
-        // `check_recovery` has reported it.
+        // For a single container that a fault has hit, `check_recovery` reports the crash.
         let client = &self.service.client;
         if client.service.managed.is_some()
             && !client.trial.plan.has_one_way_change()
@@ -529,8 +533,8 @@ impl Deployment for Containers<'_> {
     fn tunnel_delay(&self) -> Option<TunnelDelay> {
         // A request on a new connection takes two round trips.
         let delay = TunnelDelay {
-            mean: self.tunnel(RoundTrips::mean)? * 2,
-            longest: self.tunnel(|all| all.longest)? * 2,
+            mean: self.slowest_round_trip(RoundTrips::mean)? * 2,
+            longest: self.slowest_round_trip(|all| all.longest)? * 2,
         };
         self.relays_load().then_some(delay)
     }
@@ -538,7 +542,7 @@ impl Deployment for Containers<'_> {
     fn warnings(&self) -> Vec<(String, String)> {
         let (fleet, mut warnings) = (self.fleet(), Vec::new());
         if let Some(mean) = self
-            .tunnel(RoundTrips::mean)
+            .slowest_round_trip(RoundTrips::mean)
             .filter(|mean| *mean > SLOW_TUNNEL_ROUND_TRIP && self.stall().is_none() && self.relays_load())
         {
             warnings.push((

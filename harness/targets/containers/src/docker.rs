@@ -27,7 +27,7 @@ pub(crate) use watch::{PROJECT_LABEL, Selection};
 pub(crate) struct Docker {
     /// The project name of all that Tally creates.
     pub(crate) own: String,
-    /// By node.
+    /// The Compose service of each node. The replicas of a service are adjacent.
     services: Vec<String>,
     pub(crate) watch: Arc<Watch>,
     pub(crate) guard: Guard,
@@ -180,7 +180,7 @@ impl Engine for Docker {
         ])]
     }
 
-    /// A signal from Docker suspends the container's restart policy, and so it does one that Tally has taken over.
+    /// `docker kill` suspends a container's restart policy. A policy that Tally has taken over is suspended likewise.
     fn signal(&self, instance: &Instance, signal: &str) -> Result<bool, String> {
         if self.is_listening(instance) == Some(true) {
             lock(&self.servers).insert(instance.container.clone());

@@ -17,9 +17,9 @@ pub struct Instance {
     pub name: String,
     /// The id of the container. It is part of the cgroup of its processes.
     pub container: String,
-    /// The same for the processes that share its network: the id of a pod.
+    /// The id of the pod or container that owns its network namespace.
     pub sandbox: String,
-    /// Differs for each start.
+    /// Identifies one start of the container, so that a change means a restart.
     pub incarnation: String,
     /// The machine whose agent serves it.
     pub machine: Option<String>,
@@ -41,7 +41,7 @@ pub struct Instance {
     pub last_exit_code: Option<i64>,
     /// The signal that the engine would stop it with, if it declares one.
     pub stop_signal: Option<String>,
-    /// Those of its pod.
+    /// The labels of its pod.
     pub labels: BTreeMap<String, String>,
 }
 

@@ -1,4 +1,6 @@
 //! The containers of a trial, the agents beside them, and what faults have done to each.
+//!
+//! An incarnation identifies one start of a container. Nodes are indices into `names`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -110,7 +112,8 @@ impl Fleet {
         (instance.is_live() && !is_ended && self.engine.lost().is_none()).then_some(instance)
     }
 
-    /// Ends an instance with `blow`. It gets no new connection from just before, unless that fails.
+    /// Calls `blow` to end an instance. The instance is marked as ended first, so that it gets no new connections; the mark is
+    /// removed if `blow` fails.
     pub(crate) fn end<T, E>(
         &self,
         node: usize,

@@ -24,6 +24,7 @@ const BACKLOG: u32 = 4096;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Destination {
+    /// The index of a node, and a port inside its container.
     Node(usize, u16),
     Balancer(SocketAddr),
 }
@@ -36,12 +37,13 @@ enum Upstream {
 struct Relay {
     fleet: Arc<Fleet>,
     to: Destination,
+    /// Notified when the node does not accept a connection, so that the local port closes too.
     refused: Notify,
 }
 
 /// Listens on `port` as long as the fleet's runtime lives.
 pub(crate) fn open(fleet: &Arc<Fleet>, port: u16, to: Destination) -> io::Result<()> {
-    let _inside = fleet.runtime.enter();
+    let _runtime_context = fleet.runtime.enter();
     let relay = Arc::new(Relay {
         fleet: Arc::clone(fleet),
         to,
@@ -72,7 +74,7 @@ impl Relay {
         loop {
             tokio::select! {
                 accepted = listener.accept() => {
-                    tokio::spawn(Arc::clone(self).pass(accepted?.0));
+                    tokio::spawn(Arc::clone(self).forward_connection(accepted?.0));
                     continue;
                 }
                 () = self.refused.notified() => {}
@@ -108,7 +110,7 @@ impl Relay {
         }
     }
 
-    async fn pass(self: Arc<Self>, mut client: TcpStream) {
+    async fn forward_connection(self: Arc<Self>, mut client: TcpStream) {
         match self.dial().await {
             Some(Upstream::Tunnel(tunnel)) if let Destination::Node(node, _) = self.to => {
                 tokio::select! {

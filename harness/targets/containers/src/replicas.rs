@@ -1,4 +1,5 @@
-//! Process and network faults for pods that are no nodes, because their number changes. Each victim is a fleet of one.
+//! Process and network faults for the pods of a workload that scales. Such pods are not fixed nodes of the experiment, so each
+//! victim gets a `Fleet` of its own with one node.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -20,11 +21,11 @@ const RESTART_LIMIT: Duration = Duration::from_mins(2);
 #[derive(Debug)]
 pub struct Replicas<'a> {
     trial: &'a Trial<'a>,
-    /// It has no nodes.
+    /// A fleet without nodes, which owns the agents that the victims' fleets share.
     fleet: Fleet,
     /// One for each fault of the plan.
     victims: Vec<OnceLock<Replica<'a>>>,
-    taken: AtomicUsize,
+    next_slot: AtomicUsize,
 }
 
 #[derive(Debug)]
@@ -41,7 +42,7 @@ impl<'a> Replicas<'a> {
             trial,
             fleet: Fleet::new(engine, Vec::new(), runtime),
             victims: trial.plan.faults.iter().map(|_| OnceLock::new()).collect(),
-            taken: AtomicUsize::new(0),
+            next_slot: AtomicUsize::new(0),
         }
     }
 
@@ -78,7 +79,7 @@ impl<'a> Replicas<'a> {
         let names = vec![pod.name.clone()];
         self.start_agents(vec![pod])?;
 
-        let slot = self.victims.get(self.taken.fetch_add(1, Ordering::Relaxed));
+        let slot = self.victims.get(self.next_slot.fetch_add(1, Ordering::Relaxed));
         let victim = slot
             .ok_or("the fault is not in the plan")?
             .get_or_init(|| Replica {

@@ -65,7 +65,8 @@ pub(crate) fn bare(object: &DynamicObject) -> DynamicObject {
     bare
 }
 
-/// Makes `live` like `to`. Of labels and annotations only those change that differ between `from` and `to`: others may have been set since.
+/// Gives `live` the spec of `to`. Labels and annotations change only where `from` and `to` differ, because someone else may
+/// have set others since.
 pub(crate) fn carry(live: &mut DynamicObject, from: &ObjectMeta, to: &DynamicObject) {
     let (labels, annotations) = (
         from.labels.clone().unwrap_or_default(),
@@ -122,7 +123,7 @@ impl<'a> Autoscalers<'a> {
     }
 
     /// Sets the API version that the server offers; the fields are the same.
-    fn typed(&self, mut object: DynamicObject) -> DynamicObject {
+    fn with_api_version(&self, mut object: DynamicObject) -> DynamicObject {
         if self.kind == Kind::HorizontalPodAutoscaler {
             object.types = Some(TypeMeta {
                 api_version: format!("autoscaling/{}", self.server.autoscaling),
@@ -138,7 +139,7 @@ impl<'a> Autoscalers<'a> {
     }
 
     pub(crate) fn create(&self, object: &DynamicObject) -> Result<DynamicObject, Error> {
-        let mut object = self.typed(bare(object));
+        let mut object = self.with_api_version(bare(object));
         object.metadata.managed_fields = None;
         let call = format!("create autoscaler {}", object.name_any());
         self.server.call(call, self.api.create(&self.parameters, &object))

@@ -1,4 +1,6 @@
 //! Gives a workload another autoscaler for a trial: tried on the server first, then applied.
+//!
+//! Throughout, `found` is the autoscaler that the workload had before the trial, and `wanted` is the one that the trial needs.
 
 use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
@@ -39,7 +41,7 @@ impl Change {
         found: Option<&DynamicObject>,
     ) -> Result<Option<Self>, TrialError> {
         let namespace = &workload.object.namespace;
-        let needed = |key: &str| {
+        let require_autoscaler = |key: &str| {
             let what = format!("{} has no autoscaler, and `{key}` needs one", workload.object);
             found.ok_or_else(|| TrialError::input(what, "create one: kubectl autoscale"))
         };
@@ -51,9 +53,9 @@ impl Change {
                 _ => read,
             }
         } else if let Some(patch) = &workload.patch {
-            patched(server, namespace, needed("patch")?, patch)?
+            patched(server, namespace, require_autoscaler("patch")?, patch)?
         } else if workload.scaler.is_some() {
-            scaler::parked(needed("scaler")?)
+            scaler::parked(require_autoscaler("scaler")?)
         } else if let Some(found) = found
             && workload.recreate_autoscaler
         {

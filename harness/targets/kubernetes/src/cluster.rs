@@ -33,7 +33,7 @@ const FIRST_LIST_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long credentials must last beyond the phases of a trial, for its start and its clean-up.
 const CREDENTIALS_MARGIN: Duration = Duration::from_mins(1);
 
-/// It is restored when this is finished or dropped.
+/// The workload under test and the connection to its cluster. The workload is restored when this is finished or dropped.
 #[derive(Debug)]
 pub(crate) struct Cluster {
     pub(crate) workload: Workload,
@@ -159,7 +159,7 @@ impl Cluster {
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Has the task of the user's scaling program ended before the workload is restored.
+    /// Keeps the task of the user's scaling program, so that it can be aborted before the workload is restored.
     pub(crate) fn hold_scaler(&self, task: AbortHandle) {
         self.held().scaler = Some(task);
     }
@@ -171,19 +171,22 @@ impl Cluster {
         uid: &str,
         evicts: bool,
     ) -> Result<(), tally_kubernetes::Error> {
-        let only = DeleteParams::default().preconditions(Preconditions {
+        let only_this_uid = DeleteParams::default().preconditions(Preconditions {
             uid: Some(uid.to_owned()),
             resource_version: None,
         });
         if !evicts {
             return self
                 .server
-                .call(format!("delete pod {name}"), self.pods().delete(name, &only))
+                .call(
+                    format!("delete pod {name}"),
+                    self.pods().delete(name, &only_this_uid),
+                )
                 .map(drop);
         }
 
         // Not kube's `evict`: it sends the options as `delete_options`, which the server ignores.
-        let eviction = json!({ "metadata": { "name": name }, "deleteOptions": only });
+        let eviction = json!({ "metadata": { "name": name }, "deleteOptions": only_this_uid });
         // A PodDisruptionBudget refuses with 429. A retry could evict the pod long after the fault was due.
         let api: Api<Pod> = Api::namespaced(
             self.server.client_without_retries.clone(),
@@ -237,26 +240,28 @@ impl Cluster {
             scaler.abort();
         }
         let Some(lock) = held.lock else { return written };
-        let again = "`tally down EXPERIMENT` tries again";
+        let retry_hint = "`tally down EXPERIMENT` tries again";
         let undone = (held.undo.iter()).map(|undo| undo.run());
         let undone: Result<Vec<String>, String> = undone.collect();
-        let put = held
+        let restored = held
             .note
             .map(|note| restore::restore(&self.server, &self.workload.object, &note));
-        let left = match put.transpose() {
-            Ok(put) => put.filter(|put| put.is_left).map(|put| put.text),
+        let not_restored = match restored.transpose() {
+            Ok(restored) => restored
+                .filter(|restored| restored.is_left)
+                .map(|restored| restored.text),
             Err(error) => {
                 // The restore note stays for the next run.
                 lock.leave();
-                return Err(format!("{error}; {again}"));
+                return Err(format!("{error}; {retry_hint}"));
             }
         };
         if let Err(error) = undone {
             lock.leave();
-            return Err(format!("{error}; {again}"));
+            return Err(format!("{error}; {retry_hint}"));
         }
         lock.release(&self.server)?;
-        left.map_or(written, Err)
+        not_restored.map_or(written, Err)
     }
 }
 

@@ -17,11 +17,11 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// A watch of pods that is renewed again and again, because a broken one looks like one without news.
 pub(crate) struct ConfirmedWatch<F> {
     open: F,
-    /// Only pods that Tally dials are worth the lists.
+    /// Whether the watch is reopened periodically. Each renewal lists all pods, which is worthwhile only if Tally dials them.
     is_renewed: bool,
     watch: Objects<Pod>,
     /// When it is renewed; none before its first list.
-    due: Option<Instant>,
+    renew_at: Option<Instant>,
 }
 
 impl<F: Fn() -> Objects<Pod>> ConfirmedWatch<F> {
@@ -30,7 +30,7 @@ impl<F: Fn() -> Objects<Pod>> ConfirmedWatch<F> {
             watch: open(),
             open,
             is_renewed,
-            due: None,
+            renew_at: None,
         }
     }
 
@@ -43,15 +43,15 @@ impl<F: Fn() -> Objects<Pod>> ConfirmedWatch<F> {
                 .await
                 .ok_or_else(|| "the watch of the pods has ended".to_owned());
         }
-        if let Some(due) = self.due {
-            if let Ok(Some(changes)) = timeout_at(due, self.watch.next()).await {
+        if let Some(renew_at) = self.renew_at {
+            if let Ok(Some(changes)) = timeout_at(renew_at, self.watch.next()).await {
                 return Ok(changes);
             }
             self.watch.renew((self.open)());
         }
 
         let listed = timeout(TIMEOUT, self.watch.next()).await.ok().flatten();
-        self.due = Some(Instant::now() + INTERVAL);
+        self.renew_at = Some(Instant::now() + INTERVAL);
         listed.ok_or_else(|| format!("the API server has not listed the pods for {TIMEOUT:?}"))
     }
 }
@@ -104,7 +104,7 @@ impl Entry {
         }
     }
 
-    /// None if the API server does not say.
+    /// Whether the Service and the node still have the addresses that were found; none if the API server does not answer.
     async fn holds(&self, client: &Client) -> Option<bool> {
         if self.node.is_some() {
             let nodes = tally_kubernetes::nodes(client).await.ok()?;

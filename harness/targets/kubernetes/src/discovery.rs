@@ -67,14 +67,19 @@ impl Discovered {
             }
         }
 
-        let maker = match &autoscaler {
+        let owning_scaled_object = match &autoscaler {
             // A scaling program cannot replace KEDA; that case is rejected like any other owner.
-            Some(made) if workload.changes_autoscaler() && workload.scaler.is_none() => {
-                scaled_object(server, workload, made)?
+            Some(current_hpa) if workload.changes_autoscaler() && workload.scaler.is_none() => {
+                scaled_object(server, workload, current_hpa)?
             }
             _ => None,
         };
-        let mut change = Change::plan(server, service, workload, maker.as_ref().or(autoscaler.as_ref()))?;
+        let mut change = Change::plan(
+            server,
+            service,
+            workload,
+            owning_scaled_object.as_ref().or(autoscaler.as_ref()),
+        )?;
 
         // Without an autoscaler nothing else puts the size back. Nor does an HPA, if KEDA scaled to zero in its place.
         if let Some(change) = &mut change
@@ -82,7 +87,7 @@ impl Discovered {
         {
             change.note.replicas = object.data["spec"]["replicas"].as_u64();
         }
-        if let (Some(change), Some(hpa), Some(_)) = (&mut change, &autoscaler, &maker)
+        if let (Some(change), Some(hpa), Some(_)) = (&mut change, &autoscaler, &owning_scaled_object)
             && change.note.displaced.is_none()
         {
             change.note.hpa = Some(OriginalHpa {
@@ -201,8 +206,13 @@ fn selects_pods(
     object: &DynamicObject,
     fault: &Fault,
 ) -> Result<(), TrialError> {
-    let whole = workload.object.to_string();
-    let Some(labels) = fault.selector.program.as_ref().filter(|labels| **labels != whole) else {
+    let workload_name = workload.object.to_string();
+    let Some(labels) = fault
+        .selector
+        .program
+        .as_ref()
+        .filter(|labels| **labels != workload_name)
+    else {
         return Ok(());
     };
     let has_pods = |labels: &str| {
@@ -211,7 +221,7 @@ fn selects_pods(
     };
     let own = crate::pods::selector(&object.data["spec"]["selector"]);
     let why = match has_pods(&format!("{own},{labels}")) {
-        Ok(false) if matches!(has_pods(&own), Ok(true)) => format!("matches no pod of {whole}"),
+        Ok(false) if matches!(has_pods(&own), Ok(true)) => format!("matches no pod of {workload_name}"),
         Ok(_) => return Ok(()),
         Err(error) if error.code() == Some(400) => format!("is refused: {error}"),
         Err(error) => return Err(TrialError::Setup(error.to_string())),
@@ -226,9 +236,9 @@ fn selects_pods(
 fn scaled_object(
     server: &Server,
     workload: &Workload,
-    made: &DynamicObject,
+    hpa: &DynamicObject,
 ) -> Result<Option<DynamicObject>, TrialError> {
-    let Some(owner) = made
+    let Some(owner) = hpa
         .owner_references()
         .iter()
         .find(|owner| owner.kind == "ScaledObject")
@@ -242,8 +252,8 @@ fn scaled_object(
 
 /// Whether KEDA scales the workload, or will in the trial. Read errors are reported elsewhere.
 pub(crate) fn involves_keda(server: &Server, service: &Service, workload: &Workload) -> bool {
-    let there = autoscaler(server, workload).ok().flatten();
-    there
+    let existing = autoscaler(server, workload).ok().flatten();
+    existing
         .iter()
         .flat_map(ResourceExt::owner_references)
         .any(|owner| owner.kind == "ScaledObject")
@@ -309,8 +319,8 @@ pub(crate) fn autoscaler(server: &Server, workload: &Workload) -> Result<Option<
     let api = server.autoscalers(&name.namespace);
     let listed = server.call("list autoscalers", api.list(&ListParams::default()));
     let listed = listed.map_err(|error| TrialError::Setup(error.to_string()))?;
-    let is_it = |one: &DynamicObject| watch::scales(one, name.kind.name(), &name.name);
-    let mut found: Vec<DynamicObject> = listed.items.into_iter().filter(is_it).collect();
+    let scales_workload = |one: &DynamicObject| watch::scales(one, name.kind.name(), &name.name);
+    let mut found: Vec<DynamicObject> = listed.items.into_iter().filter(scales_workload).collect();
     if found.len() > 1 {
         let names: Vec<String> = found.iter().map(ResourceExt::name_any).collect();
         return Err(TrialError::Input {

@@ -31,10 +31,10 @@ pub struct Outage {
 
 /// The script in a session of its own, out of reach of Ctrl-C.
 fn script(node: &str, length: Duration) -> Command {
-    let most = (length + DOWNTIME_MARGIN).as_secs().to_string();
+    let max_seconds = (length + DOWNTIME_MARGIN).as_secs().to_string();
     let mut script = Command::new("setsid");
     script
-        .args(["sh", "-c", OUTAGE, "sh", node, &most])
+        .args(["sh", "-c", OUTAGE, "sh", node, &max_seconds])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
@@ -93,8 +93,8 @@ impl Outage {
     /// The first line of the script's error output.
     fn error_line(&mut self) -> String {
         let mut line = String::new();
-        let stdout = self.script.stderr.take().map(BufReader::new);
-        let read = stdout.map(|mut stdout| stdout.read_line(&mut line));
+        let stderr = self.script.stderr.take().map(BufReader::new);
+        let read = stderr.map(|mut stderr| stderr.read_line(&mut line));
         match read {
             Some(Ok(1..)) => line.trim().to_owned(),
             _ => "Docker does not say why".to_owned(),
@@ -102,7 +102,7 @@ impl Outage {
     }
 }
 
-/// The id that a running node has; each has its own (`man 5 node-id`).
+/// The machine id of a running node, which is unique to it (`man 5 machine-id`).
 ///
 /// # Errors
 /// If it is no container here, or does not run.

@@ -16,7 +16,7 @@ use crate::fault::{NodeKill, Rollout};
 #[derive(Debug)]
 pub(crate) struct Pods {
     cluster: Arc<Cluster>,
-    /// The uid of its only node. Default: the nodes are those of `pods`.
+    /// If set, the pod with this uid is the only node. Otherwise the nodes are those that `pods` in `[target]` declares.
     only: Option<String>,
     pub(crate) balancer: Option<SocketAddr>,
     pub(crate) api_servers: Vec<IpAddr>,
@@ -59,7 +59,7 @@ impl Engine for Pods {
             None => self.cluster.lanes().instance(node),
         };
 
-        // Any other agent serves all machines.
+        // Only privileged agents run on each machine. Otherwise one agent serves all pods, under an empty machine name.
         if self.cluster.agents.on_nodes != NodeAgents::Privileged
             && let Some(machine) = &mut instance.machine
         {

@@ -14,21 +14,21 @@ use crate::view::View;
 /// Maximum concurrent connections; each one loads the API server. Further ones wait.
 const MAX_CONNECTIONS: usize = 256;
 /// Delay after a failed accept, as when this process has too many open files.
-const PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: std::time::Duration = std::time::Duration::from_millis(100);
 
 /// Listens as long as the runtime lives; returns where.
 pub(crate) async fn open(pods: Api<Pod>, port: u16, view: Arc<View>) -> std::io::Result<SocketAddr> {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let address = listener.local_addr()?;
-    let room = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     tokio::spawn(async move {
         let mut turn = 0;
-        while let Ok(place) = Arc::clone(&room).acquire_owned().await {
+        while let Ok(permit) = Arc::clone(&permits).acquire_owned().await {
             let client = match listener.accept().await {
                 Ok((client, _)) => client,
                 Err(error) => {
                     tracing::warn!(%error, "a port-forward could not accept a connection");
-                    tokio::time::sleep(PAUSE).await;
+                    tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
                     continue;
                 }
             };
@@ -45,7 +45,7 @@ pub(crate) async fn open(pods: Api<Pod>, port: u16, view: Arc<View>) -> std::io:
                 if let Err(error) = pass(&pods, &pod, port, client).await {
                     tracing::warn!(pod, %error, "a port-forward failed");
                 }
-                drop(place);
+                drop(permit);
             });
         }
     });

@@ -11,7 +11,7 @@ use tally_history::{Effect, PodState};
 use crate::cluster::Cluster;
 use crate::discovery::takes_pod_out;
 use crate::engine::Pods;
-use crate::fault::{HEALED, NodeKill, PodLoss, Rollout, chosen, victim};
+use crate::fault::{NodeKill, POD_READY_TIMEOUT, PodLoss, Rollout, chosen, victim};
 
 pub(crate) struct Faults<'a, 't> {
     pub(crate) cluster: &'a Arc<Cluster>,
@@ -21,7 +21,7 @@ pub(crate) struct Faults<'a, 't> {
 impl Faults<'_, '_> {
     fn in_pod<'a>(&'a self, kind: Primitive, injection: Injection<'a>) -> Box<dyn Fault + 'a> {
         Box::new(InPod {
-            on: self,
+            faults: self,
             kind,
             injection,
             victim: PodState::default(),
@@ -55,7 +55,7 @@ impl Injector<NetworkFault> for Faults<'_, '_> {
 
 /// A fault that the node agent injects into one pod.
 struct InPod<'a, 't> {
-    on: &'a Faults<'a, 't>,
+    faults: &'a Faults<'a, 't>,
     kind: Primitive,
     injection: Injection<'a>,
     victim: PodState,
@@ -70,7 +70,7 @@ impl<'a> InPod<'a, '_> {
 
 impl Fault for InPod<'_, '_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        let cluster = self.on.cluster;
+        let cluster = self.faults.cluster;
         let chosen = chosen(cluster, self.injection.selector)?;
         let min_ready = if takes_pod_out(&self.kind) {
             cluster.workload.min_ready
@@ -84,7 +84,11 @@ impl Fault for InPod<'_, '_> {
         let engine = Box::new(Pods::only(cluster, &self.victim.uid));
         let port = cluster.lanes().port;
         self.fault
-            .insert(self.on.replicas.fault(engine, port, &self.kind, self.injection)?)
+            .insert(
+                self.faults
+                    .replicas
+                    .fault(engine, port, &self.kind, self.injection)?,
+            )
             .set_up()
     }
 
@@ -103,27 +107,35 @@ impl Fault for InPod<'_, '_> {
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         let ended = self.fault()?.confirm_recovery();
         let PodState { uid, name, .. } = &self.victim;
-        if self.on.cluster.lanes().pod(uid).sandbox.is_empty() {
+        if self.faults.cluster.lanes().pod(uid).sandbox.is_empty() {
             return Ok(self.injection.recovery(format!("pod {name} is gone")));
         }
         if matches!(self.kind, Primitive::Process(_)) {
             return ended;
         }
 
-        // Its probes have failed too.
+        // A network fault may also have failed the pod's readiness probes, so wait until it is ready again.
         let evidence = ended?.evidence;
-        let seen = self.on.cluster.view.wait(HEALED, |now| match now.pods.get(uid) {
-            Some(pod) => pod.ready.then_some("ready"),
-            None => Some("gone"),
-        });
-        let state = seen.ok_or_else(|| FaultError(format!("pod {name} was not ready within {HEALED:?}")))?;
+        let seen = self
+            .faults
+            .cluster
+            .view
+            .wait(POD_READY_TIMEOUT, |now| match now.pods.get(uid) {
+                Some(pod) => pod.ready.then_some("ready"),
+                None => Some("gone"),
+            });
+        let state =
+            seen.ok_or_else(|| FaultError(format!("pod {name} was not ready within {POD_READY_TIMEOUT:?}")))?;
         Ok(self
             .injection
             .recovery(format!("{evidence}, and pod {name} is {state}")))
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
-        self.on.cluster.view.with(|now| now.hit.remove(&self.victim.uid));
+        self.faults
+            .cluster
+            .view
+            .with(|now| now.hit.remove(&self.victim.uid));
         self.fault.as_mut().map_or(Ok(()), |fault| fault.clean_up())
     }
 }

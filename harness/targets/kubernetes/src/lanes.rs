@@ -1,4 +1,7 @@
 //! Which pod is which node. A replacement takes the node of the pod that it replaces.
+//!
+//! A node here is a named member of the service in the experiment, not a machine. Its lane is the slot that successive pods
+//! fill.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,9 +23,9 @@ pub(crate) struct Lanes {
     names: Vec<String>,
     /// The port that receives the load; 0 if that is not known.
     pub(crate) port: u16,
-    /// By node.
+    /// The current or last pod of each node.
     instances: Vec<Instance>,
-    /// By uid.
+    /// All pods of the workload that have not ended, by uid.
     pods: BTreeMap<String, Pod>,
 }
 
@@ -126,7 +129,7 @@ impl Lanes {
         }
         let is_new =
             |uid: &str| self.stays(uid) && self.instances.iter().all(|instance| instance.sandbox != uid);
-        // A rollout may have several new pods, of which a ready one has let the old one go.
+        // New pods are sorted ready ones first: in a rollout, the ready one is the replacement of the pod that has left.
         let new: BTreeMap<(bool, String), String> = self
             .pods
             .iter()
@@ -134,6 +137,7 @@ impl Lanes {
             .map(|(uid, pod)| ((!pods::state(pod).ready, pod.name_any()), uid.clone()))
             .collect();
         for ((_, name), uid) in new {
+            // A pod prefers the free node that has its name, or whose last pod had it, as in a StatefulSet.
             let free = (0..self.names.len()).filter(|node| !self.stays(&self.instances[*node].sandbox));
             if let Some(node) =
                 free.min_by_key(|node| self.names[*node] != name && self.instances[*node].name != name)

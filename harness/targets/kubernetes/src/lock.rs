@@ -27,9 +27,9 @@ const LEASE_DURATION: Duration = Duration::from_secs(30);
 /// Interval between two renewals.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 /// The annotation with what has to be restored; the API server takes 256 KiB of annotations.
-const NOTE: &str = "tally.dev/put-back";
+const RESTORE_ANNOTATION: &str = "tally.dev/put-back";
 /// The annotation that lists how to end the faults under way.
-const UNDO: &str = "tally.dev/undo";
+const UNDO_ANNOTATION: &str = "tally.dev/undo";
 /// The longest note.
 const MAX_NOTE_BYTES: usize = 200 << 10;
 
@@ -66,7 +66,7 @@ fn name_of(workload: &WorkloadName) -> String {
 }
 
 /// This process: `HOST/PID`.
-fn own() -> String {
+fn holder_name() -> String {
     format!("{}/{}", host(), std::process::id())
 }
 
@@ -76,7 +76,7 @@ fn host() -> String {
 }
 
 /// Whether a holder on this host still runs; none for other hosts, where only the Lease's expiry shows it.
-fn runs(holder: &str, host: &str, is_running: impl Fn(&str) -> bool) -> Option<bool> {
+fn is_local_holder_alive(holder: &str, host: &str, is_running: impl Fn(&str) -> bool) -> Option<bool> {
     let (other, process) = holder.rsplit_once('/')?;
     (other == host).then(|| is_running(process))
 }
@@ -101,13 +101,13 @@ impl LeaseLock {
         let failed = |error: tally_kubernetes::Error| {
             TrialError::Setup(format!("{workload} cannot be locked: {error}"))
         };
-        let lease = fresh(&name);
+        let lease = new_lease(&name);
         let call = || format!("create lease {name}");
-        let mut put = None;
+        let mut undone = None;
         let lease = match server.call(call(), api.create(&PostParams::default(), &lease)) {
             Ok(lease) => lease,
             Err(tally_kubernetes::Error::Exists { .. }) => {
-                put = clear(server, workload)?;
+                undone = clear(server, workload)?;
                 server
                     .call(call(), api.create(&PostParams::default(), &lease))
                     .map_err(failed)?
@@ -123,7 +123,7 @@ impl LeaseLock {
                 uid,
                 renewal,
             },
-            put,
+            undone,
         ))
     }
 
@@ -132,7 +132,7 @@ impl LeaseLock {
     /// # Errors
     /// If it is not written: then nothing may be changed.
     pub(crate) fn note(&self, server: &Server, note: &RestoreRecord) -> Result<(), TrialError> {
-        self.annotate(server, NOTE, note)
+        self.annotate(server, RESTORE_ANNOTATION, note)
             .map_err(|why| TrialError::Setup(format!("the original state could not be saved: {why}")))
     }
 
@@ -141,7 +141,7 @@ impl LeaseLock {
     /// # Errors
     /// If it is not written: then no such fault may begin.
     pub(crate) fn note_faults(&self, server: &Server, undo: &BTreeSet<Undo>) -> Result<(), String> {
-        self.annotate(server, UNDO, undo)
+        self.annotate(server, UNDO_ANNOTATION, undo)
             .map_err(|why| format!("the undo step of the fault could not be saved: {why}"))
     }
 
@@ -208,7 +208,7 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
         .as_ref()
         .and_then(|spec| spec.holder_identity.clone())
         .unwrap_or_default();
-    let lives = match runs(&holder, &host(), is_running) {
+    let lives = match is_local_holder_alive(&holder, &host(), is_running) {
         Some(lives) => lives,
         // Clocks of two hosts differ, so what counts is whether the Lease is renewed while we watch.
         None => server.runtime.block_on(renewed(&api, &name, &lease)),
@@ -222,7 +222,7 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
     // Of two runs that find the same dead holder, only one may restore: the version lets only the first write through.
     let claim = Patch::Merge(json!({
         "metadata": { "resourceVersion": lease.metadata.resource_version },
-        "spec": { "holderIdentity": own(), "renewTime": MicroTime(Timestamp::now()) },
+        "spec": { "holderIdentity": holder_name(), "renewTime": MicroTime(Timestamp::now()) },
     }));
     server
         .call(
@@ -232,10 +232,10 @@ pub(crate) fn clear(server: &Server, workload: &WorkloadName) -> Result<Option<S
         .map_err(|error| TrialError::Setup(format!("{workload} cannot be locked: {error}")))?;
 
     let mut messages = Vec::new();
-    for undo in read_note::<Vec<Undo>>(&lease, UNDO)?.unwrap_or_default() {
+    for undo in read_note::<Vec<Undo>>(&lease, UNDO_ANNOTATION)?.unwrap_or_default() {
         messages.push(undo.run().map_err(TrialError::Setup)?);
     }
-    if let Some(note) = read_note::<RestoreRecord>(&lease, NOTE)? {
+    if let Some(note) = read_note::<RestoreRecord>(&lease, RESTORE_ANNOTATION)? {
         messages.push(restore(server, workload, &note).map_err(TrialError::Setup)?.text);
     }
 
@@ -265,7 +265,7 @@ async fn renewed(api: &Api<Lease>, name: &str, seen: &Lease) -> bool {
     tokio::time::timeout(LEASE_DURATION, next).await.is_ok()
 }
 
-fn fresh(name: &str) -> Lease {
+fn new_lease(name: &str) -> Lease {
     let now = Some(MicroTime(Timestamp::now()));
     Lease {
         metadata: ObjectMeta {
@@ -273,7 +273,7 @@ fn fresh(name: &str) -> Lease {
             ..ObjectMeta::default()
         },
         spec: Some(LeaseSpec {
-            holder_identity: Some(own()),
+            holder_identity: Some(holder_name()),
             lease_duration_seconds: Some(LEASE_DURATION.as_secs() as i32),
             acquire_time: now.clone(),
             renew_time: now,
@@ -302,20 +302,25 @@ mod tests {
     #[test]
     fn notes_are_read_or_refused() {
         let read = |text: &str| {
-            let mut lease = fresh("tally-deployment-a");
-            lease.annotations_mut().insert(UNDO.to_owned(), text.to_owned());
-            read_note::<Vec<Undo>>(&lease, UNDO).map_err(|error| error.to_string())
+            let mut lease = new_lease("tally-deployment-a");
+            lease
+                .annotations_mut()
+                .insert(UNDO_ANNOTATION.to_owned(), text.to_owned());
+            read_note::<Vec<Undo>>(&lease, UNDO_ANNOTATION).map_err(|error| error.to_string())
         };
         let stored = read(r#"[{"start_machine":"a"}]"#);
         assert_eq!(stored, Ok(Some(vec![Undo::StartNode("a".to_owned())])));
         assert!(read(r#"[{"unknown":1}]"#).is_err_and(|error| error.contains("tally-deployment-a")));
-        assert!(matches!(read_note::<Vec<Undo>>(&fresh("a"), UNDO), Ok(None)));
+        assert!(matches!(
+            read_note::<Vec<Undo>>(&new_lease("a"), UNDO_ANNOTATION),
+            Ok(None)
+        ));
     }
 
     /// A process of this host that has ended holds nothing; one elsewhere may live.
     #[test]
     fn a_dead_process_holds_nothing() {
-        let messages = |holder, alive| runs(holder, "here", |_| alive);
+        let messages = |holder, alive| is_local_holder_alive(holder, "here", |_| alive);
         assert_eq!(messages("here/17", false), Some(false));
         assert_eq!(messages("here/17", true), Some(true));
         assert_eq!(messages("there/17", false), None);

@@ -12,7 +12,7 @@ use crate::autoscaler::Kind;
 use crate::watch::scales;
 
 /// What a manifest has to be.
-const SHAPE: &str = "write a HorizontalPodAutoscaler or a ScaledObject as `kubectl apply` takes it";
+const MANIFEST_HELP: &str = "write a HorizontalPodAutoscaler or a ScaledObject as `kubectl apply` takes it";
 
 /// The text of a manifest, in whatever encoding it was saved: `kubectl get -o yaml >FILE` writes UTF-16 in Windows PowerShell.
 pub(crate) fn text(file: &Path) -> Result<String, TrialError> {
@@ -44,11 +44,18 @@ pub fn has_scaled_object(file: &Path) -> bool {
 
 /// The one object of a manifest, if it is an autoscaler of a version with metrics; else what is wrong, and what to write.
 fn document(text: &str) -> Result<Value, (String, String)> {
-    let documents: Vec<Value> = serde_saphyr::from_multiple(text)
-        .map_err(|error| (format!("this is not valid YAML: {error}"), SHAPE.to_owned()))?;
+    let documents: Vec<Value> = serde_saphyr::from_multiple(text).map_err(|error| {
+        (
+            format!("this is not valid YAML: {error}"),
+            MANIFEST_HELP.to_owned(),
+        )
+    })?;
     let mut documents = documents.into_iter().filter(|document| !document.is_null());
     let (Some(document), None) = (documents.next(), documents.next()) else {
-        return Err(("it must have exactly one object".to_owned(), SHAPE.to_owned()));
+        return Err((
+            "it must have exactly one object".to_owned(),
+            MANIFEST_HELP.to_owned(),
+        ));
     };
     let word = |key: &str| {
         document[key]
@@ -101,7 +108,10 @@ pub(crate) fn read(
         Err((what, help)) => return wrong(what, help),
     };
     let Ok(mut wanted) = serde_json::from_value::<DynamicObject>(document) else {
-        return wrong("its `metadata` cannot be read".to_owned(), SHAPE.to_owned());
+        return wrong(
+            "its `metadata` cannot be read".to_owned(),
+            MANIFEST_HELP.to_owned(),
+        );
     };
 
     let object = &workload.object;
@@ -126,16 +136,16 @@ pub(crate) fn read(
         );
     }
 
-    let there = found
+    let existing_name = found
         .filter(|found| Kind::of(found) == Kind::of(&wanted))
         .map(ResourceExt::name_any);
-    if let Some(there) = there.filter(|there| *there != wanted.name_any()) {
+    if let Some(existing_name) = existing_name.filter(|existing_name| *existing_name != wanted.name_any()) {
         return wrong(
             format!(
                 "it is called `{}`, and two autoscalers would conflict",
                 wanted.name_any()
             ),
-            format!("the existing one is called `{there}`: use that name"),
+            format!("the existing one is called `{existing_name}`: use that name"),
         );
     }
 
@@ -150,7 +160,7 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
         Kind::HorizontalPodAutoscaler => "hpa",
         Kind::ScaledObject => "scaledobject",
     };
-    let note = |key: &str| found.annotations().get(key).or_else(|| found.labels().get(key));
+    let annotation_or_label = |key: &str| found.annotations().get(key).or_else(|| found.labels().get(key));
 
     let maker = found
         .owner_references()
@@ -166,8 +176,8 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
         ));
     }
 
-    if note("argocd.argoproj.io/tracking-id")
-        .or_else(|| note("argocd.argoproj.io/instance"))
+    if annotation_or_label("argocd.argoproj.io/tracking-id")
+        .or_else(|| annotation_or_label("argocd.argoproj.io/instance"))
         .is_some()
     {
         return Some((
@@ -177,8 +187,10 @@ pub(crate) fn owner(found: &DynamicObject) -> Option<(String, String)> {
         ));
     }
 
-    let is_paused = note("kustomize.toolkit.fluxcd.io/reconcile").is_some_and(|value| value == "disabled");
-    let is_of_flux = note("kustomize.toolkit.fluxcd.io/name").or_else(|| note("helm.toolkit.fluxcd.io/name"));
+    let is_paused =
+        annotation_or_label("kustomize.toolkit.fluxcd.io/reconcile").is_some_and(|value| value == "disabled");
+    let is_of_flux = annotation_or_label("kustomize.toolkit.fluxcd.io/name")
+        .or_else(|| annotation_or_label("helm.toolkit.fluxcd.io/name"));
     (is_of_flux.is_some() && !is_paused).then(|| {
         (
             "Flux reverts it at its next reconciliation".to_owned(),

@@ -14,9 +14,9 @@ use crate::docker;
 use crate::server::Server;
 
 /// How kind marks nodes that are containers of Docker, in their `providerID` (kind, `pkg/cluster/internal/kubeadm/config.go`).
-const KIND: &str = "kind://docker/";
+const KIND_PROVIDER_PREFIX: &str = "kind://docker/";
 /// Labels of nodes with an API server; the second is that of Kubernetes before 1.24.
-const CONTROL: [&str; 2] = [
+const CONTROL_PLANE_LABELS: [&str; 2] = [
     "node-role.kubernetes.io/control-plane",
     "node-role.kubernetes.io/master",
 ];
@@ -26,7 +26,7 @@ const CONTROL: [&str; 2] = [
 struct ClusterNode {
     name: String,
     provider: String,
-    /// `/etc/node-id`.
+    /// The content of `/etc/machine-id`.
     id: String,
     addresses: Vec<String>,
     has_api: bool,
@@ -54,13 +54,15 @@ impl ClusterNode {
                 .iter()
                 .map(|one| one.address.clone())
                 .collect(),
-            has_api: CONTROL.iter().any(|label| labels.contains_key(*label)),
+            has_api: CONTROL_PLANE_LABELS
+                .iter()
+                .any(|label| labels.contains_key(*label)),
             takes_pods: taints.iter().all(|taint| tolerates(pod, taint)) && is_selected(pod, &labels),
         }
     }
 }
 
-/// Whether a taint keeps pods with this `spec` away (Kubernetes, "Taints and Tolerations").
+/// Whether pods with this `spec` may be scheduled despite a taint (Kubernetes, "Taints and Tolerations").
 fn tolerates(pod: &Value, taint: &Taint) -> bool {
     let matches = |one: &Value| {
         let text = |key: &str| one[key].as_str().unwrap_or_default();
@@ -92,7 +94,10 @@ fn needed_for(node: &ClusterNode, all: &[ClusterNode], route: &str) -> Option<&'
 }
 
 fn must_be_of_kind(all: &[ClusterNode]) -> Result<(), TrialError> {
-    match all.iter().find(|node| !node.provider.starts_with(KIND)) {
+    match all
+        .iter()
+        .find(|node| !node.provider.starts_with(KIND_PROVIDER_PREFIX))
+    {
         Some(ClusterNode { name, .. }) => Err(TrialError::input(
             format!("`node-kill` needs a kind cluster on Docker, and node `{name}` is not part of one"),
             "use `evict`, which works on every cluster",
@@ -108,7 +113,8 @@ fn spare<'a>(
     route: &str,
 ) -> Result<Vec<&'a ClusterNode>, TrialError> {
     must_be_of_kind(all)?;
-    let more = "add a worker to the cluster: a line `- role: worker` in `nodes` of kind's configuration";
+    let add_worker_help =
+        "add a worker to the cluster: a line `- role: worker` in `nodes` of kind's configuration";
     let eligible: Vec<&ClusterNode> = all.iter().filter(|node| node.takes_pods).collect();
     let (kept, spare): (Vec<&ClusterNode>, Vec<&ClusterNode>) = eligible
         .iter()
@@ -125,17 +131,17 @@ fn spare<'a>(
         }
         return Err(TrialError::Input {
             what: format!("`node-kill` cannot kill any node of {object}: {}", why.join("; ")),
-            help: more.to_owned(),
+            help: add_worker_help.to_owned(),
         });
     }
-    let least = workload.min_ready;
-    if let ([only], 1..) = (&eligible[..], least) {
+    let min_ready = workload.min_ready;
+    if let ([only], 1..) = (&eligible[..], min_ready) {
         return Err(TrialError::Input {
             what: format!(
-                "all pods of {object} are on the node `{}`, and `min_ready = {least}` must stay when it is killed",
+                "all pods of {object} are on the node `{}`, and `min_ready = {min_ready}` must stay when it is killed",
                 only.name
             ),
-            help: format!("{more}; or write `min_ready = 0` in [safety], and every pod is lost"),
+            help: format!("{add_worker_help}; or write `min_ready = 0` in [safety], and every pod is lost"),
         });
     }
     Ok(spare)
@@ -207,9 +213,9 @@ mod tests {
     /// A node that kind made: its taint is that of a control plane in a cluster with workers.
     fn kind_node(name: &str, provider: &str) -> Value {
         let is_control = name.contains("control");
-        let taint = json!([{ "key": CONTROL[0], "effect": "NoSchedule" }]);
+        let taint = json!([{ "key": CONTROL_PLANE_LABELS[0], "effect": "NoSchedule" }]);
         json!({
-            "metadata": { "name": name, "labels": if is_control { json!({ CONTROL[0]: "" }) } else { json!({ "disk": name }) } },
+            "metadata": { "name": name, "labels": if is_control { json!({ CONTROL_PLANE_LABELS[0]: "" }) } else { json!({ "disk": name }) } },
             "spec": { "providerID": format!("{provider}{name}"), "taints": if is_control { taint } else { json!([]) } },
             "status": { "addresses": [{ "type": "InternalIP", "address": format!("ip-of-{name}") }] },
         })

@@ -46,7 +46,7 @@ const LEASES: Need = (
     "leases",
     "to lock it against other runs",
 );
-/// The last is for the dry run of its pod.
+/// What starting a node agent needs. `create` on pods is for the dry run of its pod, and `query` expects it to come last.
 const NODE_AGENT: [Need; 3] = [
     (&["create", "delete"], "batch", "jobs", "for the node agent"),
     (&["get", "create"], "", "pods/exec", "for the node agent"),
@@ -169,13 +169,17 @@ fn of_options(workload: &Workload, uses: Uses) -> impl Iterator<Item = Need> {
 }
 
 /// The permissions needed on nodes, with reasons: to read a node's address, and to kill one.
-fn nodes(finds: bool, faults: &[Primitive]) -> Vec<Permission> {
+fn nodes(needs_node_address: bool, faults: &[Primitive]) -> Vec<Permission> {
     let mut needs: Vec<Need> = Vec::new();
-    if finds {
+    if needs_node_address {
         needs.push((&["list"], "", "nodes", "to find an address of the cluster"));
     }
     if faults.contains(&NODE_KILL) {
-        let verbs: &[&str] = if finds { &["watch"] } else { &["list", "watch"] };
+        let verbs: &[&str] = if needs_node_address {
+            &["watch"]
+        } else {
+            &["list", "watch"]
+        };
         needs.push((verbs, "", "nodes", "for the fault node-kill"));
     }
     unchecked(needs, None)
@@ -203,7 +207,7 @@ pub fn permissions(
     query(&server, service, workload, &agents, faults, in_cluster)
 }
 
-/// The same on a connection. It includes whether the namespace admits the node agent.
+/// Like `permissions`, on an existing connection. It also checks whether the namespace admits the node agent.
 pub(crate) fn query(
     server: &Server,
     service: &Service,

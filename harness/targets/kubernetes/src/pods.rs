@@ -15,7 +15,7 @@ pub(crate) fn addresses(pod: &Pod) -> Vec<std::net::IpAddr> {
 }
 
 /// Why a container may wait without anything being wrong.
-const USUAL: [&str; 2] = ["ContainerCreating", "PodInitializing"];
+const NORMAL_WAITING_REASONS: [&str; 2] = ["ContainerCreating", "PodInitializing"];
 
 /// How long after its grace period a terminating pod counts as gone. One on a lost node, or with a finalizer, can stay for good.
 const OVERDUE: SignedDuration = SignedDuration::from_mins(2);
@@ -69,7 +69,7 @@ pub(crate) fn state(pod: &Pod) -> PodState {
         let reason = waiting
             .reason
             .clone()
-            .filter(|reason| !USUAL.contains(&reason.as_str()))?;
+            .filter(|reason| !NORMAL_WAITING_REASONS.contains(&reason.as_str()))?;
         Some((reason, waiting.message.clone().unwrap_or_default()))
     });
     let unplaced = conditions()

@@ -17,7 +17,7 @@ pub(crate) struct RestoreRecord {
     pub(crate) name: String,
     #[serde(default)]
     pub(crate) kind: Kind,
-    /// As it was found; none if there was none.
+    /// The autoscaler before the trial; none if there was none.
     pub(crate) found: Option<DynamicObject>,
     /// The `spec` that the trial gives it, as the server completes it.
     pub(crate) ours: Value,
@@ -62,7 +62,7 @@ fn action(note: &RestoreRecord, live: Option<&Value>) -> RestoreAction {
 /// What became of an autoscaler.
 #[derive(Debug)]
 pub(crate) struct Restored {
-    /// In words.
+    /// The message for the user.
     pub(crate) text: String,
     /// Whether it is not as it was found: someone else changed it meanwhile, or KEDA does not follow.
     pub(crate) is_left: bool,
@@ -83,18 +83,18 @@ pub(crate) fn restore(
     workload: &WorkloadName,
     note: &RestoreRecord,
 ) -> Result<Restored, String> {
-    let put = one(server, workload, note)
+    let restored = restore_autoscaler(server, workload, note)
         .map_err(|error| format!("autoscaler `{}` was not restored: {error}", note.name))?;
     match &note.displaced {
         // The note is the only copy of the displaced one, so it has to stay.
-        Some(displaced) if put.is_left => Err(format!(
+        Some(displaced) if restored.is_left => Err(format!(
             "{}; delete it to make room for `{}`",
-            put.text, displaced.name
+            restored.text, displaced.name
         )),
         Some(displaced) => restore(server, workload, displaced),
-        None if put.is_left && note.kind == Kind::ScaledObject && note.found.is_some() => Err(format!(
+        None if restored.is_left && note.kind == Kind::ScaledObject && note.found.is_some() => Err(format!(
             "{}; its original is in Tally's Lease in `{}`: take what you need, then delete the Lease",
-            put.text, workload.namespace
+            restored.text, workload.namespace
         )),
         None => match note
             .hpa
@@ -103,12 +103,12 @@ pub(crate) fn restore(
         {
             Some(Ok(Some(text))) => Ok(Restored { text, is_left: true }),
             Some(Err(error)) => Err(format!("the HPA of `{}` may not be restored: {error}", note.name)),
-            Some(Ok(None)) | None => Ok(put),
+            Some(Ok(None)) | None => Ok(restored),
         },
     }
 }
 
-fn one(
+fn restore_autoscaler(
     server: &Server,
     workload: &WorkloadName,
     note: &RestoreRecord,
@@ -158,7 +158,7 @@ fn one(
 }
 
 /// How to end a fault that would outlive a killed harness. The fault has it stored in the Lease before it changes anything
-/// (`Deployed::remember`); the next run or `tally down` carries out what is left there.
+/// (`Cluster::remember`); the next run or `tally down` carries out what is left there.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Undo {

@@ -120,9 +120,11 @@ impl Scaler {
             };
 
             // The program may take its time; watches of the workload must not wait for it.
-            let requested = tokio::task::spawn_blocking(move || (program.ask(&query), program)).await;
-            let Ok((answer, same)) = requested else { return };
-            program = same;
+            let joined = tokio::task::spawn_blocking(move || (program.ask(&query), program)).await;
+            let Ok((answer, returned_program)) = joined else {
+                return;
+            };
+            program = returned_program;
 
             let pods = match answer.map(|answer| answer.map(|answer| number(&answer))) {
                 Ok(None) => continue,

@@ -11,7 +11,7 @@ use tally_history::{
 };
 
 /// How long a trial waits for an autoscaler that cannot read its metric, as is usual with new pods. Then it begins, and its report says so.
-const FIRST_METRIC: Duration = Duration::from_mins(2);
+const FIRST_METRIC_TIMEOUT: Duration = Duration::from_mins(2);
 /// How long the routes of a Service get to follow its pods. No API reports when they have: each node rewrites its own, at most once a second.
 const ROUTE_PROPAGATION_TIME: Duration = Duration::from_secs(3);
 
@@ -36,7 +36,9 @@ pub(crate) struct WorkloadState {
     pub(crate) listed: bool,
     /// Uids of pods that a fault has taken or is about to take. The API may call them ready for a while.
     pub(crate) hit: BTreeSet<String>,
+    /// The name and the spec of the autoscaler.
     rule: Option<(String, Value)>,
+    /// The autoscaler's latest status.
     status: Option<WorkloadFact>,
     record: Option<Record>,
 }
@@ -115,9 +117,9 @@ impl WorkloadState {
             return Some("its autoscaler's stabilization window has not passed".to_owned());
         }
         let waited = since(self.since);
-        if waited < FIRST_METRIC && conditions.iter().any(HpaCondition::lacks_metric) {
+        if waited < FIRST_METRIC_TIMEOUT && conditions.iter().any(HpaCondition::lacks_metric) {
             return Some(format!(
-                "its autoscaler cannot read its metric yet; after {FIRST_METRIC:?} the load starts without it"
+                "its autoscaler cannot read its metric yet; after {FIRST_METRIC_TIMEOUT:?} the load starts without it"
             ));
         }
         (waited < settle_time).then(|| "its autoscaler has not synced twice yet".to_owned())
@@ -179,13 +181,13 @@ impl View {
 
     /// Applies facts that were received at `received`, and wakes all waiters.
     pub(crate) fn update(&self, received: Instant, facts: impl IntoIterator<Item = WorkloadFact>) {
-        self.with(|now| {
+        self.with(|state| {
             for fact in facts {
-                if !now.is_new(&fact) {
+                if !state.is_new(&fact) {
                     continue;
                 }
-                now.take(received, &fact);
-                if let Some(record) = &mut now.record {
+                state.take(received, &fact);
+                if let Some(record) = &mut state.record {
                     record.line(received, fact);
                 }
             }
@@ -199,24 +201,24 @@ impl View {
         self.changed.notify_all();
     }
 
-    /// Waits for changes until `seen` finds something, at most for `limit`.
+    /// Waits for changes until `find` finds something, at most for `limit`.
     pub(crate) fn wait<T>(
         &self,
         limit: Duration,
-        mut seen: impl FnMut(&WorkloadState) -> Option<T>,
+        mut find: impl FnMut(&WorkloadState) -> Option<T>,
     ) -> Option<T> {
-        let until = Instant::now() + limit;
-        let mut now = self.now.lock().unwrap_or_else(PoisonError::into_inner);
+        let deadline = Instant::now() + limit;
+        let mut state = self.now.lock().unwrap_or_else(PoisonError::into_inner);
         loop {
-            if let Some(found) = seen(&now) {
+            if let Some(found) = find(&state) {
                 return Some(found);
             }
-            let left = until.saturating_duration_since(Instant::now());
+            let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return None;
             }
-            let waited = self.changed.wait_timeout(now, left);
-            now = waited.unwrap_or_else(PoisonError::into_inner).0;
+            let waited = self.changed.wait_timeout(state, left);
+            state = waited.unwrap_or_else(PoisonError::into_inner).0;
         }
     }
 
@@ -228,26 +230,30 @@ impl View {
         tested: WorkloadFact,
     ) -> Result<(), HistoryError> {
         let writer = write_workload(trial)?;
-        self.with(|now| {
+        self.with(|state| {
             let mut record = Record {
                 start,
                 writer,
                 error: None,
             };
-            let size = now
+            let size = state
                 .size
                 .map(|[wanted, there, ready]| WorkloadFact::Size { wanted, there, ready });
-            let rule = now
+            let rule = state
                 .rule
                 .clone()
                 .map(|(name, spec)| WorkloadFact::Rule { name, spec });
-            let pods = now.pods.values().cloned().map(WorkloadFact::Pod);
-            let known = size.into_iter().chain(rule).chain(now.status.clone()).chain(pods);
+            let pods = state.pods.values().cloned().map(WorkloadFact::Pod);
+            let known = size
+                .into_iter()
+                .chain(rule)
+                .chain(state.status.clone())
+                .chain(pods);
             let received = Instant::now();
             for fact in std::iter::once(tested).chain(known) {
                 record.line(received, fact);
             }
-            now.record = Some(record);
+            state.record = Some(record);
         });
         Ok(())
     }

@@ -141,19 +141,20 @@ impl Layout<'_> {
         } else {
             4
         };
+        // Each event gets an equal share of the width, and is drawn in the middle of it.
         let x = |at: u64| {
             let place = self.events.partition_point(|event| *event < at) as i32;
             (left + (width - left) * (2 * place + 1) / (2 * self.events.len().max(1) as i32)).min(width - 4)
         };
 
-        let mut front = Svg::default();
+        let mut foreground = Svg::default();
         let mut y = TOP;
         for lane in &self.lanes {
-            front.path("s-g", &format!("M0 {y}H{width}"));
+            foreground.path("s-g", &format!("M0 {y}H{width}"));
             if let Some(client) = client(lane[0]) {
-                front.text("f-t", 0, y + LINE, &format!("client {client}"));
+                foreground.text("f-t", 0, y + LINE, &format!("client {client}"));
             } else if lane[0].model.is_some() {
-                front.text("f-t", 0, y + LINE, "final read");
+                foreground.text("f-t", 0, y + LINE, "final read");
             }
             for step in lane {
                 let from = x(step.sent.or(step.done).unwrap_or(0));
@@ -166,16 +167,16 @@ impl Layout<'_> {
                     .unwrap_or(0);
                 for line in lines.iter().take(6) {
                     y += LINE;
-                    front.text("v-text v-halo", from.min(width - 4 - longest * CHAR), y, line);
+                    foreground.text("v-text v-halo", from.min(width - 4 - longest * CHAR), y, line);
                 }
                 let style = Style::Series((self.blamed == Some(step)).into());
-                front.rect(&style.class("f"), from, y + 6, (to - from).max(4), 10);
+                foreground.rect(&style.class("f"), from, y + 6, (to - from).max(4), 10);
                 y += 24;
             }
         }
 
         let mut svg = Svg::default();
-        let mut free = 0;
+        let mut next_free_x = 0;
         for fault in &self.faults {
             let from = x(fault.from);
             svg.rect(
@@ -187,24 +188,24 @@ impl Layout<'_> {
             );
             svg.path("s-edge", &format!("M{from} {TOP}V{y}"));
             let length = (fault.band.label.len() as i32 + 1) * CHAR;
-            free = from.max(free).min(width - length) + length;
-            svg.text("f-t", free - length, TOP - 5, &fault.band.label);
+            next_free_x = from.max(next_free_x).min(width - length) + length;
+            svg.text("f-t", next_free_x - length, TOP - 5, &fault.band.label);
         }
 
         svg.path("s-a", &format!("M0 {y}H{width}"));
-        free = 0;
+        next_free_x = 0;
         for at in &self.events {
             svg.path("s-g", &format!("M{} {TOP}V{y}", x(*at)));
             let label = self.clock.show(*at);
             let half = label.len() as i32 * CHAR / 2;
-            if x(*at) - half >= free && x(*at) + half <= width {
+            if x(*at) - half >= next_free_x && x(*at) + half <= width {
                 svg.path("s-a", &format!("M{} {y}v4", x(*at)));
                 svg.text("f-t v-middle", x(*at), y + LINE, &label);
-                free = x(*at) + half + CHAR;
+                next_free_x = x(*at) + half + CHAR;
             }
         }
 
-        svg.0 += &front.0;
+        svg.0 += &foreground.0;
         svg.finish(width, y + LINE + 6)
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-/// In the order in which they make good victims.
+/// What a service is for. The roles that make the best victims of a fault come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Role {
     Database,
@@ -15,7 +15,7 @@ pub(super) enum Role {
     Tool,
 }
 
-/// Servers by their names, each with a port that only it uses.
+/// Well-known servers: their space-separated names, their role, and the port that identifies them, if there is one.
 const SERVERS: [(&str, Role, Option<u64>); 15] = [
     ("sentinel", Role::Middleware, Some(26379)),
     (
@@ -57,7 +57,7 @@ pub(super) struct Service<'a> {
     pub(super) name: &'a str,
     pub(super) definition: &'a Value,
     pub(super) role: Role,
-    /// That of a known server.
+    /// The default port, if the service is one of the well-known servers.
     pub(super) usual_port: Option<u64>,
 }
 
@@ -98,6 +98,7 @@ impl<'a> Service<'a> {
         }
 
         let ports = service.declared_ports();
+        // A server is recognised by its image, by its only port, by the service's name, or for Redis Sentinel by its flag.
         let server = SERVERS.iter().find(|(names, _, port)| {
             let has_its_port = port.is_some_and(|port| ports.contains(&port));
             let has_other_ports = port.is_some() && !ports.is_empty() && !has_its_port;
@@ -116,6 +117,7 @@ impl<'a> Service<'a> {
         service
     }
 
+    /// Whether the service is a database or middleware.
     pub(super) fn is_backing(&self) -> bool {
         self.role < Role::Application
     }
@@ -140,10 +142,11 @@ impl<'a> Service<'a> {
     pub(super) fn ports(&self) -> Vec<u64> {
         let mut ports = self.declared_ports();
         let is_fastcgi = has_word(&self.definition.to_string(), "php fpm var-www");
+        // PHP-FPM speaks FastCGI on port 9000, not HTTP.
         ports.retain(|port| !(NOT_HTTP.contains(port) || is_fastcgi && *port == 9000));
 
-        let shown = self.usual_port.or(self.health_check().map(|(port, _)| port));
-        match shown {
+        let likely_port = self.usual_port.or(self.health_check().map(|(port, _)| port));
+        match likely_port {
             _ if ports.contains(&80) => vec![80],
             Some(port) if ports.is_empty() || ports.contains(&port) => vec![port],
             _ => ports.into_iter().collect(),

@@ -34,11 +34,12 @@ impl RoundTrips {
     }
 }
 
+/// The connection to one running node agent.
 #[derive(Debug)]
 pub(crate) struct Agent {
     /// Where pods reach the API server.
     pub(crate) api_server: Option<IpAddr>,
-    /// Why it cannot be reached any more.
+    /// Why the agent cannot be reached any more; unset while the connection works.
     pub(crate) lost: OnceLock<String>,
     pub(crate) round_trips: Mutex<RoundTrips>,
     sender: SendRequest<Bytes>,
@@ -47,6 +48,7 @@ pub(crate) struct Agent {
     child: tokio::sync::Mutex<Child>,
 }
 
+/// Sends one call. The outer error is a failure of the connection; the inner one is the agent's reply.
 async fn exchange<T: DeserializeOwned>(
     sender: &SendRequest<Bytes>,
     call: &Call,
@@ -99,11 +101,11 @@ impl Agent {
         });
         let agent = started
             .map_err(|error| format!("{error}; {}", last_lines(&content(&errors).unwrap_or_default())))?;
-        runtime.spawn(Arc::clone(&agent).beat());
+        runtime.spawn(Arc::clone(&agent).send_heartbeats());
         Ok(agent)
     }
 
-    async fn beat(self: Arc<Self>) {
+    async fn send_heartbeats(self: Arc<Self>) {
         while self.lost.get().is_none() {
             let begun = Instant::now();
             if self.send::<Option<String>>(&Call::Ping).await.is_ok() {
@@ -116,6 +118,8 @@ impl Agent {
         }
     }
 
+    /// Sends a call with a timeout. An empty error means that only this stream was reset. Any other failure of the connection
+    /// marks the agent as lost.
     async fn send<T: DeserializeOwned>(&self, call: &Call) -> Result<(T, Tunnel), String> {
         let why = match timeout(SILENCE, exchange(&self.sender, call)).await {
             Ok(Ok((reply, tunnel))) => return Ok((reply?, tunnel)),

@@ -18,13 +18,13 @@ use crate::command::output;
 use crate::lock;
 
 /// Anything shorter is no id of a container or pod, and could match the cgroups of others.
-const MIN_ID: usize = 32;
+const MIN_ID_LENGTH: usize = 32;
 /// How long processes may take to stop or to continue.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// systemd writes the dashes of a pod's id as underscores. CRI-O's monitor has the id too, and is not part of the container.
 fn cgroups_contain(cgroups: &str, id: &str) -> bool {
-    id.len() >= MIN_ID
+    id.len() >= MIN_ID_LENGTH
         && (cgroups.contains(id) || cgroups.contains(&id.replace('-', "_")))
         && !cgroups.contains("conmon")
 }
@@ -49,7 +49,7 @@ fn processes_of(id: &str) -> Vec<Process> {
     found
 }
 
-fn missing() -> io::Error {
+fn no_process_error() -> io::Error {
     io::Error::other("no process of the container is visible")
 }
 
@@ -73,15 +73,18 @@ impl<'a> Container<'a> {
 
     /// The id of its first process.
     pub fn first(self) -> io::Result<u32> {
-        Ok(processes_of(self.id).first().ok_or_else(missing)?.id)
+        Ok(processes_of(self.id).first().ok_or_else(no_process_error)?.id)
     }
 
     /// Signals one of its processes, unless that is gone.
-    pub fn signal(self, process: u32, which: Signal) -> io::Result<()> {
-        match kill_process(Pid::from_raw(process.cast_signed()).ok_or_else(missing)?, which) {
+    pub fn signal(self, process: u32, signal_kind: Signal) -> io::Result<()> {
+        match kill_process(
+            Pid::from_raw(process.cast_signed()).ok_or_else(no_process_error)?,
+            signal_kind,
+        ) {
             Ok(()) | Err(Errno::SRCH) => Ok(()),
             Err(Errno::PERM) if self.kind_node.is_some() => {
-                output(Command::new("sh").args(["-c", &self.signal_script(process, which)]))
+                output(Command::new("sh").args(["-c", &self.signal_script(process, signal_kind)]))
                     .map(drop)
                     .map_err(io::Error::other)
             }
@@ -89,10 +92,10 @@ impl<'a> Container<'a> {
         }
     }
 
-    /// A shell command that does the same.
-    pub fn signal_script(self, process: u32, which: Signal) -> String {
+    /// A shell command that sends the signal to `process`, through the kind node if sending it directly fails.
+    pub fn signal_script(self, process: u32, signal_kind: Signal) -> String {
         let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
-        let kill = format!("kill -{}", which.as_raw());
+        let kill = format!("kill -{}", signal_kind.as_raw());
         match self.kind_node.zip(id_on_node(&status)) {
             Some((node, id)) => {
                 format!("{kill} {process} 2>/dev/null || docker exec {node} sh -c '{kill} {id}'")
@@ -104,27 +107,27 @@ impl<'a> Container<'a> {
     /// Sends SIGKILL to all its processes.
     pub fn kill(self) -> io::Result<()> {
         let all = processes_of(self.id);
-        all.first().ok_or_else(missing)?;
+        all.first().ok_or_else(no_process_error)?;
         all.iter()
             .try_for_each(|process| self.signal(process.id, Signal::KILL))
     }
 
     pub(super) fn send(self, name: &str) -> io::Result<()> {
-        let which = match name {
+        let signal_kind = match name {
             "SIGTERM" => Signal::TERM,
             "SIGINT" => Signal::INT,
             "SIGQUIT" => Signal::QUIT,
             _ => return self.kill(),
         };
-        self.signal(self.first()?, which)
+        self.signal(self.first()?, signal_kind)
     }
 
     /// Signals each process until `is_done` holds for all, also for those that were forked meanwhile. Returns their number.
-    fn send_until(self, which: Signal, is_done: fn(&Process) -> bool) -> io::Result<usize> {
+    fn send_until(self, signal_kind: Signal, is_done: fn(&Process) -> bool) -> io::Result<usize> {
         let (begun, mut all) = (Instant::now(), processes_of(self.id));
         while begun.elapsed() < TIMEOUT {
             for process in &all {
-                self.signal(process.id, which)?;
+                self.signal(process.id, signal_kind)?;
             }
             all = processes_of(self.id);
             if all.iter().all(is_done) {
@@ -141,7 +144,7 @@ impl<'a> Container<'a> {
         let count = self.send_until(Signal::STOP, |process| {
             process.is_stopped() || process.state == 'D'
         })?;
-        (count > 0).then_some(count).ok_or_else(missing)
+        (count > 0).then_some(count).ok_or_else(no_process_error)
     }
 
     /// Returns the number of its processes once none is stopped.
@@ -159,7 +162,7 @@ fn id_on_node(status: &str) -> Option<u32> {
     }
 }
 
-/// Remembers a process of each sandbox.
+/// Enters the network namespaces of sandboxes (containers or pods). It caches the id of one process of each sandbox.
 #[derive(Default)]
 pub(super) struct Networks(Mutex<BTreeMap<String, u32>>);
 

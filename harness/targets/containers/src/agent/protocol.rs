@@ -1,4 +1,7 @@
-//! Each call is one stream, with JSON in a header of its request and of its response. The bodies of a dial are the connection.
+//! The protocol between Tally and a node agent. Each call is one HTTP/2 stream, with JSON in a header of its request and of its
+//! response. After a `Dial`, the two bodies carry the bytes of the TCP connection.
+//!
+//! A sandbox is the container or pod that owns a network namespace. A tap applies a network fault to the packets in one.
 
 use std::error::Error;
 use std::future::poll_fn;
@@ -16,11 +19,12 @@ use tokio::net::TcpStream;
 
 use super::interceptor::InterceptorSpec;
 
-/// Its name changes with the format.
+/// The header that carries the JSON. Its name changes with the format, so that a mismatch of versions is detected.
 pub(super) const HEADER: &str = "tally-2";
 /// After this long without a call or a reply, the other side counts as gone.
 pub(super) const SILENCE: Duration = Duration::from_secs(15);
-/// Bytes under way for one connection, and for all. Connections to a paused node must not use up the window of the others.
+/// The HTTP/2 flow-control windows in bytes: first for one tunnelled connection, then for all together. Connections to a paused
+/// node must not use up the window of the others.
 pub(super) const WINDOWS: [u32; 2] = [256 << 10, 1 << 30];
 
 pub(super) type Failure = Box<dyn Error + Send + Sync>;

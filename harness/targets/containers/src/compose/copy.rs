@@ -88,9 +88,9 @@ impl Copier<'_> {
 
         // The value of `--mount` is a line of CSV.
         let source = name.replace('"', "\"\"");
-        match self.holder(&format!("type={kind},\"source={source}\",target=/data,readonly")) {
+        match self.create_container(&format!("type={kind},\"source={source}\",target=/data,readonly")) {
             Ok(from) => {
-                let to = self.holder(&format!("type=volume,source={volume},target={target}"))?;
+                let to = self.create_container(&format!("type=volume,source={volume},target={target}"))?;
                 self.transfer(&from, &to).map_err(|error| error.to_string())?;
                 output(&mut docker(&["rm", &from, &to]))?;
             }
@@ -107,7 +107,7 @@ impl Copier<'_> {
     }
 
     /// Creates a container with this mount, and returns its id.
-    fn holder(&self, mount: &str) -> Result<String, String> {
+    fn create_container(&self, mount: &str) -> Result<String, String> {
         let mut create = docker(&["create", "--network=none"]);
         create
             .args(&self.labels)

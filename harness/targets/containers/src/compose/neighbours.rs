@@ -1,4 +1,4 @@
-//! Holds a Compose file against the containers that already run, before any of its own is created.
+//! Checks a Compose file for conflicts with the containers that already run, before any of its own is created.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -18,7 +18,7 @@ use crate::docker::PROJECT_LABEL;
 use crate::json::{entries, items, text};
 use crate::owner::OWNER_LABEL;
 
-const STOP_IT: &str =
+const STOP_CONTAINER_HELP: &str =
     "stop it first, which keeps its data, or test the running stack itself with `project` in [target]";
 
 /// All containers as Docker describes them, except the stopped ones that dead trials have left.
@@ -60,11 +60,11 @@ impl Neighbours {
         }
         for other in &self.0 {
             let name = name_of(other);
-            for (held, is_writer) in storage_of(other).map_err(TrialError::Environment)? {
+            for (mounted, is_writer) in storage_of(other).map_err(TrialError::Environment)? {
                 // A monitor that reads all of `/` does not own what is in it.
                 if let Some(own) = written
                     .iter()
-                    .find(|own| own.contains(&held) || is_writer && held.contains(own))
+                    .find(|own| own.contains(&mounted) || is_writer && mounted.contains(own))
                 {
                     return Err(TrialError::input(
                         format!(
@@ -73,9 +73,9 @@ impl Neighbours {
                         "stop that container, or remove the entry from `shared` of [safety]",
                     ));
                 }
-                if is_writer && survey.copied.iter().any(|own| own.contains(&held)) {
+                if is_writer && survey.copied.iter().any(|own| own.contains(&mounted)) {
                     notices.push(format!(
-                        "`{held}` is copied while `{name}` can write to it, so the copy may be inconsistent"
+                        "`{mounted}` is copied while `{name}` can write to it, so the copy may be inconsistent"
                     ));
                 }
             }
@@ -93,9 +93,9 @@ fn check_service(
     other: &Value,
 ) -> Result<(), TrialError> {
     let labels = &other["Config"]["Labels"];
-    let twin = &file.0["services"][text(&labels["com.docker.compose.service"])];
-    let is_same_stack = twin.is_object()
-        && (labels[PROJECT_LABEL] == file.0["name"] || twin["image"] == other["Config"]["Image"]);
+    let same_service = &file.0["services"][text(&labels["com.docker.compose.service"])];
+    let is_same_stack = same_service.is_object()
+        && (labels[PROJECT_LABEL] == file.0["name"] || same_service["image"] == other["Config"]["Image"]);
 
     // The trial's container gets another name, so a service that gives orders to Docker would hit the user's.
     let conflict = if service["container_name"] == name_of(other) && survey.controls_docker() {
@@ -110,11 +110,13 @@ fn check_service(
             "`{name}` cannot start beside the running container `{}`, which {conflict}",
             name_of(other)
         ),
-        STOP_IT,
+        STOP_CONTAINER_HELP,
     ))
 }
 
-/// On a joined network no name may lead to both sides. One that is replaced must not have a container that the file needs.
+/// Checks an external network on which the container `other` may run. If the trial joins the network, no host name may resolve
+/// to both `other` and a service of the trial. If the trial gets a replacement, the file must not refer to `other`. Returns a
+/// notice for the user, if there is one.
 fn check_network(
     network: &str,
     is_joined: bool,
@@ -192,16 +194,16 @@ fn written_storage(survey: &Survey) -> Result<Vec<Storage>, String> {
 
 /// What a container has mounted, by all its names, and whether it can write to it.
 fn storage_of(container: &Value) -> Result<Vec<(Storage, bool)>, String> {
-    let mut held = Vec::new();
+    let mut mounted = Vec::new();
     for mount in items(&container["Mounts"]) {
         let names = match text(&mount["Type"]) {
             "bind" => vec![Storage::at(Path::new(text(&mount["Source"])))],
             "volume" => names_of_volume(text(&mount["Name"]))?,
             _ => continue,
         };
-        held.extend(names.into_iter().map(|storage| (storage, mount["RW"] == true)));
+        mounted.extend(names.into_iter().map(|storage| (storage, mount["RW"] == true)));
     }
-    Ok(held)
+    Ok(mounted)
 }
 
 /// A volume, and what its options lead to.
@@ -232,7 +234,7 @@ pub(super) fn check_host_ports(
             {
                 let what =
                     format!("`{name}` is on this machine's network, where another server has port {port}");
-                return Err(TrialError::input(what, STOP_IT));
+                return Err(TrialError::input(what, STOP_CONTAINER_HELP));
             }
         }
     }

@@ -56,9 +56,9 @@ impl Clients {
         let bound = &port["host_ip"];
         let is_loopback = |host: &str| host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
         let is_reached = if url.host.eq_ignore_ascii_case("localhost") {
-            is_any(bound) || matches!(text(bound), "127.0.0.1" | "::1")
+            is_wildcard_address(bound) || matches!(text(bound), "127.0.0.1" | "::1")
         } else {
-            is_loopback(&url.host) && (is_any(bound) || *bound == url.host)
+            is_loopback(&url.host) && (is_wildcard_address(bound) || *bound == url.host)
         };
         is_reached && number(port) == Some(url.port) && port["protocol"] != "udp"
     }
@@ -121,6 +121,8 @@ pub(super) fn release(
             } else {
                 clients.reason_to_keep(port, &original)
             };
+            // A port stays published if something is known to need it. It also stays if a driver or a command might dial it,
+            // unless a stopped container of the user's holds it.
             if reason.is_some() || clients.has_programs && stopped_holder.is_none() {
                 kept.push(port.clone());
                 if let Some(holder) = holder
@@ -169,7 +171,8 @@ struct Conflict<'a> {
     service: &'a str,
     entry: String,
     holder: &'a Value,
-    /// None if it stays only for programs, which do without it once the holder is stopped.
+    /// Why the port must be kept. None if it is kept only because a driver or a command might dial it; then stopping the holder
+    /// resolves the conflict.
     reason: Option<String>,
     is_shared: bool,
 }
@@ -221,7 +224,7 @@ pub(super) fn shared_entry(port: &Value) -> String {
     format!("port {}", text(&port["published"]))
 }
 
-/// None if Docker chooses it.
+/// The number under which `port` is published on this machine; none if Docker chooses it.
 fn number(port: &Value) -> Option<u16> {
     text(&port["published"])
         .parse()
@@ -229,7 +232,7 @@ fn number(port: &Value) -> Option<u16> {
         .filter(|number| *number != 0)
 }
 
-fn is_any(address: &Value) -> bool {
+fn is_wildcard_address(address: &Value) -> bool {
     matches!(text(address), "" | "0.0.0.0" | "::")
 }
 
@@ -242,7 +245,9 @@ fn holds_port(container: &Value, port: &Value) -> bool {
         .filter(|binding| binding["HostPort"] == port["published"]);
     number(port).is_some()
         && bindings.any(|binding| {
-            binding["HostIp"] == port["host_ip"] || is_any(&binding["HostIp"]) || is_any(&port["host_ip"])
+            binding["HostIp"] == port["host_ip"]
+                || is_wildcard_address(&binding["HostIp"])
+                || is_wildcard_address(&port["host_ip"])
         })
 }
 

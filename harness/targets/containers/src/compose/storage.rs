@@ -11,7 +11,7 @@ use super::file::ComposeFile;
 use crate::json::{entries, text};
 
 /// The live state of the kernel and of Docker, of which a copy means nothing.
-const SYSTEM: [&str; 4] = ["/proc", "/sys", "/dev", "/var/lib/docker"];
+const SYSTEM_PATHS: [&str; 4] = ["/proc", "/sys", "/dev", "/var/lib/docker"];
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Storage {
@@ -28,7 +28,7 @@ pub(super) enum Storage {
 pub(super) enum Need {
     Nothing,
     Copy,
-    /// It cannot be copied, because it is this.
+    /// The storage cannot be copied, so the user must list it in `shared`. The text says what kind of storage it is.
     Consent(&'static str),
 }
 
@@ -97,7 +97,7 @@ impl Storage {
 
     pub(super) fn need(&self, is_written: bool) -> Need {
         match self {
-            // Docker would create it.
+            // Mounting a missing path would make Docker create it on the host.
             Self::Path(_) if self.is_missing() && !self.to_string().ends_with("/docker.sock") => Need::Copy,
             Self::Path(path) => need_of_path(path, is_written),
             // Docker fills an empty one from the image, even for a read-only mount.
@@ -111,7 +111,7 @@ impl Storage {
 fn need_of_path(path: &Path, is_written: bool) -> Need {
     let kind = path.metadata().ok().map(|metadata| metadata.file_type());
     let is_special = kind.is_some_and(|kind| kind.is_socket() || kind.is_fifo() || kind.is_block_device());
-    let is_system = SYSTEM
+    let is_system = SYSTEM_PATHS
         .iter()
         .any(|system| path.starts_with(system) || Path::new(system).starts_with(path));
 

@@ -17,7 +17,7 @@ const ADDRESS_KEYS: [&str; 2] = ["ipv4_address", "ipv6_address"];
 
 /// How many entries of a mounted directory are looked at, and the extensions of those that are read. Data and logs are not.
 const MAX_ENTRIES: usize = 256;
-const CONFIGURATION: [&str; 8] = ["conf", "cfg", "cnf", "ini", "properties", "toml", "yaml", "yml"];
+const CONFIG_EXTENSIONS: [&str; 8] = ["conf", "cfg", "cnf", "ini", "properties", "toml", "yaml", "yml"];
 
 /// A range of addresses. Those of IPv4 are mapped into IPv6.
 #[derive(Clone, Copy, Debug)]
@@ -54,7 +54,7 @@ impl Subnet {
         Self::parse(text(address)).is_some_and(|address| self.overlaps(address))
     }
 
-    /// The addresses in `text` that are its own, and the ranges that include one.
+    /// The addresses and ranges in `text` that overlap this subnet.
     fn mentions(self, text: &str) -> impl Iterator<Item = Self> {
         let ipv4 = text.split(|c: char| !c.is_ascii_digit() && !"./".contains(c));
         let ipv6 = text.split(|c: char| !c.is_ascii_hexdigit() && c != ':');
@@ -161,13 +161,13 @@ fn check_renumbering(
         .flat_map(|network| items(&network["IPAM"]["Config"]))
     {
         let written = text(&pool["Subnet"]);
-        let Some(theirs) = Subnet::parse(written) else {
+        let Some(user_subnet) = Subnet::parse(written) else {
             continue;
         };
-        if items(&file.0["networks"][key]["ipam"]["config"]).any(|own| theirs.has(&own["subnet"])) {
+        if items(&file.0["networks"][key]["ipam"]["config"]).any(|own| user_subnet.has(&own["subnet"])) {
             continue;
         }
-        let has_address = |text: &str| theirs.mentions(text).any(|found| found.first == found.last);
+        let has_address = |text: &str| user_subnet.mentions(text).any(|found| found.first == found.last);
         if let Some((place, _)) = settings.iter().find(|(_, text)| has_address(text)) {
             return Err(TrialError::input(
                 format!(
@@ -180,7 +180,8 @@ fn check_renumbering(
     Ok(())
 }
 
-/// All that the services are told, each text after its place: their definitions, `configs`, and the small files that they mount.
+/// The configuration of the services, as pairs of a location (for messages) and a text: their definitions without `networks`,
+/// `configs`, and the small files that they mount.
 fn settings_without_addresses(file: &ComposeFile) -> Vec<(String, String)> {
     let mut settings = Vec::new();
     for (name, service) in file.all("services") {
@@ -205,7 +206,7 @@ fn configuration_files(source: &Path) -> Vec<PathBuf> {
     let paths = entries.flatten().take(MAX_ENTRIES).map(|entry| entry.path());
     paths
         .filter(|path| {
-            CONFIGURATION.iter().any(|known| {
+            CONFIG_EXTENSIONS.iter().any(|known| {
                 path.extension()
                     .is_some_and(|found| found.eq_ignore_ascii_case(known))
             })

@@ -1,4 +1,6 @@
 //! Finds all that a Compose file uses outside its project, and decides for each thing whether it is read, replaced or shared.
+//!
+//! To share a thing is to use the user's original instead of a copy. The user consents to that with `shared` in `[safety]`.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -16,13 +18,13 @@ use crate::json::{items, text};
 pub(super) struct Survey {
     /// What each trial gets a copy of. None lies within another.
     pub(super) copied: Vec<Storage>,
-    /// The storage that is used in place, by the user's word.
+    /// The storage that is used in place, with the user's consent.
     pub(super) shared: BTreeSet<Storage>,
-    /// The part of it that a service can write to.
+    /// The shared storage that a service can write to.
     pub(super) written: BTreeSet<Storage>,
-    /// The containers whose volumes a service can write to, by the user's word.
+    /// The user's containers whose volumes a service can write to through `volumes_from`.
     pub(super) lenders: Vec<String>,
-    /// The keys of the external networks that are joined, by the user's word.
+    /// The keys of the external networks that the trial joins, with the user's consent.
     pub(super) joined: BTreeSet<String>,
     pub(super) touches: Vec<Touch>,
 }
@@ -61,7 +63,7 @@ impl Survey {
         surveyor.finish()
     }
 
-    /// Whether a service can give orders to Docker, by the user's word.
+    /// Whether Docker's socket is shared with a service.
     pub(super) fn controls_docker(&self) -> bool {
         let mut shared = self.touches.iter().filter(|touch| touch.access == Access::Share);
         shared.any(|touch| touch.object.ends_with("docker.sock"))
@@ -74,7 +76,7 @@ struct Surveyor<'a> {
     folder: &'a Path,
     /// The entries of `shared` that have matched nothing so far.
     unused: BTreeSet<&'a String>,
-    /// What `shared` lacks, each with its use.
+    /// The name of each thing that needs consent and is not in `shared`, with how the file uses it.
     refused: Vec<(String, String)>,
     survey: Survey,
 }

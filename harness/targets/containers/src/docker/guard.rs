@@ -21,7 +21,7 @@ pub(super) enum Undo {
 pub(crate) struct Guard {
     child: Mutex<Child>,
     errors: File,
-    /// By container.
+    /// The faults that the guard must undo at the end, by container id.
     pending: Mutex<BTreeMap<String, Undo>>,
 }
 
@@ -46,7 +46,7 @@ impl Guard {
         })
     }
 
-    /// Has `command` ended before the clean-up.
+    /// Puts `command` into the guard's process group, so that the guard ends it before cleaning up.
     pub(crate) fn adopt<'a>(&self, command: &'a mut Command) -> &'a mut Command {
         command.process_group(lock(&self.child).id().cast_signed())
     }

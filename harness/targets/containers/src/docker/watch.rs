@@ -54,12 +54,12 @@ pub(crate) struct Container {
 #[derive(Debug)]
 pub(crate) struct Watch {
     selection: Selection,
-    /// By the number of the replica.
+    /// The result of the latest inspection, sorted by replica number.
     containers: Mutex<Vec<Container>>,
     /// Keeps an older result from replacing a newer one.
     refreshing: Mutex<()>,
     has_ended: AtomicBool,
-    /// Those that Tally applies in Docker's place, by container.
+    /// The restart policies that Tally applies in Docker's place, by container id.
     restart_policies: Mutex<BTreeMap<String, RestartPolicy>>,
 }
 
@@ -132,7 +132,7 @@ impl Watch {
 
     /// Forgets every address, because Docker may now give it to another container unnoticed.
     fn end(&self) {
-        let _alone = lock(&self.refreshing);
+        let _refresh_guard = lock(&self.refreshing);
         self.has_ended.store(true, Ordering::Release);
         for one in self.containers().iter_mut() {
             one.instance.addresses.clear();
@@ -207,7 +207,7 @@ impl Watch {
     }
 
     pub(crate) fn refresh(self: &Arc<Self>) -> Result<(), String> {
-        let _alone = lock(&self.refreshing);
+        let _refresh_guard = lock(&self.refreshing);
         if self.has_ended() {
             return Err("the connection to Docker broke".to_owned());
         }

@@ -12,6 +12,7 @@ use super::OVERTIME;
 use crate::agent::{Agent, Call};
 use crate::fleet::Fleet;
 
+// The two parties of the packet rules: the pod, and every other address.
 const POD: usize = 0;
 const OTHERS: usize = 1;
 
@@ -22,6 +23,7 @@ pub(crate) struct InterfaceFault<'a> {
     /// The port on which it serves.
     pub(crate) port: u16,
     pub(crate) injection: Injection<'a>,
+    /// While the fault is active: the agent that applies it, and the fault's id in that agent.
     pub(crate) tap: Option<(Arc<Agent>, u64)>,
 }
 
@@ -110,27 +112,33 @@ impl Fault for InterfaceFault<'_> {
         self.injection.wait();
         let report = self.close()?;
 
-        let total = |of: fn(&Counts) -> u64| report.counts.iter().map(|(_, counts)| of(counts)).sum::<u64>();
+        let total = |counter: fn(&Counts) -> u64| {
+            report
+                .counts
+                .iter()
+                .map(|(_, counts)| counter(counts))
+                .sum::<u64>()
+        };
         let totals = [
             (total(|counts| counts.delayed), "packet(s) were held up"),
             (total(|counts| counts.dropped), "packet(s) were dropped"),
             (total(|counts| counts.broken), "connection(s) were broken"),
         ];
-        let felt: Vec<_> = totals
+        let effects: Vec<_> = totals
             .iter()
             .filter(|(count, _)| *count > 0)
             .map(|(count, what)| format!("{count} {what}"))
             .collect();
 
         let name = &self.fleet.names[POD];
-        if felt.is_empty() {
+        if effects.is_empty() {
             return Err(FaultError(format!(
                 "pod {name} had no traffic meanwhile, so nobody felt it"
             )));
         }
         Ok(self
             .injection
-            .effect(format!("{} for pod {name}", felt.join(" and "))))
+            .effect(format!("{} for pod {name}", effects.join(" and "))))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {

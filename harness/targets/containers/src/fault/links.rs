@@ -1,4 +1,7 @@
 //! Network faults between containers: which tap goes where, also after a node has restarted.
+//!
+//! A tap applies the fault's rules to the packets in one container's network; a node agent runs it. Rules name their parties by
+//! index: first the nodes, then the API server, then the pods that send the load.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -48,7 +51,7 @@ impl PeerNetwork for Links {
 
         let mut taps = Taps {
             fleet: Arc::clone(&self.fleet),
-            whole: TapSpec {
+            full_spec: TapSpec {
                 node: 0,
                 addresses: Vec::new(),
                 ports,
@@ -56,7 +59,7 @@ impl PeerNetwork for Links {
                 rules: rules.to_vec(),
                 seed: injection.seed,
             },
-            until: Instant::now() + injection.duration + OVERTIME,
+            deadline: Instant::now() + injection.duration + OVERTIME,
             // The clients come after the nodes and the API server.
             addresses: self
                 .clients
@@ -84,7 +87,7 @@ impl PeerNetwork for Links {
         let (stop_tx, stop_rx) = sync_channel(0);
         let followed = Arc::clone(&taps);
         let follower = std::thread::spawn(move || {
-            // Only the connections at its beginning become half open.
+            // `HalfOpen` affects only the connections that exist when the fault begins, so its taps need no updates.
             while action != Action::HalfOpen
                 && stop_rx.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout)
             {
@@ -112,6 +115,7 @@ impl PeerNetwork for Links {
 
 struct Tapped {
     taps: Arc<Mutex<Taps>>,
+    /// The thread that reopens taps after restarts. Dropping the sender stops it.
     follower: Option<(SyncSender<()>, JoinHandle<Result<(), String>>)>,
 }
 
@@ -132,12 +136,12 @@ impl PeerFault for Tapped {
     }
 
     fn heal(&mut self) -> Result<(), FaultError> {
-        let Some((end, follower)) = self.follower.take() else {
+        let Some((stop_tx, follower)) = self.follower.take() else {
             return Ok(());
         };
-        drop(end);
-        let followed = follower.join().map_err(|_| "a thread panicked")?;
-        Ok(lock(&self.taps).close_all().and(followed)?)
+        drop(stop_tx);
+        let follower_result = follower.join().map_err(|_| "a thread panicked")?;
+        Ok(lock(&self.taps).close_all().and(follower_result)?)
     }
 }
 
@@ -151,23 +155,23 @@ struct OpenTap {
 struct Taps {
     fleet: Arc<Fleet>,
     /// The fault with all its rules.
-    whole: TapSpec,
-    until: Instant,
-    /// The owner of each.
+    full_spec: TapSpec,
+    deadline: Instant,
+    /// For each known address, the index of the party that owns it.
     addresses: BTreeMap<IpAddr, usize>,
-    /// By node.
+    /// The open tap of each node.
     open: BTreeMap<usize, OpenTap>,
     closed: Vec<TapReport>,
 }
 
 impl Taps {
     /// A rule is carried out at its server, which sees the client's address even behind a Service. A cut is made at both ends.
-    fn part_of(&self, node: usize) -> TapSpec {
+    fn spec_for_node(&self, node: usize) -> TapSpec {
         let is_at_client =
-            |rule: &Rule| self.whole.action == Action::Cut || rule.server >= self.fleet.names.len();
+            |rule: &Rule| self.full_spec.action == Action::Cut || rule.server >= self.fleet.names.len();
         let mut spec = TapSpec {
             node,
-            ..self.whole.clone()
+            ..self.full_spec.clone()
         };
         spec.rules
             .retain(|rule| rule.server == node || rule.client == node && is_at_client(rule));
@@ -206,7 +210,7 @@ impl Taps {
         }
 
         let wanted = tapped()
-            .map(|(node, instance)| (self.part_of(node), instance))
+            .map(|(node, instance)| (self.spec_for_node(node), instance))
             .filter(|(spec, instance)| {
                 let is_current = |tap: &OpenTap| tap.spec == *spec && tap.incarnation == instance.incarnation;
                 !spec.rules.is_empty() && !self.open.get(&spec.node).is_some_and(is_current)
@@ -226,7 +230,7 @@ impl Taps {
 
     fn open_one(&self, spec: TapSpec, instance: &Instance) -> Result<Option<OpenTap>, String> {
         let (id, agent) = (self.fleet.next_id(), self.fleet.agent(instance, &|| false)?);
-        let limit = self.until.saturating_duration_since(Instant::now());
+        let limit = self.deadline.saturating_duration_since(Instant::now());
         let is_open: bool = agent.call(&Call::Tap {
             id,
             sandbox: instance.sandbox.clone(),

@@ -18,6 +18,7 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 const START_TIMEOUT: Duration = Duration::from_mins(6);
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
+/// What a fault does to its victims.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Blow {
     Kill,
@@ -38,10 +39,12 @@ pub(crate) trait Subject: Sync {
     fn save_log(&self, node: usize);
 }
 
+/// One victim, while the fault acts on it.
 struct Hit {
     node: usize,
+    /// The victim's container as it was before the fault.
     before: Instance,
-    /// Of its pause.
+    /// The id under which the node agent knows a pause of this victim.
     id: u64,
     /// Whether it stays down until Tally ends the fault.
     is_held: bool,
@@ -61,7 +64,7 @@ pub(crate) struct ContainerFault<'a> {
     blow: Blow,
     injection: Injection<'a>,
     victims: Vec<usize>,
-    /// The victims whose turn it is.
+    /// The victims that are being hit now: all of them, or in a rolling stop one at a time.
     hit: Vec<Hit>,
     evidence: Vec<String>,
 }
@@ -86,7 +89,7 @@ impl<'a> ContainerFault<'a> {
     }
 
     /// Runs a step for all victims at once, and collects its evidence.
-    fn each(
+    fn for_each_victim(
         &mut self,
         step: fn(&Self, &mut Hit) -> Result<Option<String>, String>,
     ) -> Result<(), FaultError> {
@@ -120,7 +123,7 @@ impl<'a> ContainerFault<'a> {
                 is_held: false,
             });
         }
-        self.each(Self::strike)
+        self.for_each_victim(Self::strike)
     }
 
     fn strike(&self, hit: &mut Hit) -> Result<Option<String>, String> {
@@ -167,7 +170,7 @@ impl<'a> ContainerFault<'a> {
         })
     }
 
-    fn until<T>(&self, limit: Duration, seen: impl Fn() -> Result<T, String>) -> Result<T, String> {
+    fn wait_for<T>(&self, limit: Duration, probe: impl Fn() -> Result<T, String>) -> Result<T, String> {
         let begun = Instant::now();
         let give_up = || {
             begun.elapsed() >= limit
@@ -175,15 +178,15 @@ impl<'a> ContainerFault<'a> {
                 || self.subject.fleet().broken.get().is_some()
         };
 
-        poll_until(POLL_INTERVAL, give_up, seen)
+        poll_until(POLL_INTERVAL, give_up, probe)
             .map_err(|why| format!("after {:.1?}, {why}", begun.elapsed()))
     }
 
     fn until_gone(&self, hit: &mut Hit) -> Result<Option<String>, String> {
-        let (node, before) = (hit.node, hit.before.incarnation.clone());
-        let gone = || {
+        let (node, old_incarnation) = (hit.node, hit.before.incarnation.clone());
+        let exit_status = || {
             let now = self.subject.fleet().engine.instance(node);
-            if now.is_running() && now.incarnation == before {
+            if now.is_running() && now.incarnation == old_incarnation {
                 Err("it still runs".to_owned())
             } else {
                 Ok(now.status)
@@ -195,7 +198,7 @@ impl<'a> ContainerFault<'a> {
             Blow::Kill => "was killed".to_owned(),
             Blow::Delete | Blow::Evict => {
                 // It may go on serving for its grace period.
-                self.until(START_TIMEOUT, || {
+                self.wait_for(START_TIMEOUT, || {
                     match self.subject.fleet().engine.instance(node) {
                         now if now.sandbox == hit.before.sandbox => Err("its pod is still there".to_owned()),
                         _ => Ok(()),
@@ -203,9 +206,9 @@ impl<'a> ContainerFault<'a> {
                 })?;
                 format!("lost its pod {}", hit.before.name)
             }
-            // SIGKILL fails if it has exited just now.
+            // After the grace period, the victim is killed. SIGKILL fails if it has exited just now; the next arm covers that.
             Blow::Stop(stop)
-                if self.until(stop.grace, gone).is_err()
+                if self.wait_for(stop.grace, exit_status).is_err()
                     && !self.injection.cx.is_cancelled()
                     && self.signal(hit, "SIGKILL").is_ok() =>
             {
@@ -220,7 +223,10 @@ impl<'a> ContainerFault<'a> {
             Blow::Stop(stop) => format!("exited after {}", hit.stop_signal(stop)),
         };
 
-        Ok(Some(format!("{how} ({})", self.until(EXIT_TIMEOUT, gone)?)))
+        Ok(Some(format!(
+            "{how} ({})",
+            self.wait_for(EXIT_TIMEOUT, exit_status)?
+        )))
     }
 
     fn release(&self, hit: &mut Hit) -> Result<Option<String>, String> {
@@ -269,7 +275,7 @@ impl<'a> ContainerFault<'a> {
         let (fleet, begun) = (self.subject.fleet(), Instant::now());
         let mut how = "was resumed".to_owned();
         if self.blow != Blow::Pause {
-            let now = self.until(START_TIMEOUT, || match fleet.engine.instance(hit.node) {
+            let now = self.wait_for(START_TIMEOUT, || match fleet.engine.instance(hit.node) {
                 now if now.incarnation.is_empty() || now.incarnation == hit.before.incarnation => {
                     Err(format!("it has not been started again: {}", now.status))
                 }
@@ -281,27 +287,27 @@ impl<'a> ContainerFault<'a> {
             notes.start_delay = notes.start_delay.max(begun.elapsed());
         }
         fleet.notes()[hit.node].awaits_start = false;
-        self.until(self.subject.restart_limit(), || self.subject.serves(hit.node))?;
+        self.wait_for(self.subject.restart_limit(), || self.subject.serves(hit.node))?;
         Ok(Some(format!("{how}, and is ready")))
     }
 
-    fn release_in_time(&mut self) -> Result<(), FaultError> {
+    fn release_when_due(&mut self) -> Result<(), FaultError> {
         if matches!(self.blow, Blow::Stop(_)) {
             self.injection.extend();
         }
         if self.hit.iter().any(|hit| hit.is_held) {
             self.injection.wait();
         }
-        self.each(Self::release)
+        self.for_each_victim(Self::release)
     }
 
-    /// Fails if they took so long to shut down that no request could notice their exit.
+    /// Lets the victims run again. Fails if they took so long to shut down that no request could notice their exit.
     fn release_victims(&mut self) -> Result<(), FaultError> {
         let is_late =
             matches!(self.blow, Blow::Stop(_) | Blow::Delete | Blow::Evict) && !self.subject.is_loaded();
-        self.release_in_time()?;
+        self.release_when_due()?;
         if is_late {
-            self.each(Self::until_back)?;
+            self.for_each_victim(Self::until_back)?;
             return Err("the load ended before the victim had exited; lengthen `measure`".into());
         }
         Ok(())
@@ -359,15 +365,16 @@ impl Fault for ContainerFault<'_> {
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        self.each(Self::until_gone)?;
+        self.for_each_victim(Self::until_gone)?;
         let evidence = self.take_evidence();
         Ok(self.injection.effect(evidence))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
         self.release_victims()?;
+        // Only a rolling stop has victims left. Each is hit once the previous one is ready again.
         for turn in self.hit.len()..self.victims.len() {
-            self.each(Self::until_back)?;
+            self.for_each_victim(Self::until_back)?;
             sleep_until(Instant::now() + self.rolling().unwrap_or_default(), &|| {
                 self.injection.cx.is_cancelled()
             });
@@ -375,20 +382,20 @@ impl Fault for ContainerFault<'_> {
                 return Err("the load ended before every victim had its turn; lengthen `measure`".into());
             }
             self.strike_all(vec![self.victims[turn]])?;
-            self.each(Self::until_gone)?;
+            self.for_each_victim(Self::until_gone)?;
             self.release_victims()?;
         }
         Ok(())
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        self.each(Self::until_back)?;
+        self.for_each_victim(Self::until_back)?;
         self.hit.clear();
         let evidence = self.take_evidence();
         Ok(self.injection.recovery(evidence))
     }
 
     fn clean_up(&mut self) -> Result<(), FaultError> {
-        self.each(Self::release)
+        self.for_each_victim(Self::release)
     }
 }

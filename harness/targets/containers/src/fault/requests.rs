@@ -19,9 +19,9 @@ use crate::lock;
 
 pub(crate) struct Interceptors {
     fleet: Arc<Fleet>,
-    /// Those that a fault of the plan may hit.
+    /// The links between nodes that an HTTP fault of the plan may hit.
     links: Vec<Link>,
-    /// By node.
+    /// The running proxy of each node.
     open: Mutex<BTreeMap<usize, OpenInterceptor>>,
 }
 

@@ -20,7 +20,7 @@ fn common(role: &str, image: &str) -> Value {
     } else {
         "amd64"
     };
-    let alike = json!({ "matchExpressions": [{ "key": "kubernetes.io/arch", "operator": "In", "values": [architecture] }] });
+    let same_architecture = json!({ "matchExpressions": [{ "key": "kubernetes.io/arch", "operator": "In", "values": [architecture] }] });
 
     json!({
         "metadata": {
@@ -33,7 +33,7 @@ fn common(role: &str, image: &str) -> Value {
             "restartPolicy": "Never", "automountServiceAccountToken": false, "enableServiceLinks": false,
             "securityContext": { "runAsNonRoot": true, "runAsUser": USER, "seccompProfile": { "type": "RuntimeDefault" } },
             "affinity": { "nodeAffinity": {
-                "preferredDuringSchedulingIgnoredDuringExecution": [{ "weight": 100, "preference": alike }],
+                "preferredDuringSchedulingIgnoredDuringExecution": [{ "weight": 100, "preference": same_architecture }],
             } },
             "containers": [{
                 "name": "tally", "image": image, "args": ["serve", role],

@@ -34,7 +34,7 @@ struct Loss {
     node: String,
     /// The workload's pods on it that were ready, by uid, with how often their containers had been started again.
     pods: BTreeMap<String, u32>,
-    /// Pods that were ready in all.
+    /// How many pods of the workload were ready before the fault, on all nodes.
     ready: usize,
 }
 
@@ -91,19 +91,21 @@ fn is_ready(node: &Node) -> bool {
 /// Picks a random pod and its node, one of `nodes`, if enough pods are ready on other nodes. The node's pods count as
 /// lost from then on.
 fn take(
-    now: &mut WorkloadState,
+    state: &mut WorkloadState,
     chosen: Option<&BTreeSet<String>>,
     nodes: &[String],
     min_ready: u32,
     seed: u64,
 ) -> Result<Loss, FaultError> {
-    let on = |pod: &PodState| pod.node.clone().unwrap_or_default();
-    let elsewhere = |node: &str| now.ready().filter(|pod| on(pod) != node).count();
-    let hosts: Vec<String> = among(now, chosen)?.into_iter().map(on).collect();
-    let can_go: Vec<&String> = hosts.iter().filter(|host| nodes.contains(host)).collect();
-    let spare = can_go.iter().filter(|host| elsewhere(host) >= min_ready as usize);
+    let node_of = |pod: &PodState| pod.node.clone().unwrap_or_default();
+    let ready_elsewhere = |node: &str| state.ready().filter(|pod| node_of(pod) != node).count();
+    let hosts: Vec<String> = among(state, chosen)?.into_iter().map(node_of).collect();
+    let killable: Vec<&String> = hosts.iter().filter(|host| nodes.contains(host)).collect();
+    let spare = killable
+        .iter()
+        .filter(|host| ready_elsewhere(host) >= min_ready as usize);
     let spare: Vec<&&String> = spare.collect();
-    let Some(last) = can_go.last() else {
+    let Some(last) = killable.last() else {
         let kept = hosts.into_iter().collect::<BTreeSet<_>>();
         let kept = kept.into_iter().collect::<Vec<_>>().join(", ");
         return Err(FaultError(format!(
@@ -113,31 +115,31 @@ fn take(
     if spare.is_empty() {
         return Err(FaultError(format!(
             "without node {last} only {} pod(s) would be ready, and `min_ready = {min_ready}` must stay",
-            elsewhere(last)
+            ready_elsewhere(last)
         )));
     }
     let node = String::clone(spare[(seed % spare.len() as u64) as usize]);
-    let there = now.ready().filter(|pod| on(pod) == node);
+    let ready_on_node = state.ready().filter(|pod| node_of(pod) == node);
     let loss = Loss {
-        pods: there.map(|pod| (pod.uid.clone(), pod.restarts)).collect(),
-        ready: now.ready().count(),
+        pods: ready_on_node.map(|pod| (pod.uid.clone(), pod.restarts)).collect(),
+        ready: state.ready().count(),
         node,
     };
-    now.hit.extend(loss.pods.keys().cloned());
+    state.hit.extend(loss.pods.keys().cloned());
     Ok(loss)
 }
 
 /// Evidence of recovery: each lost pod was restarted or is gone, and as many are ready as before, or as are desired. Readiness
 /// alone is not enough: until the kubelet is back, the API reports dead pods as ready.
-fn replaced(now: &WorkloadState, loss: &Loss) -> Option<String> {
+fn replaced(state: &WorkloadState, loss: &Loss) -> Option<String> {
     let is_back = |(uid, restarts): (&String, &u32)| {
-        let pod = now.pods.get(uid);
+        let pod = state.pods.get(uid);
         pod.is_none_or(|pod| pod.ready && pod.restarts > *restarts)
     };
-    let ready = now.pods.values().filter(|pod| pod.ready).count();
-    let wanted = now.size.map_or(usize::MAX, |[wanted, ..]| wanted as usize);
-    let all = loss.pods.iter().all(is_back) && ready >= loss.ready.min(wanted);
-    all.then(|| format!("{ready} pods are ready"))
+    let ready = state.pods.values().filter(|pod| pod.ready).count();
+    let wanted = state.size.map_or(usize::MAX, |[wanted, ..]| wanted as usize);
+    let has_recovered = loss.pods.iter().all(is_back) && ready >= loss.ready.min(wanted);
+    has_recovered.then(|| format!("{ready} pods are ready"))
 }
 
 impl Fault for NodeKill<'_> {

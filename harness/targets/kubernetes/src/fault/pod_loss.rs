@@ -13,7 +13,7 @@ use crate::view::WorkloadState;
 /// How long a deletion may take to be seen.
 const EFFECT_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long after the end of the fault a replacement may take to be ready.
-pub(crate) const HEALED: Duration = Duration::from_mins(2);
+pub(crate) const POD_READY_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The loss of one pod.
 pub(crate) struct PodLoss<'a> {
@@ -23,7 +23,7 @@ pub(crate) struct PodLoss<'a> {
     evicts: bool,
     victim: PodState,
     /// Uids of the pods before the fault; none of them can be a replacement.
-    there: BTreeSet<String>,
+    old_uids: BTreeSet<String>,
 }
 
 impl<'a> PodLoss<'a> {
@@ -33,7 +33,7 @@ impl<'a> PodLoss<'a> {
             injection,
             evicts,
             victim: PodState::default(),
-            there: BTreeSet::new(),
+            old_uids: BTreeSet::new(),
         }
     }
 }
@@ -55,16 +55,16 @@ pub(crate) fn chosen(cluster: &Cluster, selector: &Selector) -> Result<Option<BT
 
 /// The ready pods that can be hit, by name.
 pub(crate) fn among<'a>(
-    now: &'a WorkloadState,
+    state: &'a WorkloadState,
     chosen: Option<&BTreeSet<String>>,
 ) -> Result<Vec<&'a PodState>, FaultError> {
     let is_chosen = |pod: &&PodState| chosen.is_none_or(|chosen| chosen.contains(&pod.uid));
-    let mut among: Vec<&PodState> = now.ready().filter(is_chosen).collect();
+    let mut among: Vec<&PodState> = state.ready().filter(is_chosen).collect();
     among.sort_by(|one, other| one.name.cmp(&other.name));
     if among.is_empty() {
         return Err(FaultError(format!(
             "none of the {} ready pods of the workload has those labels",
-            now.ready().count()
+            state.ready().count()
         )));
     }
     Ok(among)
@@ -72,26 +72,26 @@ pub(crate) fn among<'a>(
 
 /// The pod that is hit: one of those that are ready, if enough of them stay. It counts as lost from then on.
 pub(crate) fn victim(
-    now: &mut WorkloadState,
+    state: &mut WorkloadState,
     chosen: Option<&BTreeSet<String>>,
     min_ready: u32,
     seed: u64,
 ) -> Result<PodState, FaultError> {
-    let among = among(now, chosen)?;
-    let ready = now.ready().count();
+    let among = among(state, chosen)?;
+    let ready = state.ready().count();
     if ready <= min_ready as usize {
         return Err(FaultError(format!(
             "{ready} pods are ready, and `min_ready = {min_ready}` of them must stay"
         )));
     }
     let victim = among[(seed % among.len() as u64) as usize].clone();
-    now.hit.insert(victim.uid.clone());
+    state.hit.insert(victim.uid.clone());
     Ok(victim)
 }
 
 /// Evidence that a pod is lost; none while it is unchanged.
-fn lost(now: &WorkloadState, victim: &PodState) -> Option<String> {
-    match now.pods.get(&victim.uid) {
+fn lost(state: &WorkloadState, victim: &PodState) -> Option<String> {
+    match state.pods.get(&victim.uid) {
         None => Some(format!("pod {} is gone", victim.name)),
         Some(pod) if pod.leaving => Some(format!("pod {} is being deleted", victim.name)),
         Some(_) => None,
@@ -99,15 +99,15 @@ fn lost(now: &WorkloadState, victim: &PodState) -> Option<String> {
 }
 
 /// Evidence of recovery: a new pod is ready, or the remaining ready pods already meet the desired count.
-fn replaced(now: &WorkloadState, victim: &PodState, there: &BTreeSet<String>) -> Option<String> {
-    if now.pods.get(&victim.uid).is_some_and(|pod| !pod.leaving) {
+fn replaced(state: &WorkloadState, victim: &PodState, old_uids: &BTreeSet<String>) -> Option<String> {
+    if state.pods.get(&victim.uid).is_some_and(|pod| !pod.leaving) {
         return None;
     }
-    let ready = now.ready().count();
-    if let Some(next) = now.ready().find(|pod| !there.contains(&pod.uid)) {
+    let ready = state.ready().count();
+    if let Some(next) = state.ready().find(|pod| !old_uids.contains(&pod.uid)) {
         return Some(format!("pod {} is ready, {ready} in all", next.name));
     }
-    let wanted = now.size.map_or(u32::MAX, |[wanted, ..]| wanted);
+    let wanted = state.size.map_or(u32::MAX, |[wanted, ..]| wanted);
     (ready >= wanted as usize).then(|| format!("{ready} pods are ready, and no more are asked for"))
 }
 
@@ -124,7 +124,7 @@ impl Fault for PodLoss<'_> {
     }
 
     fn inject(&mut self) -> Result<(), FaultError> {
-        self.there = self.cluster.view.with(|now| now.pods.keys().cloned().collect());
+        self.old_uids = self.cluster.view.with(|now| now.pods.keys().cloned().collect());
         self.injection.begin();
         self.cluster
             .remove_pod(&self.victim.name, &self.victim.uid, self.evicts)
@@ -146,11 +146,11 @@ impl Fault for PodLoss<'_> {
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        let limit = self.injection.duration + HEALED;
+        let limit = self.injection.duration + POD_READY_TIMEOUT;
         let seen = self
             .cluster
             .view
-            .wait(limit, |now| replaced(now, &self.victim, &self.there));
+            .wait(limit, |now| replaced(now, &self.victim, &self.old_uids));
         let evidence = seen.ok_or_else(|| FaultError(format!("no other pod was ready within {limit:?}")))?;
         Ok(self.injection.recovery(evidence))
     }
@@ -216,20 +216,20 @@ mod tests {
     fn a_deletion_is_proved_by_the_pods_themselves() {
         let before = now(&[("a", true), ("b", true)], 2);
         let hit = before.pods["a"].clone();
-        let there = before.pods.keys().cloned().collect();
+        let old_uids = before.pods.keys().cloned().collect();
         assert_eq!(
-            (lost(&before, &hit), replaced(&before, &hit, &there)),
+            (lost(&before, &hit), replaced(&before, &hit, &old_uids)),
             (None, None)
         );
         let fewer = now(&[("b", true)], 2);
         assert!(lost(&fewer, &hit).is_some());
-        assert_eq!(replaced(&fewer, &hit, &there), None);
+        assert_eq!(replaced(&fewer, &hit, &old_uids), None);
         assert_eq!(
-            replaced(&now(&[("b", true), ("c", false)], 2), &hit, &there),
+            replaced(&now(&[("b", true), ("c", false)], 2), &hit, &old_uids),
             None
         );
         for healed in [now(&[("b", true), ("c", true)], 2), now(&[("b", true)], 1)] {
-            assert!(replaced(&healed, &hit, &there).is_some(), "{healed:?}");
+            assert!(replaced(&healed, &hit, &old_uids).is_some(), "{healed:?}");
         }
     }
 }
