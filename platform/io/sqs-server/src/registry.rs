@@ -51,14 +51,19 @@ impl Registry {
     /// Reads the queues and configures the store; messages of queues that no longer exist are deleted.
     pub(crate) async fn open(store: &Embedded, max_queues: usize) -> Result<Self, tally_embedded::Error> {
         let mut queues = BTreeMap::new();
+        let mut knows_every_queue = true;
         for (key, value) in store.list(PREFIX, usize::MAX).await? {
             match serde_json::from_str::<Entry>(&value.value) {
                 Ok(entry) => drop(queues.insert(key[PREFIX.len()..].to_owned(), entry)),
-                Err(error) => tracing::error!(key, %error, "a queue cannot be read and is left alone"),
+                Err(error) => {
+                    tracing::error!(key, %error, "a queue cannot be read and is left alone");
+                    knows_every_queue = false;
+                }
             }
         }
         for orphan in store.occupied() {
-            if !queues.values().any(|entry| entry.id() == orphan) {
+            // Messages without a known queue may belong to one that could not be read.
+            if knows_every_queue && !queues.values().any(|entry| entry.id() == orphan) {
                 let messages = store.purge(orphan);
                 tracing::warn!(
                     queue = orphan.0,
@@ -249,4 +254,33 @@ async fn next_id(store: &Embedded) -> Result<u32, SqsError> {
 /// The last part of an ARN, which is the queue's name.
 fn name_of_arn(arn: &str) -> &str {
     arn.rsplit(':').next().unwrap_or(arn)
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_embedded::Settings;
+    use tally_model::QueueName;
+    use tally_ports::Queue;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn messages_are_purged_only_if_every_queue_can_be_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Embedded::open(folder.path().join("queues.redb"), Settings::default()).unwrap();
+        Queue::send(&store, QueueName::Inbound, vec!["order".to_owned()])
+            .await
+            .unwrap();
+        let key = format!("{PREFIX}orders");
+        store.put(&key, "{".to_owned(), Precondition::Any).await.unwrap();
+
+        Registry::open(&store, 1).await.unwrap();
+        assert_eq!(store.occupied().len(), 1);
+
+        MetadataStore::delete(&store, &key, Precondition::Any)
+            .await
+            .unwrap();
+        Registry::open(&store, 1).await.unwrap();
+        assert!(store.occupied().is_empty());
+    }
 }
