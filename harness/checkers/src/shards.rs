@@ -41,6 +41,8 @@ impl Checker for Shards {
         {
             self.first
                 .entry((op.load.into(), node.into()))
+                // Requests are recorded as they end, which is not the order in which they were due.
+                .and_modify(|first| *first = op.intended.min(*first))
                 .or_insert(op.intended);
         }
     }
@@ -64,5 +66,28 @@ impl Checker for Shards {
             ))
         });
         Ok(doubt.map(|doubt| CheckResult::new("shards", &[], 0, false, Some(doubt))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tally_history::{Completion, Op, Timing};
+
+    use super::*;
+
+    #[test]
+    fn the_first_use_of_a_node_does_not_depend_on_the_order_of_the_history() {
+        for due_times in [[5, 9], [9, 5]] {
+            let mut shards = Shards::default();
+            for due in due_times {
+                let op = Op {
+                    node: Some(2),
+                    ..Op::new(0, 0, "SET", due)
+                };
+                let done = Completion::new(Outcome::Ok, None, Timing::default());
+                shards.observe(Line::Request(&RequestRecord { op, done }));
+            }
+            assert_eq!(shards.first[&(0, 2)], 5);
+        }
     }
 }
