@@ -9,8 +9,8 @@
 use std::collections::VecDeque;
 
 use tally_model::{
-    CertifiedTask, Failure, Instant, Layer, Observation, Outcome, Precondition, Put, QueueName, Receipt,
-    RequestId, RequestMessage, SetId, Step,
+    CertifiedTask, Dispatch, Failure, Instant, Layer, Observation, Outcome, Precondition, Put, QueueName,
+    Receipt, RequestId, RequestMessage, SetId, Step,
 };
 
 use super::answer::Answer;
@@ -169,7 +169,7 @@ impl Scheduler {
 
         match result {
             Ok(Put::Written(_)) => {
-                self.dry_run(now, &suspect.message);
+                dry_run(self.config.dispatch, now, &suspect.message);
                 self.delete_test_run_record(suspect.message.id, out);
                 if let Some(id) = self.admit_dead_letter(suspect.message, suspect.receipts, out) {
                     self.progress(now, id, out);
@@ -198,29 +198,6 @@ impl Scheduler {
         }
 
         self.begin_next_test(out);
-    }
-
-    /// Computes the whole request here at once and discards the result.
-    fn dry_run(&self, now: Instant, message: &RequestMessage) {
-        let mut requests = Requests::new(self.config.dispatch);
-        requests.admit(message.clone(), Held::default());
-        while let Progress::Ready(tasks) = requests.progress(now, message.id) {
-            for task in tasks {
-                let certified = CertifiedTask {
-                    outcome: tally_expression::compute(&task.job),
-                    job: task.job,
-                    set: PLACEHOLDER_SET,
-                    certificate: None,
-                    ready: now,
-                    dispatched: now,
-                    done: now,
-                };
-                requests.fold(certified.job.task, certified, None);
-            }
-        }
-        if let Progress::Answered(answer) = requests.progress(now, message.id) {
-            Answer::of(&answer);
-        }
     }
 
     /// Ends a request with a named failure, so that its client gets an outcome. Its message and the record of its test runs
@@ -252,4 +229,49 @@ impl Scheduler {
 
 fn key_of_test_run(id: RequestId) -> String {
     format!("{TEST_RUN_PREFIX}{id}")
+}
+
+/// Computes the whole request at once and serialises its answer, since either step may be what crashes a scheduler.
+fn dry_run(dispatch: Dispatch, now: Instant, message: &RequestMessage) -> Option<Answer> {
+    let mut requests = Requests::new(dispatch);
+    requests.admit(message.clone(), Held::default());
+    loop {
+        let tasks = match requests.progress(now, message.id) {
+            Progress::Ready(tasks) => tasks,
+            Progress::Answered(answer) => return Some(Answer::of(&answer)),
+            Progress::Nothing => return None,
+        };
+        for task in tasks {
+            let certified = CertifiedTask {
+                outcome: tally_expression::compute(&task.job),
+                job: task.job,
+                set: PLACEHOLDER_SET,
+                certificate: None,
+                ready: now,
+                dispatched: now,
+                done: now,
+            };
+            requests.fold(certified.job.task, certified, None);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_test_run_goes_as_far_as_the_text_of_the_answer() {
+        let message = RequestMessage {
+            id: RequestId(1),
+            expression: "(1000+1)*777".into(),
+            accepted: Instant::ZERO,
+            work_key: 0,
+            tag: None,
+            functions: Default::default(),
+            http: None,
+        };
+        let answer = dry_run(Dispatch::Whole, Instant::ZERO, &message).unwrap();
+        assert!(answer.body().contains("777777"), "{}", answer.body());
+    }
 }
