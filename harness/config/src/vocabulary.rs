@@ -43,7 +43,7 @@ const TRIAL_PARTS: &[Word] = &[
     ("during", "While a fault lasts; `during:NAME` for one of them."),
     (
         "after",
-        "From the end of the last fault; `after:NAME` from the end of that fault to the next one.",
+        "From the end of each fault to the start of the next; `after:NAME` only after that fault.",
     ),
     ("steady", "The measure phase, excluding the faults."),
     ("always", "The whole trial, warm-up and drain included."),
