@@ -10,7 +10,7 @@ use super::secrets::Secrets;
 use super::shell::{self, Word};
 use super::text::Text;
 use super::{ConnectionOptions, Imported, cmd};
-use crate::error::{ParseError, suggest};
+use crate::error::{ParseError, closest};
 use crate::location::encode_value;
 
 /// Whether a word is the program's name, with or without its folder.
@@ -319,9 +319,8 @@ impl ConnectionOptions {
 
 fn unknown(word: &Word, name: &str) -> ParseError {
     let (known, name) = (flags::names(), &excerpt(name, 60));
-    let suggestion = suggest(name, &known, "");
-    let help = if suggestion.starts_with("did") {
-        suggestion.replace("mean `", "mean `--")
+    let help = if let Some(similar) = closest(name, known.iter().copied()) {
+        format!("did you mean `--{similar}`?")
     } else {
         "leave it out if the request does not need it".to_owned()
     };
