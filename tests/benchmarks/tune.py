@@ -2,7 +2,8 @@
 """Tunes the arms of `tally evaluate` in virtual time, on loads that it does not report:  tests/benchmarks/tune.py TALLY [TOPIC...]
 
 Every arm is tuned for the same score, the product of its p99 latency and its pod-seconds, as a geometric mean over two
-seeds. One group of settings is varied at a time, in the order below. A later choice must be 2 % better than an earlier one.
+seeds. Only the pool of `functions` has a budget instead, within which it is tuned for its p99 latency alone.
+One group of settings is varied at a time, in the order below. A later choice must be 2 % better than an earlier one.
 The results belong in platform/plugin/commands/src/evaluation/topics.rs.
 """
 
@@ -52,6 +53,8 @@ def choices(key: str, *values: object) -> list[str]:
     return [f"{key}={value}" for value in values]
 
 
+# A quarter of the pods that a Deployment for each function needs.
+POOL_ON_A_BUDGET = "scaler=kalman pools=shared max=5"
 SHARED_SIZES = [f"pools=shared max={sets}" for sets in (12, 16, 24)]
 # For each topic its experiment, and for each arm its fixed settings and the groups that are varied.
 TOPICS: dict[str, tuple[str, dict[str, list[list[str]]]]] = {
@@ -60,7 +63,7 @@ TOPICS: dict[str, tuple[str, dict[str, list[list[str]]]]] = {
         {
             "scaler=hpa pools=per-function": [choices("max", 1, 2, 4), choices("threshold", 1, 4)],
             "scaler=kpa pools=per-function min=0": [choices("max", 1, 2, 4), choices("threshold", 1, 4)],
-            "scaler=kalman pools=shared": [choices("max", 2, 4, 8)],
+            POOL_ON_A_BUDGET: [choices("min", 1, 2, 3, 4)],
         },
     ),
     "burst": (
@@ -103,8 +106,8 @@ def simulate(tally: str, experiment: str, settings: str, seed: int) -> tuple[flo
 def score(tally: str, experiment: str, settings: str) -> float:
     runs = [simulate(tally, experiment, settings, seed) for seed in SEEDS]
     latency, cost = (statistics.geometric_mean(values) for values in zip(*runs, strict=True))
-    print(f"{settings}: p99 {latency:.2f} s, {cost:.0f} pod-seconds, score {latency * cost:.1f}", file=sys.stderr)
-    return latency * cost
+    print(f"{settings}: p99 {latency:.2f} s, {cost:.0f} pod-seconds", file=sys.stderr)
+    return latency if settings.startswith(POOL_ON_A_BUDGET) else latency * cost
 
 
 def tune(tally: str, experiment: str, fixed: str, groups: list[list[str]]) -> str:

@@ -23,12 +23,12 @@ that = "success_rate >= 99%"
 
 /// Twenty functions, for as long as a run on kind can afford.
 pub(super) fn twenty() -> String {
-    experiment("functions", 29_700, GROUP, "warmup = \"10s\", measure = \"80s\"")
+    experiment("functions", 30_700, GROUP, "warmup = \"10s\", measure = \"80s\"")
 }
 
 /// Five such groups, and a warm-up in which each autoscaler settles.
 pub(super) fn hundred() -> String {
-    experiment("hundred", 29_800, 5 * GROUP, "warmup = \"1m\", measure = \"4m\"")
+    experiment("hundred", 30_800, 5 * GROUP, "warmup = \"1m\", measure = \"4m\"")
 }
 
 fn experiment(name: &str, seed: u64, functions: usize, phases: &str) -> String {

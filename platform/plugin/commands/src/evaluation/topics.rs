@@ -41,8 +41,14 @@ const ZERO: ArmSpec = (
         (THRESHOLD_KEY, "1"),
     ],
 );
-const POOL_OF_TWENTY: ArmSpec = ("kalman+shared", &[(SCALER, "kalman"), SHARED, (MAX, "2")]);
-const POOL_OF_HUNDRED: ArmSpec = ("kalman+shared", &[(SCALER, "kalman"), SHARED, (MAX, "10")]);
+const POOL_OF_TWENTY: ArmSpec = (
+    "kalman+shared",
+    &[(SCALER, "kalman"), SHARED, (MIN, "4"), (MAX, "5")],
+);
+const POOL_OF_HUNDRED: ArmSpec = (
+    "kalman+shared",
+    &[(SCALER, "kalman"), SHARED, (MIN, "20"), (MAX, "25")],
+);
 const BURST_POOLS: (&str, &str) = (POOLS, "per-operation");
 const BURST_MAX: (&str, &str) = (MAX, "3");
 const BURST_TARGET: (&str, &str) = (TARGET, "1");
@@ -142,7 +148,8 @@ pub(crate) const TOPICS: &[Topic] = &[
         second_baseline: Some(SCALED_TO_ZERO),
         is_extra: false,
         description: "Twenty functions get 13 calls/s together. The busiest gets 10 a second, and eight get fewer than one a \
-            minute. Their mean durations are 20 to 400 ms. The platform has one pool for all of them. One baseline \
+            minute. Their mean durations are 20 to 400 ms. The platform has one pool for all of them, \
+            with at most a quarter as many pods as there are functions. One baseline \
             keeps at least one pod for each function, and the other scales each to zero by a model of Knative's \
             autoscaler. Every pod has one slot. The second baseline starts with no pod, which lowers its cost.",
         on_cluster: Some(Arms {
@@ -175,7 +182,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         second_baseline: Some(SCALED_TO_ZERO),
         is_extra: false,
         description: "Five groups of the same twenty functions get 67 calls/s together, for four minutes after a warm-up of \
-            one. The pool may grow five times as large.",
+            one. The pool is five times as large.",
         on_cluster: None,
         modelled: Some(Arms {
             all: &[HPA_FOR_EACH, POOL_OF_HUNDRED, ZERO],
