@@ -71,18 +71,19 @@ impl std::fmt::Debug for Reader<'_> {
 
 /// One check's reads of some writes, in rounds.
 struct Pass<'a> {
-    /// The index of the load, and that of the check among its read-backs.
+    /// The index of the load.
     load: u16,
+    /// The index of the check among the load's read-backs.
     index: u16,
     check: &'a ReadBackCheck,
     pace: Pace,
     /// Until when a missing write is read again.
     deadline: u64,
-    /// The load is still running: only misses and their ends are recorded.
+    /// Whether this pass follows a fault while the load still runs. It then records only misses and their ends.
     early: bool,
     /// How long to go on while no response is conclusive.
     timeout: Duration,
-    /// Gets the number of writes that are settled, and of all.
+    /// Called with the number of settled writes and the total.
     progress: &'a dyn Fn(usize, usize),
     empty_reply: EmptyReply,
     /// The writes that wait for `empty_reply` to be decided.
@@ -104,6 +105,7 @@ struct Progress {
     server_errors: Cell<u32>,
     /// Whether new logins have reset `last_conclusive_at`. They do so only once, because each pause may cause more logins.
     is_extended: Cell<bool>,
+    /// The writes that were found.
     kept: RefCell<Writes>,
 }
 
@@ -247,7 +249,8 @@ impl Reader<'_> {
         effective.map(blame::end).max()
     }
 
-    /// A service that also answers the load with "not found" may not be serving yet. If so, until when it has to recover.
+    /// The time by which the service must route requests again, if it also answers the load itself with "not found".
+    /// Until then, "not found" may only mean that the service is still starting.
     fn routed_by(&self, load: u16, timeout: Duration) -> Option<u64> {
         let end = self.last_fault_end()?;
         self.recorder

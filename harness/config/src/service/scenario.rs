@@ -1,4 +1,7 @@
 //! A scenario: the steps that each user of a load takes.
+//!
+//! A step is one request. The *setup* and *teardown* come before and after the load; each user runs the *login* and then
+//! repeats the *iteration*. These types are serialised for agents, so their field names are part of that format.
 
 mod flow;
 mod keys;
@@ -29,20 +32,20 @@ pub use values::Millionths;
 pub struct Scenario {
     /// All steps.
     pub steps: Vec<Step>,
-    /// The steps that log a user in; those before them are the setup.
+    /// The indices of the steps that log a user in. The steps before them are the setup.
     pub login: Range<usize>,
-    /// An iteration.
+    /// The control flow of one iteration: the order of its steps, its branches and its loops.
     pub flow: Flow,
-    /// The setup, the login and the teardown, unless all three are plain lists of steps.
+    /// The control flows `[setup, login, teardown]`. `None` if all three are plain lists of steps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub other_flows: Option<[Flow; 3]>,
-    /// Those of [`COUNTERS`](crate::COUNTERS) that it uses.
+    /// The names of the built-in [`COUNTERS`](crate::COUNTERS) that the scenario uses.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub counters: Vec<String>,
     /// The groups of an iteration that have a name.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<Group>,
-    /// The first step of the teardown.
+    /// The index of the first step of the teardown.
     pub teardown: usize,
     /// The variables that are set at the start of each iteration.
     pub set: Vec<(String, Template)>,
@@ -53,7 +56,8 @@ pub struct Scenario {
     pub logs_in_once: bool,
     /// The load's headers. Its requests have them already; its read-backs get them too.
     pub headers: Vec<(String, Template)>,
-    /// The variables that are certainly set after every step with an effect. Agents, which send no read-back, do not get them.
+    /// The variables that a read-back can use, because they are certain to be set after every step with an [`Effect`].
+    /// Not serialised, since agents send no read-backs.
     #[serde(skip)]
     pub(crate) at_effects: Vec<String>,
     /// Whether a variable replaces the built-in `id`. Agents do not get this either.
@@ -61,12 +65,12 @@ pub struct Scenario {
     pub(crate) declares_id: bool,
 }
 
-/// An entry with `steps` or `one_of`, and a name.
+/// A named group of steps: an entry of the scenario with `steps` or `one_of`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
     /// Groups of one name count together.
     pub name: String,
-    /// Its steps.
+    /// The indices of the group's steps in [`Scenario::steps`].
     pub steps: Range<usize>,
     /// Whether it is a loop, or is in one.
     pub is_repeated: bool,
@@ -78,7 +82,7 @@ pub struct Step {
     /// Where its response ends, if that is a stream of events.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<Stream>,
-    /// How many redirects it follows, instead of the number of the target.
+    /// The most redirects to follow. Overrides the target's setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub redirects: Option<u8>,
     /// Steps of one name are reported together.
@@ -89,7 +93,7 @@ pub struct Step {
     pub check: Option<Check>,
     /// The variables that are taken from its response.
     pub captures: Vec<Capture>,
-    /// The pause after it, instead of the load's.
+    /// The think time: the user's pause after this step. Overrides the load's setting.
     pub think: Option<Think>,
     /// What it does to the item that is read back.
     pub effect: Option<Effect>,
@@ -101,10 +105,10 @@ pub struct Step {
     /// The samples of custom metrics that it takes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metrics: Vec<Capture>,
-    /// How many of a million responses may fail their checks, instead of the load's share.
+    /// The share of responses that may fail their checks, in parts per million. Overrides the load's setting.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tolerate: Option<u32>,
-    /// Whether the user goes on if it fails.
+    /// Whether the user goes on to the next step when this step fails.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub continues: bool,
     /// Whether a run can pass without reaching it.
@@ -117,7 +121,7 @@ pub struct Step {
 pub struct Capture {
     /// The variable.
     pub name: String,
-    /// Where the response has its value.
+    /// The expression that extracts the value from the response, in the language of checks.
     pub from: Check,
 }
 
@@ -142,7 +146,8 @@ impl Step {
 }
 
 impl Scenario {
-    /// The share of an iteration's own pauses that falls on `sent` of its requests.
+    /// The think time that `sent` requests account for: their proportional share of the pauses that the scenario itself
+    /// sets, up to those of one whole iteration.
     pub fn pauses_for(&self, sent: u32) -> Think {
         let share = |seconds: fn(Think) -> f64| {
             let (requests, pauses) = flow::pacing(&self.flow, &self.steps, seconds);
@@ -193,12 +198,12 @@ impl Scenario {
             .iter()
             .flatten()
             .flat_map(|branch| &self.steps[branch.steps.clone()]);
-        let of_blocks = flow::blocks(flow)
+        let block_variables = flow::blocks(flow)
             .into_iter()
             .flat_map(|block| block.set.iter().chain(&block.each));
         steps
             .flat_map(Step::variables)
-            .chain(of_blocks.map(|(name, _)| name))
+            .chain(block_variables.map(|(name, _)| name))
             .cloned()
             .collect()
     }
@@ -223,8 +228,8 @@ impl Scenario {
 
     /// The samples of custom metrics that it takes.
     pub(crate) fn samples(&self) -> impl Iterator<Item = &Capture> {
-        let of_steps = self.steps.iter().flat_map(|step| &step.metrics);
-        of_steps.chain(self.blocks().flat_map(|block| &block.metrics))
+        let step_metrics = self.steps.iter().flat_map(|step| &step.metrics);
+        step_metrics.chain(self.blocks().flat_map(|block| &block.metrics))
     }
 
     fn blocks(&self) -> impl Iterator<Item = &Block> {
@@ -234,8 +239,8 @@ impl Scenario {
 
     /// The names of all variables, sorted.
     pub fn variables(&self) -> Vec<String> {
-        let around = self.flows_around();
-        let mut all: Vec<String> = around
+        let other_flows = self.flows_around();
+        let mut all: Vec<String> = other_flows
             .iter()
             .chain([&self.flow])
             .flat_map(|flow| self.variables_of(flow))
@@ -257,13 +262,13 @@ impl Scenario {
         flow::mean(&self.flow, &|_| 1.0, 0.0)
     }
 
-    /// About how long the pauses of an iteration take, if `think` is the load's.
+    /// The approximate total think time of an iteration. `think` is the load's default for steps that set none.
     pub fn pauses(&self, think: Duration) -> Duration {
         let step = |index: usize| self.steps[index].think.map_or(think, |own| own.max).as_secs_f64();
         Duration::try_from_secs_f64(flow::mean(&self.flow, &step, 1.0)).unwrap_or(Duration::MAX)
     }
 
-    /// The pauses that the steps and groups of an iteration have of their own.
+    /// The think times that the steps and groups of an iteration set explicitly.
     pub fn own_pauses(&self) -> impl Iterator<Item = Think> {
         let steps = self.steps[self.login.end..self.teardown].iter();
         let blocks = flow::blocks(&self.flow).into_iter();
@@ -283,12 +288,13 @@ impl Scenario {
             .map(|(_, step)| step)
     }
 
-    /// The `request` of a read-back, with the load's headers as far as every write knows their variables.
+    /// Adds the load's headers to the `request` of a read-back, except those with a variable that may be unset after a
+    /// write.
     pub fn read_back(&self, request: &Request) -> Request {
         self.with_headers(request, &self.at_effects)
     }
 
-    /// `request` with those of the load's headers that it lacks, as far as their variables are among `known`.
+    /// Adds each header of the load that `request` lacks and that uses only variables in `known`.
     fn with_headers(&self, request: &Request, known: &[String]) -> Request {
         let applies = |(name, value): &&(String, Template)| {
             value

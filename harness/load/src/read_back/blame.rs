@@ -9,16 +9,17 @@ const MAX_NAMED_FAULTS: usize = 4;
 
 /// The faults that lasted at some time between when the write was last known to exist and when it was first missed, in order.
 pub(super) fn suspects(faults: &[FaultRecord], write: AckedWrite) -> Vec<&FaultRecord> {
-    let known = write.at.max(write.seen);
+    let last_known_at = write.at.max(write.seen);
     let missed = write.missed.unwrap_or(u64::MAX);
-    let is_suspect =
-        |fault: &&FaultRecord| fault.effective.is_some() && known <= end(fault) && begin(fault) <= missed;
+    let is_suspect = |fault: &&FaultRecord| {
+        fault.effective.is_some() && last_known_at <= end(fault) && begin(fault) <= missed
+    };
     let mut suspects: Vec<_> = faults.iter().filter(is_suspect).collect();
     suspects.sort_by_key(|fault| begin(fault));
     suspects
 }
 
-/// When a write was acknowledged and last seen, and beside which faults.
+/// Describes when a write was acknowledged and last seen, as in "1.500 s into the trial, 0.500 s before `kill`".
 pub(super) fn moment(write: AckedWrite, suspects: &[&FaultRecord]) -> String {
     let seconds = |nanos: u64| nanos as f64 / 1e9;
     let mut text = format!("{:.3} s into the trial", seconds(write.at));

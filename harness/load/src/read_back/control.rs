@@ -36,7 +36,7 @@ impl Reader<'_> {
     pub(super) fn control(&self, pass: &Pass<'_>, write: u32) -> Result<EmptyReply, TrialError> {
         let (write, captured) = self.recorder.acked(write);
         let check = pass.check;
-        let line = ReadBack {
+        let record = ReadBack {
             n: u64::from(write.position.n),
             check: pass.index,
             control: true,
@@ -44,7 +44,7 @@ impl Reader<'_> {
             ..ReadBack::default()
         };
 
-        let (line, meaning) = scenario::masked(self.loads, write.position, || {
+        let (record, meaning) = scenario::masked(self.loads, write.position, || {
             self.with_unwritten(
                 check,
                 write.position,
@@ -60,41 +60,41 @@ impl Reader<'_> {
                             ReadBack {
                                 detail,
                                 found: Found::Kept,
-                                ..line
+                                ..record
                             },
                             EmptyReply::Missing(Empty::Nothing),
                         ));
                     }
                     if demands_absence(self.loads.load(write.position.load), check, values) {
                         let detail = format!("`{}` demands that the item is absent", check.name);
-                        return Ok((ReadBack { detail, ..line }, EmptyReply::Kept));
+                        return Ok((ReadBack { detail, ..record }, EmptyReply::Kept));
                     }
                     if !names_other_item {
-                        return Ok(judge_empty_reply(check, values, line));
+                        return Ok(judge_empty_reply(check, values, record));
                     }
 
                     let exchange = self.ask(check, values)?;
                     let judged =
-                        exchange.map(|exchange| self.judge_control(check, values, &exchange, line.clone()));
+                        exchange.map(|exchange| self.judge_control(check, values, &exchange, record.clone()));
                     Ok::<_, TrialError>(match judged {
-                        Some(judged) if judged.0.found != Found::Unknown => judged,
-                        _ => judge_unanswered(check, values, line),
+                        Some((judged, meaning)) if judged.found != Found::Unknown => (judged, meaning),
+                        _ => judge_unanswered(check, values, record),
                     })
                 },
             )
         })?;
 
-        let line = ReadBack {
+        let record = ReadBack {
             at: self.transport.now(),
-            ..line
+            ..record
         };
-        self.recorder.writer.write(|writer| writer.read_back(line));
+        self.recorder.writer.write(|writer| writer.read_back(record));
         Ok(meaning)
     }
 
     /// Records that the check proves nothing about request `n`, for the reason in `detail`.
     pub(super) fn fail_control(&self, pass: &Pass<'_>, n: u32, detail: String) {
-        let line = ReadBack {
+        let record = ReadBack {
             n: n.into(),
             check: pass.index,
             at: self.transport.now(),
@@ -103,7 +103,7 @@ impl Reader<'_> {
             detail,
             ..ReadBack::default()
         };
-        self.recorder.writer.write(|writer| writer.read_back(line));
+        self.recorder.writer.write(|writer| writer.read_back(record));
     }
 
     /// Reads an item like that of `write` with the unused number `n`. Unlike the control, this also makes up a key from `data`.
@@ -191,10 +191,10 @@ impl Reader<'_> {
         let mut request = Vec::new();
         check.request.write(values, &mut request);
         let stop = || self.cx.is_cancelled();
-        let mut answered = None;
-        let mut tries = 0;
+        let mut conclusive_reply = None;
+        let mut attempts = 0;
         self.in_rounds(&|| {}, || {
-            tries += 1;
+            attempts += 1;
             self.transport.send(
                 1,
                 &|_, bytes| bytes.extend_from_slice(&request),
@@ -204,27 +204,29 @@ impl Reader<'_> {
                         .response
                         .as_ref()
                         .map(|response| check.request.status(response));
-                    answered = status
+                    conclusive_reply = status
                         .filter(|status| !status.leaves_open())
                         .map(|_| exchange.clone());
                 },
                 &stop,
             )?;
-            Ok(if answered.is_some() || tries == CONTROL_ATTEMPTS {
+            Ok(if conclusive_reply.is_some() || attempts == CONTROL_ATTEMPTS {
                 Round::Done
             } else {
                 Round::Wait { deadline: 0 }
             })
         })?;
-        Ok(answered)
+        Ok(conclusive_reply)
     }
 
+    /// Judges the reply for an item that was never written. Returns the completed record, and what an empty reply means
+    /// for real writes. `Found::Kept` means that the control failed: the check found an item that does not exist.
     fn judge_control(
         &self,
         check: &ReadBackCheck,
         values: &Values<'_>,
         exchange: &Exchange,
-        mut line: ReadBack,
+        mut record: ReadBack,
     ) -> (ReadBack, EmptyReply) {
         let empty = Empty::of(&check.request, exchange);
         let (request, response) = (
@@ -232,17 +234,17 @@ impl Reader<'_> {
             describe(exchange, &check.request),
         );
         let (found, why) = found(self.loads, check, exchange, values, empty);
-        line.detail = match found {
+        record.detail = match found {
             Found::Kept => format!(
                 "the check `{}` cannot see a loss: it also passes for an item that was never written ({request} -> {response})",
                 check.name
             ),
             _ => format!("`{}`: {why}", check.name),
         };
-        line.found = found;
-        line.sent = exchange.sent.sent_ns;
-        line.transcript = Some(Transcript { request, response });
-        (line, empty.map_or(EmptyReply::Kept, EmptyReply::Missing))
+        record.found = found;
+        record.sent = exchange.sent.sent_ns;
+        record.transcript = Some(Transcript { request, response });
+        (record, empty.map_or(EmptyReply::Kept, EmptyReply::Missing))
     }
 }
 
@@ -259,40 +261,41 @@ pub(super) fn demands_absence(load: &BoundLoad, check: &ReadBackCheck, values: &
 }
 
 /// A control that is denied or gets no answer is no miss. The check must then have missed before, or fail on a success without content.
-fn judge_unanswered(check: &ReadBackCheck, values: &Values<'_>, line: ReadBack) -> (ReadBack, EmptyReply) {
+fn judge_unanswered(check: &ReadBackCheck, values: &Values<'_>, record: ReadBack) -> (ReadBack, EmptyReply) {
     let has_seen_absence = check.observed().has_seen_absence;
     if has_seen_absence || check.count.is_some() || !passes(check, values, Some("{}")) {
-        return judge_empty_reply(check, values, line);
+        return judge_empty_reply(check, values, record);
     }
 
-    let line = ReadBack {
+    let record = ReadBack {
         found: Found::Kept,
         detail: format!(
             "the check `{}` was not seen to detect a loss: it passes for a reply without content, and no reply said that an item which was never written is missing",
             check.name
         ),
-        ..line
+        ..record
     };
-    (line, EmptyReply::Missing(Empty::Nothing))
+    (record, EmptyReply::Missing(Empty::Nothing))
 }
 
+/// Judges the control without a reply from the service, by evaluating the check on the protocol's empty reply.
 fn judge_empty_reply(
     check: &ReadBackCheck,
     values: &Values<'_>,
-    mut line: ReadBack,
+    mut record: ReadBack,
 ) -> (ReadBack, EmptyReply) {
     // In HTTP and gRPC the status says that an item is missing, whatever the check says.
     let has_commands = !check.request.bound.commands().is_empty();
     if has_commands && check.count.is_none() && passes(check, values, None) {
-        line.found = Found::Kept;
-        line.detail = format!(
+        record.found = Found::Kept;
+        record.detail = format!(
             "the check `{}` cannot see a loss: it also passes for an empty reply",
             check.name
         );
     } else {
-        line.detail = format!("`{}`: an empty reply is a miss", check.name);
+        record.detail = format!("`{}`: an empty reply is a miss", check.name);
     }
-    (line, EmptyReply::Missing(Empty::Nothing))
+    (record, EmptyReply::Missing(Empty::Nothing))
 }
 
 /// An id of the same form as `id` that the service has not assigned: a serial number becomes a huge one, and a random id gets another

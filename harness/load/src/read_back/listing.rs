@@ -44,14 +44,18 @@ pub(super) fn entries(loads: &BoundLoads, check: &ReadBackCheck, exchange: &Exch
         return 0;
     }
     let counted = decoded(check, exchange, |view| {
-        if let Some(length) = view.json().and_then(outermost_list) {
+        if let Some(length) = view.json().and_then(outermost_list_length) {
             return Some(length);
         }
 
-        // A page of HTML, or an object with a key for each item.
+        // A page of HTML, or an object with a key for each item: counts the ids of this run. Text without such ids
+        // is measured by its commas and line breaks.
         let text = view.text();
-        let run = loads.tag.rsplit_once('-').map_or(&*loads.tag, |(run, _)| run);
-        Some(match text.matches(run).count() {
+        let run_tag = loads
+            .tag
+            .rsplit_once('-')
+            .map_or(&*loads.tag, |(run_tag, _)| run_tag);
+        Some(match text.matches(run_tag).count() {
             0 if view.json().is_none() => text.trim().matches([',', '\n']).count(),
             ids => ids,
         })
@@ -60,7 +64,7 @@ pub(super) fn entries(loads: &BoundLoads, check: &ReadBackCheck, exchange: &Exch
 }
 
 /// The length of the outermost list that has elements; of several at the same depth, the longest.
-fn outermost_list(reply: &Value) -> Option<usize> {
+fn outermost_list_length(reply: &Value) -> Option<usize> {
     let mut level = vec![reply];
     while !level.is_empty() {
         let lengths = level.iter().filter_map(|value| Some(value.as_array()?.len()));
@@ -89,7 +93,7 @@ mod tests {
             (r#"{"items": [], "total": 0}"#, None),
         ] {
             assert_eq!(
-                outermost_list(&serde_json::from_str(reply).unwrap()),
+                outermost_list_length(&serde_json::from_str(reply).unwrap()),
                 expected,
                 "{reply}"
             );

@@ -21,7 +21,7 @@ impl Reader<'_> {
             return Ok(());
         }
 
-        let mut assigned = Spill::new(&self.recorder.writer.directory());
+        let mut assigned_ids = Spill::new(&self.recorder.writer.directory());
         for index in found.newest_first().rev() {
             let (write, captured) = self.recorder.acked(index);
             let id = if item.contains(&Name::Captured) {
@@ -31,11 +31,11 @@ impl Reader<'_> {
             };
             if let Some(id) = id {
                 let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(id);
-                assigned.push([hash, write.at, write.position.n.into()]);
+                assigned_ids.push([hash, write.at, write.position.n.into()]);
             }
         }
-        let reuse = self.first_reuse(&mut assigned);
-        assigned.verify()?;
+        let reuse = self.first_reuse(&mut assigned_ids);
+        assigned_ids.verify()?;
         let Some((first, second, fault)) = reuse else {
             return Ok(());
         };
@@ -48,22 +48,24 @@ impl Reader<'_> {
         Ok(())
     }
 
-    /// The first two requests with the same id, and the fault between them. `assigned` has the id, time and number of each write.
-    fn first_reuse(&self, assigned: &mut Spill<3>) -> Option<(u32, u32, &str)> {
-        let repeated = assigned.repeated();
-        let mut latest = vec![None; repeated.len()];
+    /// The numbers of the first two requests that got the same id, and the name of the fault between them. `None` if no
+    /// id repeats, or if one repeats without a fault. Each row of `assigned_ids` is `[hash of the id, time, request
+    /// number]`.
+    fn first_reuse(&self, assigned_ids: &mut Spill<3>) -> Option<(u32, u32, &str)> {
+        let repeated = assigned_ids.repeated();
+        let mut latest_row_by_id = vec![None; repeated.len()];
         let mut first = None;
-        for index in 0..assigned.end() {
-            let [id, at, n] = assigned.get(index);
+        for index in 0..assigned_ids.end() {
+            let [id, at, n] = assigned_ids.get(index);
             let Some(earlier) = repeated
                 .binary_search(&id)
                 .ok()
-                .and_then(|place| latest[place].replace(index as u32))
+                .and_then(|place| latest_row_by_id[place].replace(index as u32))
             else {
                 continue;
             };
 
-            let [_, earlier_at, earlier_n] = assigned.get(earlier.into());
+            let [_, earlier_at, earlier_n] = assigned_ids.get(earlier.into());
             let fault = self.faults.iter().find(|fault| {
                 let begin = fault.effective.as_ref().map_or(u64::MAX, |effect| effect.at);
                 earlier_at.min(at) <= blame::end(fault) && begin <= at.max(earlier_at)

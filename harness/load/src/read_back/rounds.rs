@@ -6,8 +6,9 @@ use tally_trial::TrialError;
 
 use super::Reader;
 
-/// The pause between two rounds doubles from the first of these to the second.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(2));
+/// The pause between two rounds doubles from this up to [`MAX_PAUSE`].
+const MIN_PAUSE: Duration = Duration::from_millis(200);
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// What follows a round of reads.
 pub(crate) enum Round {
@@ -20,26 +21,32 @@ pub(crate) enum Round {
 }
 
 impl Reader<'_> {
-    /// Repeats `round` until it is done, or the trial is cancelled. `tick` shows progress meanwhile.
+    /// Repeats `round` until it is done, or the trial is cancelled. `report_progress` shows progress meanwhile.
     pub(crate) fn in_rounds(
         &self,
-        tick: &dyn Fn(),
+        report_progress: &dyn Fn(),
         mut round: impl FnMut() -> Result<Round, TrialError>,
     ) -> Result<(), TrialError> {
-        let mut pause = PAUSES.0;
-        let stop = || {
-            tick();
+        let mut pause = MIN_PAUSE;
+        let should_stop = || {
+            report_progress();
             self.cx.is_cancelled()
         };
-        while !stop() {
+        while !should_stop() {
             match round()? {
                 Round::Done => break,
                 Round::Again => {}
                 Round::Wait { deadline } => {
-                    let left = Duration::from_nanos(deadline.saturating_sub(self.transport.now()));
-                    self.transport
-                        .sleep(if left.is_zero() { PAUSES.0 } else { pause.min(left) }, &stop);
-                    pause = (pause * 2).min(PAUSES.1);
+                    let time_left = Duration::from_nanos(deadline.saturating_sub(self.transport.now()));
+                    self.transport.sleep(
+                        if time_left.is_zero() {
+                            MIN_PAUSE
+                        } else {
+                            pause.min(time_left)
+                        },
+                        &should_stop,
+                    );
+                    pause = (pause * 2).min(MAX_PAUSE);
                 }
             }
         }

@@ -17,16 +17,16 @@ impl Reader<'_> {
             doubts: doubts.clone(),
             ..Rehearsal::default()
         };
-        let mut is_needed = false;
+        let mut has_read_backs = false;
         for (index, load) in (0..).zip(&self.loads.loads) {
             if !load.read_backs.is_empty() {
-                is_needed = true;
+                has_read_backs = true;
                 add_changes(&mut table, load);
                 add_unseen_steps(&mut table, index, load);
                 table.doubts.extend(unread_content(load, self.faults));
             }
         }
-        if is_needed {
+        if has_read_backs {
             self.recorder
                 .writer
                 .write(|writer| writer.document(REHEARSAL, &table));
@@ -48,11 +48,13 @@ fn add_changes(table: &mut Rehearsal, load: &BoundLoad) {
     }
 }
 
-/// Whether a check was seen to miss the `effect` of a step, and none to see it.
+/// Whether at least one check misses the `effect` of a step and no check detects it. `sightings` says for each
+/// check whether it detects the effect, or is `None` if that is unknown.
 pub(super) fn is_unseen(sightings: impl Iterator<Item = Option<bool>>) -> bool {
     sightings.flatten().max() == Some(false)
 }
 
+/// Adds a doubt for each step whose effect no check detects. `index` is the index of `load`.
 fn add_unseen_steps(table: &mut Rehearsal, index: u16, load: &BoundLoad) {
     let Some(scenario) = &load.scenario else { return };
     for (step, spec) in scenario.spec.steps.iter().enumerate() {
@@ -80,9 +82,9 @@ fn unread_content(load: &BoundLoad, faults: &[FaultRecord]) -> Option<Doubt> {
     let fault = faults
         .iter()
         .find(|fault| matches!(fault.recorded_kind(), PowerLoss | DiskFail | DiskDegraded))?;
-    let is_enough =
+    let detects_damage =
         |check: &ReadBackCheck| check.reads_content || demands_absence(load, check, &Values::NONE);
-    if load.read_backs.iter().any(is_enough) {
+    if load.read_backs.iter().any(detects_damage) {
         return None;
     }
 

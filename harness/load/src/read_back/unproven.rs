@@ -22,20 +22,20 @@ pub(super) const NEVER_HELD: &str = "correct the check if it is wrong, or raise 
 #[derive(Debug, Default)]
 pub(super) struct Unproven {
     writes: Writes,
-    /// The reason for the first of them.
+    /// Why the first of these misses proves nothing.
     doubt: Option<Doubt>,
-    /// One of them was in a listing that may be full.
+    /// A write was missing from a listing that may have reached its page size.
     listing_may_be_full: bool,
     /// A write passed by its absence from such a listing.
     passed_by_absence: bool,
     /// The listing has grown since, so it was not full.
     listing_has_grown: bool,
-    blanket: Blanket,
+    catch_all: CatchAllReply,
 }
 
 /// Whether the service gives one reply whatever it is asked, such as a maintenance page.
 #[derive(Debug, Default)]
-enum Blanket {
+enum CatchAllReply {
     #[default]
     Untested,
     /// A miss had content, although a missing item got none in the rehearsal.
@@ -49,7 +49,7 @@ fn body(check: &ReadBackCheck, exchange: &Exchange) -> Option<String> {
     decoded(check, exchange, |view| Some(view.text().into_owned()))
 }
 
-impl Blanket {
+impl CatchAllReply {
     /// Whether a miss may be such a reply.
     fn may_explain(&mut self, check: &ReadBackCheck, exchange: &Exchange) -> bool {
         if check.is_listing
@@ -69,7 +69,7 @@ impl Blanket {
     }
 }
 
-fn same_for_all(check: &ReadBackCheck, exchange: &Exchange) -> Doubt {
+fn catch_all_doubt(check: &ReadBackCheck, exchange: &Exchange) -> Doubt {
     Doubt::new(
         format!(
             "the check `{}` now gets the same reply for an item that was never written ({})",
@@ -95,7 +95,7 @@ pub(super) fn missing_field(check: &ReadBackCheck, exchange: &Exchange) -> Strin
     tally_secrets::mask(&pointer.unwrap_or_default()).into_owned()
 }
 
-fn full_page(check: &ReadBackCheck) -> Doubt {
+fn full_page_doubt(check: &ReadBackCheck) -> Doubt {
     Doubt::new(
         format!(
             "the check `{}` misses items in a listing that was not seen to grow further, and so may be only one page",
@@ -136,8 +136,8 @@ impl Reader<'_> {
 
         let unseen = self.unseen_request(check, position);
         let may_be_full = is_longest && found != Found::Doubled && !unproven.listing_has_grown;
-        let may_be_blanket = unproven.blanket.may_explain(check, exchange);
-        if unseen.is_none() && !may_be_full && !may_be_blanket {
+        let may_be_catch_all = unproven.catch_all.may_explain(check, exchange);
+        if unseen.is_none() && !may_be_full && !may_be_catch_all {
             return false;
         }
 
@@ -145,8 +145,8 @@ impl Reader<'_> {
         unproven.listing_may_be_full |= unseen.is_none() && may_be_full;
         unproven.doubt.get_or_insert_with(|| match unseen {
             Some(request) => self.never_held(check, write, &request, exchange),
-            None if may_be_full => full_page(check),
-            None => same_for_all(check, exchange),
+            None if may_be_full => full_page_doubt(check),
+            None => catch_all_doubt(check, exchange),
         });
         true
     }
@@ -182,7 +182,7 @@ impl Reader<'_> {
             mut writes,
             listing_may_be_full,
             passed_by_absence,
-            blanket,
+            catch_all,
             ..
         } = pass.unproven.take();
         writes.remove_all(found);
@@ -194,18 +194,18 @@ impl Reader<'_> {
             let user = scenario::user_of(self.loads, self.recorder.acked(write).0.position);
             let listing_has_grown = self.listing_grows(pass.load, pass.index, user, pass.timeout)?;
             pass.unproven.get_mut().listing_has_grown = listing_has_grown;
-            doubt = (passed_by_absence && !listing_has_grown).then(|| full_page(pass.check));
+            doubt = (passed_by_absence && !listing_has_grown).then(|| full_page_doubt(pass.check));
         }
 
         let mut control = None;
-        if matches!(blanket, Blanket::Suspected)
+        if matches!(catch_all, CatchAllReply::Suspected)
             && let Some(write) = writes.newest_first().next()
         {
             control = self.read_unwritten(pass.check, write, UNWRITTEN)?;
         }
         let content = control.filter(|reply| Empty::of(&pass.check.request, reply).is_none());
         let content = content.and_then(|reply| body(pass.check, &reply));
-        pass.unproven.get_mut().blanket = content.map_or(Blanket::Refuted, Blanket::Body);
+        pass.unproven.get_mut().catch_all = content.map_or(CatchAllReply::Refuted, CatchAllReply::Body);
 
         if listing_may_be_full || writes.count() > 0 {
             scenario::age_sessions(self.loads);

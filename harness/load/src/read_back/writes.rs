@@ -1,6 +1,6 @@
 //! A set of acknowledged writes, at one bit each.
 
-/// Indices in the order of acknowledgement.
+/// A bit set in 64-bit words. Bit `i` stands for the write with index `i`, in the order of acknowledgement.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Writes(Vec<u64>);
 

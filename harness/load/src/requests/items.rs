@@ -20,7 +20,7 @@ use crate::rows::Rows;
 /// How many items stay in memory once there is an [`Archive`].
 const MAX_ITEMS_IN_MEMORY: usize = 4_096;
 
-/// What a user knows. A clone is a snapshot.
+/// The state of a virtual user, from which its requests are rendered. A clone is a snapshot.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Session {
     pub(crate) variables: Vec<Cell>,
@@ -28,10 +28,11 @@ pub(crate) struct Session {
     /// `{{ id }}` and `{{ n }}`: those of the iteration, or during a login those of the user.
     pub(crate) id: String,
     pub(crate) n: u64,
-    /// The index of its row.
+    /// The index of the user's row in the load's data.
     pub(crate) row: u64,
+    /// The seed of the random values in templates: the same number gives the same values.
     pub(crate) draw: u64,
-    /// The samples that were taken since its latest response, on their way to that record.
+    /// The samples of custom metrics, by name, that were taken since the latest response and are not yet recorded.
     pub(crate) samples: Vec<(String, serde_json::Number)>,
 }
 
@@ -52,17 +53,18 @@ impl Session {
 /// A request that was acknowledged or may have happened, from the first that declares an effect on. Any of them may change the item.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Version {
-    /// The number of its request, and the index of its step.
+    /// The number of the request.
     pub(crate) n: u32,
+    /// The index of the step that sent the request.
     pub(crate) step: usize,
     /// What its step declares.
     pub(crate) effect: Option<Effect>,
     pub(crate) is_acknowledged: bool,
     /// An attempt got no response, so it may take effect after later changes.
     pub(crate) may_be_late: bool,
-    /// When it was sent, and when it ended.
+    /// When the request was sent and when it ended, in nanoseconds.
     pub(crate) span: (u64, u64),
-    /// As it was after the step.
+    /// The user's session after the step.
     pub(crate) session: Session,
 }
 
@@ -82,19 +84,21 @@ pub(crate) struct Item {
 #[derive(Debug, Default)]
 pub(crate) struct Items(Mutex<Table>);
 
+/// The state behind the lock of [`Items`].
 #[derive(Debug, Default)]
 pub(crate) struct Table {
     by_iteration: BTreeMap<u32, Arc<Item>>,
     archive: Option<Archive>,
-    /// For each item with a key: the hash of that, and when the item was created, or 0.
+    /// One row of two numbers for each item with a key: `[hash of the key, creation time]`. The time is 0 if the item's
+    /// first version is not a write. A `Spill<N>` is a table with `N` numbers per row that can overflow to disk.
     keys: Spill<2>,
-    /// For the keys of several items: the last two times at which each was given to a new one, the later first.
+    /// For each key that several items share, by its hash: `[latest, second latest]` creation time.
     created: BTreeMap<u64, [u64; 2]>,
     /// By how many nanoseconds the clocks of two agents may differ.
     pub(crate) skew: u64,
     /// Whether an agent may have created items that it did not report.
     pub(crate) is_incomplete: bool,
-    /// By user.
+    /// The login state of each user, by the user's number.
     pub(crate) readers: BTreeMap<u32, Reader>,
 }
 
@@ -102,25 +106,32 @@ pub(crate) struct Table {
 #[derive(Debug)]
 struct Archive {
     key: SealingKey,
-    /// By iteration.
+    /// For each iteration, where its item is in `encrypted_json`.
     handles: Spill<1>,
-    sealed: Spill<1>,
-    /// The latest that was read: judging one response asks for it several times.
+    /// The bytes of the items.
+    encrypted_json: Spill<1>,
+    /// The iteration and item that were read last. Judging one response needs the same item several times.
     cached: Option<(u32, Arc<Item>)>,
 }
 
 impl Archive {
     fn add(&mut self, iteration: u32, item: &Item) -> Option<()> {
-        let sealed = self.key.seal(serde_json::to_vec(item).ok()?)?;
-        self.handles
-            .set(iteration.into(), [self.sealed.push_bytes(&sealed)]);
+        let encrypted_json = self.key.seal(serde_json::to_vec(item).ok()?)?;
+        self.handles.set(
+            iteration.into(),
+            [self.encrypted_json.push_bytes(&encrypted_json)],
+        );
         Some(())
     }
 
     fn get(&mut self, iteration: u32) -> Option<Arc<Item>> {
-        if self.cached.as_ref().is_none_or(|(known, _)| *known != iteration) {
+        if self
+            .cached
+            .as_ref()
+            .is_none_or(|(cached_iteration, _)| *cached_iteration != iteration)
+        {
             let [handle] = self.handles.get(iteration.into());
-            let json = self.key.open(&self.sealed.bytes(handle))?;
+            let json = self.key.open(&self.encrypted_json.bytes(handle))?;
             self.cached = Some((iteration, Arc::new(serde_json::from_slice(&json).ok()?)));
         }
         self.cached.as_ref().map(|(_, item)| Arc::clone(item))
@@ -131,7 +142,8 @@ fn hash(key: &str) -> u64 {
     BuildHasherDefault::<DefaultHasher>::default().hash_one(key)
 }
 
-/// What the read-back knows about the credentials of a user.
+/// The login state of one user during the read-back. An expired session can make an item look absent, so the user
+/// may have to log in again before such a read counts.
 #[derive(Debug, Default)]
 pub(crate) struct Reader {
     /// Its new session, if it has logged in again.
@@ -141,10 +153,12 @@ pub(crate) struct Reader {
     pub(crate) needs_login: bool,
     /// One of its reads found an item, so its credentials work.
     pub(crate) has_seen_item: bool,
-    /// One of its reads counts only once it is decided, after the round, whether it has to log in again.
+    /// A read of this round does not count yet, because the session may have expired. The *review* after the round
+    /// makes the user log in again, unless another read has shown that the credentials work.
     pub(crate) needs_review: bool,
+    /// Such a review has taken place.
     pub(crate) is_reviewed: bool,
-    /// The read-back has paused since its login, so the session may have expired again.
+    /// The read-back has paused since the user's last login, so the session may have expired in the meantime.
     pub(crate) is_aged: bool,
 }
 
@@ -155,8 +169,8 @@ impl Items {
 
     /// Stores an item, if a version of it was acknowledged. `key` are the variables by which it is read back.
     pub(crate) fn insert(&self, iteration: u32, user: u32, versions: Vec<Version>, key: &[usize]) {
-        let is_promised = |version: &Version| version.is_acknowledged && version.effect.is_some();
-        let Some(latest) = versions.iter().rposition(is_promised) else {
+        let is_acknowledged_effect = |version: &Version| version.is_acknowledged && version.effect.is_some();
+        let Some(latest) = versions.iter().rposition(is_acknowledged_effect) else {
             return;
         };
         let variables = &versions[latest].session.variables;
@@ -198,7 +212,7 @@ impl Items {
         table.archive = Some(Archive {
             key,
             handles: Spill::new(directory),
-            sealed: Spill::new(directory),
+            encrypted_json: Spill::new(directory),
             cached: None,
         });
     }
@@ -213,9 +227,13 @@ impl Items {
             .map(|key| (key, [0; 2]))
             .collect();
         for index in 0..table.keys.end() {
-            let [key, at] = table.keys.get(index);
+            let [key, created_at] = table.keys.get(index);
             if let Some(created) = table.created.get_mut(&key) {
-                *created = [created[0].max(at), created[0].min(at).max(created[1])];
+                // Keeps the two latest of the three times.
+                *created = [
+                    created[0].max(created_at),
+                    created[0].min(created_at).max(created[1]),
+                ];
             }
         }
     }
@@ -225,7 +243,7 @@ impl Items {
         let table = self.lock();
         if let Some(archive) = &table.archive {
             archive.handles.verify()?;
-            archive.sealed.verify()?;
+            archive.encrypted_json.verify()?;
         }
         table.keys.verify()
     }
@@ -247,8 +265,17 @@ impl Items {
     pub(crate) fn is_reused(&self, item: &Item, since: u64) -> bool {
         item.key.as_ref().is_some_and(|key| {
             let table = self.lock();
-            let is_later = |at: &u64| ![0, item.versions[0].span.1].contains(at) && at + table.skew > since;
-            table.is_incomplete || table.created.get(&hash(key)).into_iter().flatten().any(is_later)
+            // 0 stands for no creation, and the end of the first version is this item's own creation.
+            let is_later_creation = |created_at: &u64| {
+                ![0, item.versions[0].span.1].contains(created_at) && created_at + table.skew > since
+            };
+            table.is_incomplete
+                || table
+                    .created
+                    .get(&hash(key))
+                    .into_iter()
+                    .flatten()
+                    .any(is_later_creation)
         })
     }
 }

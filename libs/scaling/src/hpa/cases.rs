@@ -1,4 +1,5 @@
-//! Tables of cases: each row has inputs and Kubernetes' result, which is compared with the result of this model.
+//! Checks this model of the Horizontal Pod Autoscaler against test cases. A *row* is one case: a JSON object with the
+//! inputs of a calculation and the result that Kubernetes gives.
 //!
 //! A file is a JSON array of rows. Every row has a `kind`, the values of that kind, and what is expected (`exp`,
 //! `util`, `usage`, `error`, `cond`, `log_len`); `compat` names a version, `id`, `src` and `note` are descriptive.
@@ -70,19 +71,20 @@ pub struct Evaluated {
 /// # Errors
 /// Every parse error; if there is one, nothing is evaluated.
 pub fn evaluate(text: &str) -> Result<Vec<Evaluated>, Vec<CaseError>> {
-    let of_file = |message: String| {
+    let file_error = |message: String| {
         vec![CaseError {
             row: "file".to_owned(),
             field: String::new(),
             message,
         }]
     };
-    let value: Value = serde_json::from_str(text).map_err(|error| of_file(format!("not JSON: {error}")))?;
+    let value: Value =
+        serde_json::from_str(text).map_err(|error| file_error(format!("not JSON: {error}")))?;
     let Value::Array(rows) = value else {
-        return Err(of_file("a file of cases is a JSON array of rows".to_owned()));
+        return Err(file_error("a file of cases is a JSON array of rows".to_owned()));
     };
     if rows.is_empty() {
-        return Err(of_file("there are no rows".to_owned()));
+        return Err(file_error("there are no rows".to_owned()));
     }
     let sink = Sink::default();
     let rows: Vec<Option<(Row, Vec<String>)>> = rows

@@ -72,7 +72,7 @@ impl Expected {
         Self {
             replicas: Some(fields.replicas("exp")),
             error: fields.optional_text("error").map(str::to_owned),
-            conditions: conditions(fields),
+            conditions: parse_conditions(fields),
             ..Self::default()
         }
     }
@@ -81,7 +81,7 @@ impl Expected {
     pub(super) fn of_rate(fields: &Fields<'_>) -> Self {
         Self {
             replicas: Some(fields.replicas("exp")),
-            conditions: conditions(fields),
+            conditions: parse_conditions(fields),
             ..Self::default()
         }
     }
@@ -90,7 +90,7 @@ impl Expected {
     pub(super) fn of_stabilize(fields: &Fields<'_>) -> Self {
         Self {
             replicas: Some(fields.replicas("exp")),
-            conditions: conditions(fields),
+            conditions: parse_conditions(fields),
             log_len: fields
                 .optional_int("log_len", 0, i64::from(u32::MAX))
                 .map(|len| len as usize),
@@ -155,7 +155,7 @@ impl ExpectedCondition {
 }
 
 /// `cond`: one text or an array of texts, each `Type=Status/Reason` or a reason.
-fn conditions(fields: &Fields<'_>) -> Vec<ExpectedCondition> {
+fn parse_conditions(fields: &Fields<'_>) -> Vec<ExpectedCondition> {
     let texts: Vec<&str> = match fields.value("cond") {
         None => Vec::new(),
         Some(value) if value.is_array() => {

@@ -1,4 +1,7 @@
-//! Rows about an autoscaler's history: stabilisation and rate limits.
+//! Parses the test cases for stabilisation and rate limits, which depend on an autoscaler's history.
+//!
+//! A *row* is one case: a JSON object with inputs, such as `cur` (the current replicas), and Kubernetes' result. Parsing a
+//! row gives a closure that runs the model on those inputs.
 
 use std::time::Duration;
 
@@ -18,64 +21,64 @@ pub(super) fn now() -> Instant {
 }
 
 /// `kind = "rate"`: the limits of a step.
-pub(super) fn rate_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
-    let (min, max) = bounds(fields);
+pub(super) fn parse_rate_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
+    let (min, max) = parse_bounds(fields);
     let mut spec = Spec::new(min, max);
     spec.compat = compat;
-    let behavior = behavior(fields, spec.downscale_stabilization);
-    let history = history(fields, None);
-    let (current, proposal) = (fields.replicas("cur"), proposal(fields));
+    let behavior = parse_behavior(fields, spec.downscale_stabilization);
+    let history = parse_history(fields, None);
+    let (current, proposal) = (fields.replicas("cur"), parse_proposal(fields));
     Box::new(move || {
         let step = rate::with_behavior(&spec, &behavior, &history, now(), current, proposal);
-        limited(step)
+        rate_result(step)
     })
 }
 
 /// `kind = "rate_legacy"`: the limits of a step without a behavior.
-pub(super) fn legacy_rate_row(fields: &Fields<'_>) -> Evaluation {
-    let (min, max) = bounds(fields);
-    let (current, proposal) = (fields.replicas("cur"), proposal(fields));
-    Box::new(move || limited(rate::without_behavior(current, proposal, min, max)))
+pub(super) fn parse_legacy_rate_row(fields: &Fields<'_>) -> Evaluation {
+    let (min, max) = parse_bounds(fields);
+    let (current, proposal) = (fields.replicas("cur"), parse_proposal(fields));
+    Box::new(move || rate_result(rate::without_behavior(current, proposal, min, max)))
 }
 
 /// `kind = "stabilize"`: the windows of a behavior.
-pub(super) fn stabilize_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
+pub(super) fn parse_stabilize_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
     let window = |name| fields.optional_seconds(name, ScalingRules::MAX_WINDOW);
     let mut behavior = Behavior::defaults(Spec::DOWNSCALE_STABILIZATION);
     behavior.up.window = window("up_window").unwrap_or(behavior.up.window);
     behavior.down.window = window("down_window").unwrap_or(behavior.down.window);
-    let mut history = recommended(fields);
-    let (current, proposal) = (fields.replicas("cur"), proposal(fields));
+    let mut history = parse_recommendation_history(fields);
+    let (current, proposal) = (fields.replicas("cur"), parse_proposal(fields));
     Box::new(move || {
         let (stable, stabilization_reason) =
             stabilize::both_directions(&mut history, now(), current, proposal, &behavior, compat);
-        stabilized(stable, proposal, stabilization_reason, &history)
+        stabilization_result(stable, proposal, stabilization_reason, &history)
     })
 }
 
 /// `kind = "stabilize_legacy"`: the window of the controller's flag.
-pub(super) fn legacy_stabilize_row(fields: &Fields<'_>) -> Evaluation {
+pub(super) fn parse_legacy_stabilize_row(fields: &Fields<'_>) -> Evaluation {
     // The current size does not matter to this rule; rows may give it all the same.
     let _ = fields.optional_replicas("cur");
-    let (mut history, proposal) = (recommended(fields), proposal(fields));
+    let (mut history, proposal) = (parse_recommendation_history(fields), parse_proposal(fields));
     let window = fields
         .optional_seconds("down_window", Duration::from_secs(1_000_000_000))
         .unwrap_or(Spec::DOWNSCALE_STABILIZATION);
     Box::new(move || {
         let stable = stabilize::down_only(&mut history, now(), proposal, window);
-        stabilized(stable, proposal, Reason::ScaleDownStabilized, &history)
+        stabilization_result(stable, proposal, Reason::ScaleDownStabilized, &history)
     })
 }
 
 /// A history of only `recs`.
-fn recommended(fields: &Fields<'_>) -> History {
+fn parse_recommendation_history(fields: &Fields<'_>) -> History {
     History {
-        recommendations: Some(recommendations(fields).unwrap_or_default()),
+        recommendations: Some(parse_recommendations(fields).unwrap_or_default()),
         ..History::default()
     }
 }
 
-fn limited(step: rate::Limited) -> ModelResult {
+fn rate_result(step: rate::Limited) -> ModelResult {
     ModelResult {
         replicas: Some(step.replicas),
         reason: Some(step.reason),
@@ -83,7 +86,12 @@ fn limited(step: rate::Limited) -> ModelResult {
     }
 }
 
-fn stabilized(stable: i32, proposal: i32, stabilization_reason: Reason, history: &History) -> ModelResult {
+fn stabilization_result(
+    stable: i32,
+    proposal: i32,
+    stabilization_reason: Reason,
+    history: &History,
+) -> ModelResult {
     let reason = if stable == proposal {
         Reason::ReadyForNewScale
     } else {
@@ -98,7 +106,7 @@ fn stabilized(stable: i32, proposal: i32, stabilization_reason: Reason, history:
 }
 
 /// `min` (1 if it is missing) and `max`.
-pub(super) fn bounds(fields: &Fields<'_>) -> (i32, i32) {
+pub(super) fn parse_bounds(fields: &Fields<'_>) -> (i32, i32) {
     let (min, max) = (
         fields.optional_replicas("min").unwrap_or(1),
         fields.replicas("max"),
@@ -110,15 +118,16 @@ pub(super) fn bounds(fields: &Fields<'_>) -> (i32, i32) {
 }
 
 /// `up_events`, `down_events` and recommendations.
-pub(super) fn history(fields: &Fields<'_>, recommendations: Option<Vec<Recommendation>>) -> History {
+pub(super) fn parse_history(fields: &Fields<'_>, recommendations: Option<Vec<Recommendation>>) -> History {
     History {
         recommendations,
-        ups: events(fields, "up_events"),
-        downs: events(fields, "down_events"),
+        ups: parse_events(fields, "up_events"),
+        downs: parse_events(fields, "down_events"),
     }
 }
 
-fn events(fields: &Fields<'_>, name: &'static str) -> Vec<Event> {
+/// Parses past scaling events: each changed the size by `n` replicas, `age` seconds ago.
+fn parse_events(fields: &Fields<'_>, name: &'static str) -> Vec<Event> {
     let events = fields.optional_objects(name).unwrap_or_default();
     let read = |event: &Fields<'_>| {
         let read = Event {
@@ -132,8 +141,9 @@ fn events(fields: &Fields<'_>, name: &'static str) -> Vec<Event> {
     events.iter().map(read).collect()
 }
 
-/// `recs`; none if it is missing or null, which is not the same as empty.
-pub(super) fn recommendations(fields: &Fields<'_>) -> Option<Vec<Recommendation>> {
+/// Parses `recs`, the past recommendations: `n` replicas, `age` seconds ago. `None` if the field is missing or
+/// null.
+pub(super) fn parse_recommendations(fields: &Fields<'_>) -> Option<Vec<Recommendation>> {
     let entries = fields.optional_objects("recs")?;
     let read = |entry: &Fields<'_>| {
         let read = Recommendation {
@@ -147,15 +157,15 @@ pub(super) fn recommendations(fields: &Fields<'_>) -> Option<Vec<Recommendation>
 }
 
 /// `pre`: what the metrics asked for.
-fn proposal(fields: &Fields<'_>) -> i32 {
+fn parse_proposal(fields: &Fields<'_>) -> i32 {
     fields.int("pre", i64::from(i32::MIN), i64::from(i32::MAX)) as i32
 }
 
 /// `up` and `down`, each with the defaults for what it leaves out.
-pub(super) fn behavior(fields: &Fields<'_>, window: Duration) -> Behavior {
+pub(super) fn parse_behavior(fields: &Fields<'_>, window: Duration) -> Behavior {
     let direction = |name: &'static str, defaults: ScalingRules| match fields.optional_object(name) {
         None => defaults,
-        Some(inner) => scaling_rules(&inner, defaults),
+        Some(inner) => parse_scaling_rules(&inner, defaults),
     };
     Behavior {
         up: direction("up", ScalingRules::up()),
@@ -163,7 +173,7 @@ pub(super) fn behavior(fields: &Fields<'_>, window: Duration) -> Behavior {
     }
 }
 
-fn scaling_rules(fields: &Fields<'_>, mut rules: ScalingRules) -> ScalingRules {
+fn parse_scaling_rules(fields: &Fields<'_>, mut rules: ScalingRules) -> ScalingRules {
     const SELECT: &[(&str, Select)] = &[
         ("Max", Select::Max),
         ("Min", Select::Min),
@@ -172,7 +182,7 @@ fn scaling_rules(fields: &Fields<'_>, mut rules: ScalingRules) -> ScalingRules {
     if let Some(policies) = fields.optional_array("policies") {
         let each = policies.iter().enumerate();
         rules.policies = each
-            .filter_map(|(index, value)| policy(fields, index, value))
+            .filter_map(|(index, value)| parse_policy(fields, index, value))
             .collect();
     }
     if fields.value("select").is_some() {
@@ -189,7 +199,7 @@ fn scaling_rules(fields: &Fields<'_>, mut rules: ScalingRules) -> ScalingRules {
 }
 
 /// `["Pods", 4, 15]`: type, value, seconds.
-fn policy(fields: &Fields<'_>, index: usize, value: &Value) -> Option<ScalingPolicy> {
+fn parse_policy(fields: &Fields<'_>, index: usize, value: &Value) -> Option<ScalingPolicy> {
     let at = format!("policies[{index}]");
     let Some([kind, amount, period]) = value.as_array().map(Vec::as_slice) else {
         fields.problem(
@@ -202,9 +212,9 @@ fn policy(fields: &Fields<'_>, index: usize, value: &Value) -> Option<ScalingPol
         return None;
     };
     let amount = fields.integer(&format!("{at}[1]"), amount, 1, i64::from(i32::MAX));
-    let longest = ScalingRules::MAX_PERIOD.as_secs() as i64;
-    let period = fields.integer(&format!("{at}[2]"), period, 1, longest);
-    let make = match kind.as_str() {
+    let max_period = ScalingRules::MAX_PERIOD.as_secs() as i64;
+    let period = fields.integer(&format!("{at}[2]"), period, 1, max_period);
+    let change_of = match kind.as_str() {
         Some("Pods") => Change::Pods,
         Some("Percent") => Change::Percent,
         _ => {
@@ -215,5 +225,8 @@ fn policy(fields: &Fields<'_>, index: usize, value: &Value) -> Option<ScalingPol
             return None;
         }
     };
-    Some(ScalingPolicy::per_seconds(make(amount? as i32), period? as u64))
+    Some(ScalingPolicy::per_seconds(
+        change_of(amount? as i32),
+        period? as u64,
+    ))
 }

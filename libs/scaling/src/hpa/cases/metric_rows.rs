@@ -1,4 +1,7 @@
-//! Rows about one metric, and metrics inside of rows about a reconcile.
+//! Parses the test cases for one metric, and the metrics within a case for a reconcile.
+//!
+//! A *row* is one case: a JSON object with inputs, such as `cur` (the current replicas), and Kubernetes' result. Parsing a
+//! row gives a closure that runs the model on those inputs.
 
 use serde_json::Value;
 
@@ -36,10 +39,10 @@ pub(super) const KINDS: &[(&str, MetricKind)] = &[
 ];
 
 /// A row about one metric.
-pub(super) fn metric_row(fields: &Fields<'_>, kind: MetricKind, compat: Compat) -> Evaluation {
-    let scale = scale(fields, fields.replicas("cur"));
-    let metric = metric_of(fields, kind);
-    let tolerance = tolerance(fields);
+pub(super) fn parse_metric_row(fields: &Fields<'_>, kind: MetricKind, compat: Compat) -> Evaluation {
+    let scale = parse_scale(fields, fields.replicas("cur"));
+    let metric = parse_metric_of_kind(fields, kind);
+    let tolerance = parse_tolerance(fields);
     let calculation = Calculation { tolerance, compat };
     Box::new(move || match metric.propose(&scale, &calculation) {
         Ok(proposal) => ModelResult {
@@ -56,7 +59,7 @@ pub(super) fn metric_row(fields: &Fields<'_>, kind: MetricKind, compat: Compat) 
 }
 
 /// `cur` replicas, of which `ready` are ready and `status` exist; both default to all.
-pub(super) fn scale(fields: &Fields<'_>, current: i32) -> Scale {
+pub(super) fn parse_scale(fields: &Fields<'_>, current: i32) -> Scale {
     let status = fields.optional_replicas("status").unwrap_or(current);
     Scale {
         status,
@@ -66,7 +69,7 @@ pub(super) fn scale(fields: &Fields<'_>, current: i32) -> Scale {
 }
 
 /// `tol`: an array of two fractions, down and up.
-pub(super) fn tolerance(fields: &Fields<'_>) -> Tolerance {
+pub(super) fn parse_tolerance(fields: &Fields<'_>) -> Tolerance {
     match fields.optional_array("tol") {
         None => Tolerance::default(),
         Some([down, up]) => Tolerance {
@@ -84,16 +87,16 @@ pub(super) fn tolerance(fields: &Fields<'_>) -> Tolerance {
 }
 
 /// Reads a metric from an object that names its kind, or reports a problem. Replica counts in the object go to `scale`.
-pub(super) fn metric(fields: &Fields<'_>, scale: &mut Scale) -> Option<Metric> {
+pub(super) fn parse_metric(fields: &Fields<'_>, scale: &mut Scale) -> Option<Metric> {
     let kind = fields.choice("kind", KINDS)?;
-    let metric = metric_of(fields, kind);
+    let metric = parse_metric_of_kind(fields, kind);
     scale.status = fields.optional_replicas("status").unwrap_or(scale.status);
     scale.ready = fields.optional_replicas("ready").unwrap_or(scale.ready);
     fields.finish();
     Some(metric)
 }
 
-fn metric_of(fields: &Fields<'_>, kind: MetricKind) -> Metric {
+fn parse_metric_of_kind(fields: &Fields<'_>, kind: MetricKind) -> Metric {
     let target = match kind {
         MetricKind::Resource | MetricKind::Container => fields.int("target", 1, i64::from(i32::MAX)),
         _ => fields.target(),
@@ -103,43 +106,44 @@ fn metric_of(fields: &Fields<'_>, kind: MetricKind) -> Metric {
     match kind {
         MetricKind::Resource => Metric::Resource {
             target: percent,
-            reading: Ok(pods(fields)),
+            reading: Ok(parse_pods(fields)),
         },
         MetricKind::ResourceAverage => Metric::Resource {
             target: average,
-            reading: Ok(pods(fields)),
+            reading: Ok(parse_pods(fields)),
         },
         MetricKind::Container => Metric::ContainerResource {
             target: percent,
-            reading: Ok(pods(fields)),
+            reading: Ok(parse_pods(fields)),
         },
         MetricKind::ContainerAverage => Metric::ContainerResource {
             target: average,
-            reading: Ok(pods(fields)),
+            reading: Ok(parse_pods(fields)),
         },
         MetricKind::Pods => Metric::Pods {
             target,
-            reading: Ok(pods(fields)),
+            reading: Ok(parse_pods(fields)),
         },
-        MetricKind::ObjectValue => object(fields, TotalTarget::Value(target)),
-        MetricKind::ObjectAverage => object(fields, TotalTarget::AverageValue(target)),
-        MetricKind::ExternalValue => external(fields, TotalTarget::Value(target)),
-        MetricKind::ExternalAverage => external(fields, TotalTarget::AverageValue(target)),
+        MetricKind::ObjectValue => parse_object_metric(fields, TotalTarget::Value(target)),
+        MetricKind::ObjectAverage => parse_object_metric(fields, TotalTarget::AverageValue(target)),
+        MetricKind::ExternalValue => parse_external_metric(fields, TotalTarget::Value(target)),
+        MetricKind::ExternalAverage => parse_external_metric(fields, TotalTarget::AverageValue(target)),
     }
 }
 
-fn object(fields: &Fields<'_>, target: TotalTarget) -> Metric {
-    let reading = total(fields).map(|series| series.iter().fold(0, |sum, value| value.saturating_add(sum)));
+fn parse_object_metric(fields: &Fields<'_>, target: TotalTarget) -> Metric {
+    let reading =
+        parse_total(fields).map(|series| series.iter().fold(0, |sum, value| value.saturating_add(sum)));
     Metric::Object { target, reading }
 }
 
-fn external(fields: &Fields<'_>, target: TotalTarget) -> Metric {
-    let reading = total(fields);
+fn parse_external_metric(fields: &Fields<'_>, target: TotalTarget) -> Metric {
+    let reading = parse_total(fields);
     Metric::External { target, reading }
 }
 
 /// `total`: a number, an array of numbers (series), or null if nothing could be read.
-fn total(fields: &Fields<'_>) -> Result<Vec<i64>, String> {
+fn parse_total(fields: &Fields<'_>) -> Result<Vec<i64>, String> {
     match fields.value("total") {
         None if fields.has("total") => Err("no metrics returned".to_owned()),
         None => {
@@ -162,7 +166,7 @@ fn total(fields: &Fields<'_>) -> Result<Vec<i64>, String> {
 }
 
 /// `pods` and `extra_metrics`.
-fn pods(fields: &Fields<'_>) -> PodReading {
+fn parse_pods(fields: &Fields<'_>) -> PodReading {
     let pods = fields.optional_objects("pods").unwrap_or_else(|| {
         if fields.value("pods").is_none() {
             fields.problem("pods", "is missing: give an array of pods");
@@ -177,12 +181,13 @@ fn pods(fields: &Fields<'_>) -> PodReading {
     let superfluous =
         |(index, value)| fields.integer(&format!("extra_metrics[{index}]"), value, i64::MIN, i64::MAX);
     PodReading {
-        pods: pods.iter().map(pod).collect(),
+        pods: pods.iter().map(parse_pod).collect(),
         superfluous: extra.filter_map(superfluous).collect(),
     }
 }
 
-fn pod(fields: &Fields<'_>) -> PodSample {
+/// Parses a pod: `st` is its state, `v` its value of the metric, and `req` its resource request.
+fn parse_pod(fields: &Fields<'_>) -> PodSample {
     const STATES: &[(&str, PodState)] = &[
         ("ok", PodState::Counted),
         ("unready", PodState::Unready),

@@ -1,26 +1,29 @@
-//! Rows about a whole reconcile.
+//! Parses the test cases for a reconcile, which is one whole pass of the autoscaler.
+//!
+//! A *row* is one case: a JSON object with inputs, such as `cur` (the current replicas), and Kubernetes' result. Parsing a
+//! row gives a closure that runs the model on those inputs.
 
 use std::time::Duration;
 
 use super::compare::{Evaluation, ModelResult};
 use super::fields::Fields;
-use super::history_rows::{behavior, bounds, history, now, recommendations};
-use super::metric_rows::{metric, scale, tolerance};
+use super::history_rows::{now, parse_behavior, parse_bounds, parse_history, parse_recommendations};
+use super::metric_rows::{parse_metric, parse_scale, parse_tolerance};
 use crate::hpa::{Compat, ConditionType, Metric, Reason, Scale, Spec, State, reconcile, written};
 
 /// `kind = "reconcile"`.
-pub(super) fn reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
-    let (min, max) = bounds(fields);
+pub(super) fn parse_reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
+    let (min, max) = parse_bounds(fields);
     let mut spec = Spec::new(min, max);
     spec.compat = compat;
-    spec.tolerance = tolerance(fields);
+    spec.tolerance = parse_tolerance(fields);
     let longest = Duration::from_secs(1_000_000_000);
     if let Some(window) = fields.optional_seconds("down_window", longest) {
         spec.downscale_stabilization = window;
     }
 
     spec.behavior = fields.optional_object("behavior").map(|inner| {
-        let behavior = behavior(&inner, spec.downscale_stabilization);
+        let behavior = parse_behavior(&inner, spec.downscale_stabilization);
         inner.finish();
         behavior
     });
@@ -29,7 +32,7 @@ pub(super) fn reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
     }
 
     let mut state = State {
-        history: history(fields, recommendations(fields)),
+        history: parse_history(fields, parse_recommendations(fields)),
         ..State::default()
     };
     if fields.optional_bool("scaled_to_zero") == Some(true) {
@@ -38,8 +41,8 @@ pub(super) fn reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
             .set(ConditionType::ScaledToZero, true, Reason::ScaledToZero);
     }
 
-    let mut scale = scale(fields, fields.replicas("cur"));
-    let metrics = metrics(fields, &mut scale);
+    let mut scale = parse_scale(fields, fields.replicas("cur"));
+    let metrics = parse_metrics(fields, &mut scale);
     Box::new(move || {
         let Some(outcome) = reconcile(&spec, &mut state, now(), Some(&scale), &metrics) else {
             return ModelResult::default();
@@ -57,12 +60,12 @@ pub(super) fn reconcile_row(fields: &Fields<'_>, compat: Compat) -> Evaluation {
 }
 
 /// `metric` or `metrics`, then as many of an unknown type as `invalid_metrics` says.
-fn metrics(fields: &Fields<'_>, scale: &mut Scale) -> Vec<Metric> {
+fn parse_metrics(fields: &Fields<'_>, scale: &mut Scale) -> Vec<Metric> {
     let mut objects: Vec<Fields<'_>> = fields.optional_object("metric").into_iter().collect();
     objects.extend(fields.optional_objects("metrics").unwrap_or_default());
     let mut found: Vec<Metric> = objects
         .iter()
-        .filter_map(|object| metric(object, scale))
+        .filter_map(|object| parse_metric(object, scale))
         .collect();
     let invalid = fields.optional_int("invalid_metrics", 0, 1000).unwrap_or(0);
     found.extend((0..invalid).map(|_| Metric::Unknown {

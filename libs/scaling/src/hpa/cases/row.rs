@@ -1,10 +1,12 @@
-//! One row: what is to be evaluated, and what is expected of it.
+//! Parses one row, which is one test case: the calculation to run, and the result that Kubernetes gives for it.
 
 use super::compare::{Evaluation, Expected};
 use super::fields::Fields;
-use super::history_rows::{legacy_rate_row, legacy_stabilize_row, rate_row, stabilize_row};
-use super::metric_rows::{self, metric_row};
-use super::reconcile_rows::reconcile_row;
+use super::history_rows::{
+    parse_legacy_rate_row, parse_legacy_stabilize_row, parse_rate_row, parse_stabilize_row,
+};
+use super::metric_rows::{self, parse_metric_row};
+use super::reconcile_rows::parse_reconcile_row;
 use crate::hpa::Compat;
 
 /// A row that could be read.
@@ -39,15 +41,15 @@ impl Row {
             ("stabilize", Kind::Stabilize),
             ("stabilize_legacy", Kind::StabilizeLegacy),
         ]);
-        let compat = compat(fields);
+        let compat = parse_compat(fields);
         let kind = fields.choice("kind", &kinds)?;
         let evaluate = match kind {
-            Kind::Metric(kind) => metric_row(fields, kind, compat),
-            Kind::Reconcile => reconcile_row(fields, compat),
-            Kind::Rate => rate_row(fields, compat),
-            Kind::RateLegacy => legacy_rate_row(fields),
-            Kind::Stabilize => stabilize_row(fields, compat),
-            Kind::StabilizeLegacy => legacy_stabilize_row(fields),
+            Kind::Metric(kind) => parse_metric_row(fields, kind, compat),
+            Kind::Reconcile => parse_reconcile_row(fields, compat),
+            Kind::Rate => parse_rate_row(fields, compat),
+            Kind::RateLegacy => parse_legacy_rate_row(fields),
+            Kind::Stabilize => parse_stabilize_row(fields, compat),
+            Kind::StabilizeLegacy => parse_legacy_stabilize_row(fields),
         };
         let expected = match kind {
             Kind::Metric(_) => Expected::of_metric(fields),
@@ -64,7 +66,7 @@ impl Row {
     }
 }
 
-fn compat(fields: &Fields<'_>) -> Compat {
+fn parse_compat(fields: &Fields<'_>) -> Compat {
     let Some(text) = fields.optional_text("compat") else {
         return Compat::default();
     };
