@@ -98,7 +98,7 @@ fn write(waiting: &Receiver<Vec<u8>>, mut output: impl Write, held: &AtomicU64) 
         match next {
             Ok(bytes) => write_frame(&mut output, &bytes)?,
             Err(RecvTimeoutError::Timeout) => {
-                write_frame(&mut output, &Frame::Status(Status::Alive).bytes())?
+                write_frame(&mut output, &Frame::Status(Status::Alive).bytes())?;
             }
             Err(RecvTimeoutError::Disconnected) => break,
         }

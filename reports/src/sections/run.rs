@@ -181,11 +181,11 @@ fn overview(doc: &mut Document, report: &RunReport, subject: &Subject) {
         });
     }
     doc.section(Full, format!("checks{heading_suffix}"), |doc| {
-        checks::checks(doc, worst)
+        checks::checks(doc, worst);
     });
     if let Some(whole) = worst.summary.window("") {
         doc.section(Full, format!("errors{heading_suffix}"), |doc| {
-            errors::causes(doc, whole)
+            errors::causes(doc, whole);
         });
     }
 }
