@@ -41,14 +41,8 @@ const ZERO: ArmSpec = (
         (THRESHOLD_KEY, "1"),
     ],
 );
-const POOL_OF_TWENTY: ArmSpec = (
-    "kalman+shared",
-    &[(SCALER, "kalman"), SHARED, (MIN, "4"), (MAX, "5")],
-);
-const POOL_OF_HUNDRED: ArmSpec = (
-    "kalman+shared",
-    &[(SCALER, "kalman"), SHARED, (MIN, "20"), (MAX, "25")],
-);
+const POOL_OF_TWENTY: ArmSpec = ("kalman+shared", &[(SCALER, "kalman"), SHARED, (MAX, "5")]);
+const POOL_OF_HUNDRED: ArmSpec = ("kalman+shared", &[(SCALER, "kalman"), SHARED, (MAX, "25")]);
 const BURST_POOLS: (&str, &str) = (POOLS, "per-operation");
 const BURST_MAX: (&str, &str) = (MAX, "3");
 const BURST_TARGET: (&str, &str) = (TARGET, "1");
@@ -182,7 +176,7 @@ pub(crate) const TOPICS: &[Topic] = &[
         second_baseline: Some(SCALED_TO_ZERO),
         is_extra: false,
         description: "Five groups of the same twenty functions get 67 calls/s together, for four minutes after a warm-up of \
-            one. The pool is five times as large.",
+            one. The pool may grow five times as large.",
         on_cluster: None,
         modelled: Some(Arms {
             all: &[HPA_FOR_EACH, POOL_OF_HUNDRED, ZERO],
