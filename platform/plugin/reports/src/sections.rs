@@ -185,6 +185,24 @@ impl Sections for Platform {
         if let Some(scaler) = settings.pointer_mut("/platform/scaler") {
             *scaler = arms::scaler_setting(scaler, arm).into();
         }
+        // This list follows from `pools`, and would fill a row for each function.
+        if let Some(Value::Object(platform)) = settings.get_mut("platform") {
+            platform.remove("function_layers");
+        }
         arms::add_tolerated_faults(settings);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_layers_of_functions_are_not_compared_as_settings() {
+        let mut settings = json!({ "platform": { "pools": "per-function", "function_layers": ["a", "b"] } });
+        Platform.normalize_settings(&mut settings, None);
+        assert_eq!(settings, json!({ "platform": { "pools": "per-function" } }));
     }
 }
