@@ -5,7 +5,7 @@
 #   docs/benchmarks.sh TOPIC...   these topics, even if already measured
 #   docs/benchmarks.sh --list     the topics, roughly how long each takes, and its command
 #
-# Needs an idle machine, `tests/zoo/install --tools` for the other load generators, and Docker for the topic `kubernetes`.
+# Needs an idle machine, `tests/zoo/install --tools` for the other load generators, and Docker for the topics on kind.
 # A topic's table is what its command prints as Markdown; it goes between `<!-- TOPIC -->` and `<!-- /TOPIC -->`.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -46,6 +46,7 @@ topics=(
   'leaders 1 cargo run --release --example leaders -- 100'
   'agreement 2 cargo bench --features peer --bench platform agreement'
   'simulation 3 tests/simulation.py local "$TALLY"'
+  'control-plane 4 tests/benchmarks/control_plane.py "$TALLY"'
   'kubernetes 115 "$TALLY" evaluate --target kind --out reports/results'
   'simulated-kind 2 tests/simulation.py kind "$TALLY"'
 )
@@ -96,7 +97,7 @@ for topic in "${topics[@]}"; do
   [ "$name" != builds ] || rm -rf "$target/benchmarks/build"
   status=0
   CARGO_TARGET_DIR=$target/benchmarks/build TALLY_RUNS_DIR=$kept/runs bash -c "$command" | tee "$work/output" || status=$?
-  if [ "$name" = kubernetes ]; then
+  if [ "$name" = kubernetes ] || [ "$name" = control-plane ]; then
     # An idle cluster would take CPU time from the topics that follow.
     "$TALLY" down --target kind --delete-cluster || true
     # The table is the report's summary. Exit code 3 is an invalid trial, which the report leaves out.
