@@ -234,8 +234,8 @@ impl EvaluationSection {
 
         let mut better = Vec::new();
         for (arm, label) in labels.iter().enumerate() {
-            let is_faster = latency.median(arm)? < latency.median(OWN)?;
-            let is_cheaper = cost.median(arm)? < cost.median(OWN)?;
+            let is_faster = is_lower(latency.median(arm)?, latency.median(OWN)?);
+            let is_cheaper = is_lower(cost.median(arm)?, cost.median(OWN)?);
             if is_faster && is_cheaper {
                 better.push(*label);
             }
@@ -328,6 +328,11 @@ impl EvaluationSection {
     }
 }
 
+/// Pod-seconds are sums over samples, so equal costs can differ by a rounding error.
+fn is_lower(value: f64, other: f64) -> bool {
+    value < other * (1.0 - 1e-9)
+}
+
 /// A long paragraph, because a single string has a length limit.
 pub(super) fn by_sentence(text: &str) -> Text {
     text.split_inclusive(". ").fold(Text::default(), Text::then)
@@ -341,4 +346,15 @@ fn csv_lines(key: &str, arm: &Arm, estimate: &Estimate) -> Vec<String> {
             format!("{key},{},{pair},{},{value}\n", arm.label, run.seed)
         })
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rounding_error_does_not_make_an_arm_cheaper() {
+        assert!(!is_lower(44.999_999_999_999_99, 45.0));
+        assert!(is_lower(44.9, 45.0));
+    }
 }
