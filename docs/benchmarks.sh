@@ -101,7 +101,7 @@ for topic in "${topics[@]}"; do
     # An idle cluster would take CPU time from the topics that follow.
     "$TALLY" down --target kind --delete-cluster || true
     # The table is the report's summary. Exit code 3 is an invalid trial, which the report leaves out.
-    if grep -q '^report: ' "$work/output"; then
+    if [ "$name" = kubernetes ] && grep -q '^report: ' "$work/output"; then
       sed '/^## /q' reports/results/README.md >"$work/output"
       [ "$status" != 3 ] || status=0
     fi

@@ -7,7 +7,7 @@ use tally_reports::unit;
 
 // The ratios in docs/benchmarks/simulation.md.
 pub(crate) const LOCAL_ERROR: &str = "0.09 to 0.82 times the latencies of local runs on two cores";
-pub(crate) const CLUSTER_ERROR: &str = "0.07 to 0.92 times the latencies of a burst on kind on two cores";
+pub(crate) const CLUSTER_ERROR: &str = "0.11 to 0.80 times the latencies of a burst on kind on two cores";
 
 /// A latency that was both measured and simulated, on seeds that the costs were not fitted to.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
