@@ -79,10 +79,16 @@ fn the_first_signal_ends_the_run_and_keeps_the_record() {
         assert!(sandbox.path("runs/long/latest/report.html").exists());
         // Answers that were not awaited are not lost: such a run is inconclusive, not unsafe.
         let checked = sandbox.tally(&["check", "--json"]).expect(3).json();
-        assert!(
-            checked["runs"][0]["trials"][0]["lost"]["count"].as_u64().unwrap() >= 8,
-            "{checked}"
+        let results = std::fs::read(sandbox.path("runs/long/latest/results.json")).unwrap();
+        let results: Value = serde_json::from_slice(&results).unwrap();
+        let (first, again) = (
+            &results["trials"][0]["correctness"],
+            &checked["runs"][0]["trials"][0],
         );
+        assert_eq!(first["lost"], 0, "{first}");
+        assert_eq!(first["checkers"][0]["checker"], "completion", "{first}");
+        assert_eq!(again["lost"]["count"], 0, "{again}");
+        assert_eq!(again["safety"], "incomplete", "{again}");
         sandbox.is_deserted();
     }
 }

@@ -197,6 +197,9 @@ pub struct CheckReport {
 }
 
 impl CheckReport {
+    /// The name of the result that [`Self::excuse_outstanding`] adds.
+    pub const COMPLETION: &str = "completion";
+
     /// The overall result that follows from the findings.
     pub fn judge(&self) -> Safety {
         let any = |findings: &[&Finding]| findings.iter().any(|finding| finding.count > 0);
@@ -252,9 +255,28 @@ impl CheckReport {
         violated.count() > usize::from(only_slow)
     }
 
-    /// Whether nothing is wrong except that results are outstanding. In a run that was stopped early, these are not lost.
-    pub fn has_only_outstanding(&self) -> bool {
-        !self.is_unsafe_in_part() && self.occurred().next().is_none()
+    /// For a trial that was stopped early: replaces the requests without a result by a doubt. Tally did not wait for them,
+    /// so they are neither lost nor overdue. A loss that a checker has proven, such as by a read-back, stands.
+    pub fn excuse_outstanding(&mut self) {
+        let outstanding = self.lost.count + self.overdue.count;
+        if outstanding == 0 || self.has_proven_violation() {
+            return;
+        }
+
+        self.lost = Finding::default();
+        self.overdue = Finding::default();
+        let doubt = Doubt::new(
+            format!("{outstanding} accepted request(s) were still outstanding when the run was stopped"),
+            "let the run finish",
+        );
+        self.checkers.push(CheckResult::new(
+            Self::COMPLETION,
+            &[Metric::Lost],
+            self.accepted,
+            false,
+            Some(doubt),
+        ));
+        self.safety = self.judge();
     }
 
     /// Whether there is a violation that missing lines cannot explain, in a record whose writer was killed.

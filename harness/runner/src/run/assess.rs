@@ -183,10 +183,11 @@ fn read_history(
     } else {
         reader.faults()?.0
     };
-    let (mut analysis, check) = checkers.analyze(reader, faults, &options)?;
+    let (mut analysis, mut check) = checkers.analyze(reader, faults, &options)?;
 
     if ended_early {
         analysis.cut_at_stop();
+        check.excuse_outstanding();
     }
     if !interrupted {
         analysis.set_load_end(stop.map_or(u64::MAX, |stop| stop.at).min(plan.measure_end()));

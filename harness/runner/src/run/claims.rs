@@ -32,7 +32,9 @@ pub fn of_checkers(check: &CheckReport, extent: Extent, slow_excuse: Option<Reas
     for result in &check.checkers {
         let claim = match &result.doubt {
             Some(doubt) => {
-                let reason = if doubt.is_untested {
+                let reason = if result.checker == CheckReport::COMPLETION {
+                    Reason::Stopped
+                } else if doubt.is_untested {
                     Reason::Untested
                 } else {
                     Reason::Unchecked
@@ -72,15 +74,6 @@ fn of_violations(check: &CheckReport, extent: Extent, slow_excuse: Option<Reason
     let is_untimed = check.unexpected.count + check.non_monotonic.count > 0;
     let state = match (check.safety, extent) {
         (Safety::Clean | Safety::Incomplete, _) => return None,
-        (Safety::Unsafe, Extent::Stopped) if check.has_only_outstanding() => {
-            let text = format!(
-                "{} accepted request(s) were still outstanding when the run was stopped",
-                check.lost.count
-            );
-            return Some(
-                Claim::new(Checker, Unknown(Reason::Stopped), text).with_remedy("let the run finish"),
-            );
-        }
         (Safety::Unsafe, Extent::Cut) if !check.is_unsafe_in_part() => Unknown(Reason::RecordIncomplete),
         (Safety::Unsafe, _) => Violated(Reason::Unsafe),
         (Safety::Broken, _) if check.has_proven_violation() => Violated(Reason::Broken),
@@ -225,6 +218,7 @@ pub(super) fn nothing_measured(offered: u64) -> Claim {
 
 #[cfg(test)]
 mod tests {
+    use tally_history::{CheckResult, Metric};
     use tally_output::Exit;
 
     use super::*;
@@ -240,6 +234,36 @@ mod tests {
     }
 
     #[test]
+    fn a_stop_excuses_outstanding_requests_and_nothing_else() {
+        for (lost, overdue) in [(11, 0), (0, 11), (5, 6)] {
+            for (wrong, exit) in [(0, Exit::Inconclusive), (1, Exit::Unsafe)] {
+                let mut check = found(Safety::Unsafe, |check| {
+                    check.lost.count = lost;
+                    check.overdue.count = overdue;
+                    check.wrong.count = wrong;
+                });
+                check.excuse_outstanding();
+                assert_eq!((check.lost.count, check.overdue.count), (0, 0));
+                assert!(check.doubt_about(Metric::Lost).unwrap().cause.starts_with("11 "));
+
+                let claims = of_checkers(&check, Extent::Stopped, None);
+                assert_eq!(verdict(&claims), exit);
+                assert!(claims.iter().any(|claim| claim.state == Unknown(Reason::Stopped)));
+            }
+        }
+    }
+
+    #[test]
+    fn a_stop_does_not_excuse_a_proven_loss() {
+        let mut check = found(Safety::Unsafe, |check| check.lost.count = 1);
+        check
+            .checkers
+            .push(CheckResult::new("durability", &[Metric::Lost], 1, true, None));
+        check.excuse_outstanding();
+        assert_eq!((check.lost.count, check.safety), (1, Safety::Unsafe));
+    }
+
+    #[test]
     fn a_disturbance_or_a_cut_record_excuses_only_what_it_can_cause() {
         let wrong = found(Safety::Unsafe, |check| check.wrong.count = 1);
         let outstanding = found(Safety::Unsafe, |check| check.lost.count = 1);
@@ -250,7 +274,6 @@ mod tests {
             (&CheckReport::default(), Extent::Whole, late, Exit::Pass),
             (&wrong, Extent::Cut, late, Exit::Unsafe),
             (&outstanding, Extent::Whole, late, Exit::Unsafe),
-            (&outstanding, Extent::Stopped, None, Exit::Inconclusive),
             (&overdue, Extent::Whole, None, Exit::Fail),
             (&overdue, Extent::Whole, late, Exit::Inconclusive),
             (&vanished, Extent::Whole, late, Exit::Fail),

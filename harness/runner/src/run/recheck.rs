@@ -32,6 +32,10 @@ pub fn recheck(
         check.safety = check.judge();
     }
 
+    if was_stopped(extent, stored, number) {
+        check.excuse_outstanding();
+    }
+
     let mut claims = stored.iter().flat_map(|stored| &stored.claims);
     let excuse = claims.find_map(|claim| match claim.state {
         ClaimState::Unknown(
@@ -44,4 +48,18 @@ pub fn recheck(
         excuse_stall(&mut claims);
     }
     claims
+}
+
+/// Whether trial `number` was stopped early. `extent` is that of the whole run, and an interrupt does not excuse what the
+/// checkers found in a trial that had already finished.
+fn was_stopped(extent: Extent, stored: Option<&RunReport>, number: u32) -> bool {
+    let all = stored.iter().flat_map(|stored| &stored.claims);
+    let claims: Vec<&Claim> = all.filter(|claim| claim.trial == number).collect();
+    let has_stop = claims
+        .iter()
+        .any(|claim| claim.state == ClaimState::Unknown(Reason::Stopped));
+    let has_violation = claims.iter().any(|claim| {
+        claim.subject == ClaimSubject::Checker && matches!(claim.state, ClaimState::Violated(_))
+    });
+    has_stop || (extent == Extent::Stopped && !has_violation)
 }
