@@ -184,7 +184,7 @@ fn latency(comparison: &Comparison, arm: usize) -> Option<String> {
     };
     Some(format!(
         "{start} {baseline_value}{}",
-        compared(comparison, metric, arm, ["faster", "slower"])
+        compared(comparison, metric, arm, Quantity::Latency)
     ))
 }
 
@@ -213,12 +213,19 @@ fn cost_sentence(comparison: &Comparison, metric: &MetricResult, arm: usize) -> 
         unit::digits(arm_value),
         comparison.arms[0].label,
         unit::digits(baseline_value),
-        compared(comparison, metric, arm, ["less", "more"])
+        compared(comparison, metric, arm, Quantity::Cost)
     ))
 }
 
+/// What a sentence compares.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Quantity {
+    Latency,
+    Cost,
+}
+
 /// The end of a sentence that gave two medians: ` (4.6 times faster, 95 % interval 4 to 5.3).`
-fn compared(comparison: &Comparison, metric: &MetricResult, arm: usize, words: [&str; 2]) -> String {
+fn compared(comparison: &Comparison, metric: &MetricResult, arm: usize, quantity: Quantity) -> String {
     let Some(difference) = metric.differences[arm].as_ref() else {
         return ".".into();
     };
@@ -234,11 +241,15 @@ fn compared(comparison: &Comparison, metric: &MetricResult, arm: usize, words: [
         Pairing::Paired => "; estimated pair by pair, not from these medians",
         Pairing::Unpaired => "; estimated trial against trial, not from these medians",
     };
-    format!(" ({}{basis}).", size(difference, words))
+    format!(" ({}{basis}).", size(difference, quantity))
 }
 
 /// `4.6 times faster, 95 % interval 4 to 5.3`, `6 % more in the only trial`.
-fn size(difference: &Difference, [low, high]: [&str; 2]) -> String {
+fn size(difference: &Difference, quantity: Quantity) -> String {
+    let (low, high) = match quantity {
+        Quantity::Latency => ("faster", "slower"),
+        Quantity::Cost => ("less", "more"),
+    };
     let is_lower = difference.estimate < 0.0;
     // Both ways as a factor above one: half the time is twice as fast.
     let factor = |ratio: f64| {
@@ -248,7 +259,7 @@ fn size(difference: &Difference, [low, high]: [&str; 2]) -> String {
             1.0 + ratio
         }
     };
-    let shows_factor = factor(difference.estimate) >= 1.5 && low == "faster";
+    let shows_factor = factor(difference.estimate) >= 1.5 && quantity == Quantity::Latency;
     let show = |ratio: f64| {
         unit::digits(if shows_factor {
             factor(ratio)

@@ -52,6 +52,7 @@ fn verdict_reason(report: &RunReport, verdict: Verdict) -> (String, &str) {
             unknown => format!("{failed} of {all} expectations failed, {unknown} could not be evaluated"),
         },
         _ => {
+            // Stored results have the cause only as text, in the first of their sentences.
             let (cause, rest) = report.sentence.split_once(". ").unwrap_or((&report.sentence, ""));
             // The first warning repeats a doubt in full, with its remedy.
             let cause = cause
