@@ -23,7 +23,7 @@ use crate::number::Number;
 use crate::path::Path;
 use crate::response::ResponseView;
 use crate::schema::Call;
-use crate::scope::{Bound, Name, Scope, Values, candidates, unknown};
+use crate::scope::{Bound, Name, Scope, Values, candidates, similar_name, unknown};
 pub use absence::{JsonField, Presence};
 pub use clauses::Clause;
 use vacuity::Statuses;
@@ -121,9 +121,13 @@ impl Check {
         let root = parse::parse(text)?;
         // `statu == 200` does not depend on the response, but its mistake is the name.
         let misspelled = || {
-            root.unknown_variables(&[])
-                .into_iter()
-                .find(|error| error.help.starts_with("did"))
+            let others = [&parse::NAMES[..], &parse::FUNCTIONS].concat();
+            root.names().into_iter().find_map(|(name, start)| match name {
+                Name::Variable(name) if similar_name(&name, &others).is_some() => {
+                    Some(unknown(&name, start, &others))
+                }
+                _ => None,
+            })
         };
         vacuity::check(&root, text, statuses).map_err(|error| misspelled().unwrap_or(error))?;
         Ok(Self {

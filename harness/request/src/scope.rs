@@ -111,15 +111,20 @@ pub(crate) enum Bound {
     Generated(Generator, u64),
 }
 
-/// The error for a `word` at `start` that is neither built in nor among `others`.
-pub(crate) fn unknown(word: &str, start: usize, others: &[&str]) -> ParseError {
+/// The name, built in or among `others`, that `word` is probably a misspelling of.
+pub(crate) fn similar_name<'a>(word: &str, others: &[&'a str]) -> Option<&'a str> {
     let known = [
         "id", "n", "row", "env", "port", "folder", "captured", "uuid", "now", "random", "choice", "text",
     ];
     let first = word.split(['.', '(']).next().unwrap_or(word);
-    let help = match closest(first, others.iter().copied().chain(known)) {
-        Some(name) if name != first => format!("did you mean `{name}`?"),
-        _ => "there is id, n, row.COLUMN, env.VARIABLE, port, folder, uuid, now, random(1, 9), choice('a', 'b'), text(8), and \
+    closest(first, others.iter().copied().chain(known)).filter(|name| *name != first)
+}
+
+/// The error for a `word` at `start` that is neither built in nor among `others`.
+pub(crate) fn unknown(word: &str, start: usize, others: &[&str]) -> ParseError {
+    let help = match similar_name(word, others) {
+        Some(name) => format!("did you mean `{name}`?"),
+        None => "there is id, n, row.COLUMN, env.VARIABLE, port, folder, uuid, now, random(1, 9), choice('a', 'b'), text(8), and \
               what a step defines with `capture.NAME` or `set.NAME`; a [[program]] has node, index and its `vars`"
             .to_owned(),
     };

@@ -93,6 +93,7 @@ fn invalid(source: &str, error: &serde_json::Error) -> ParseError {
     let place = offset(source, error.line(), error.column());
     let reason = error.to_string();
     let reason = reason.split(" at line ").next().unwrap_or_default();
+    // Serde carries the error of a visitor only as text.
     if reason.starts_with(TOO_LONG) {
         return ParseError::new(place, place, reason, "record fewer requests");
     }
