@@ -52,8 +52,8 @@ pub(crate) fn fault(fault: &FaultRecord) -> String {
         RecordedKind::Blackhole => "blackhole",
         _ => kind.as_str(),
     };
-    if let Some(links) = target
-        .split(", ")
+    if let Some(links) = fault
+        .targets()
         .map(|part| link(role, part))
         .collect::<Option<Vec<_>>>()
     {
@@ -68,7 +68,7 @@ pub(crate) fn fault(fault: &FaultRecord) -> String {
             candidate == victim || number.is_some_and(|number| number.parse::<u32>().is_ok())
         })
     };
-    if target.split(", ").all(is_candidate) {
+    if fault.targets().all(is_candidate) {
         format!("{kind} of {target}")
     } else if target.is_empty() {
         // A fault that was not set up has no victim.

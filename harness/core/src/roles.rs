@@ -65,7 +65,7 @@ pub(crate) fn resolve(selector: &Selector, nodes: &[Victim], seed: u64) -> Resul
 pub(crate) fn annotate(record: &mut FaultRecord, selector: &Selector, nodes: &[Victim]) {
     let is_victim = |node: &&Victim| {
         record.scope.victims.iter().any(|victim| victim.node == node.node)
-            || record.target.split(", ").any(|name| name == node.node)
+            || record.targets().any(|name| name == node.node)
     };
     let victims: Vec<Victim> = nodes.iter().filter(is_victim).cloned().collect();
     if !victims.is_empty() {

@@ -79,6 +79,11 @@ impl FaultRecord {
     /// The evidence in `recovered` if clients saw no outage. Stored fault logs are compared with this text, so it must not change.
     pub const NO_OUTAGE: &str = "no outage: the first success of a request that was due since";
 
+    /// The nodes or links that it hit. Stored fault logs list them in one text, `target`.
+    pub fn targets(&self) -> impl Iterator<Item = &str> {
+        self.target.split(", ")
+    }
+
     /// The kind that `kind` names.
     pub fn recorded_kind(&self) -> RecordedKind {
         RecordedKind::from_name(&self.kind)

@@ -127,11 +127,7 @@ impl Coverage {
                 add(&mut self.successors, kind, 1);
             }
 
-            for victim in record
-                .target
-                .split(", ")
-                .filter(|part| !part.starts_with("from "))
-            {
+            for victim in record.targets().filter(|part| !part.starts_with("from ")) {
                 add(&mut self.victims, victim, 1);
             }
 

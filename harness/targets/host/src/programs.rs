@@ -161,7 +161,7 @@ impl Deployment for RunningPrograms<'_> {
     fn crashes(&self, faults: &[FaultRecord]) -> Vec<Crash> {
         let crashes = self.cluster.programs.crashed().into_iter().map(|crash| {
             let is_cause = |fault: &&FaultRecord| {
-                let is_victim = fault.target.split(", ").any(|victim| victim == crash.program);
+                let is_victim = fault.targets().any(|victim| victim == crash.program);
                 is_victim && fault.effective.is_some() && fault.healed.is_none()
             };
             match faults.iter().find(is_cause) {
