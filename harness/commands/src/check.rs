@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tally_checkers::{AuditLimit, Options, Safety};
 use tally_history::{Document, HistoryError, RunReader, RunStatus, describe_changes};
@@ -209,6 +210,12 @@ fn is_evidence(file: &Path) -> bool {
     file.starts_with("trials") || read.contains(&file)
 }
 
+/// The part of `resolved.json` that is needed here. The rest differs between releases.
+#[derive(Deserialize)]
+struct Resolved {
+    trials: u64,
+}
+
 /// Why parts of a run cannot be checked, even if the rest is correct.
 fn gaps(run: &RunReader, stored_trials: usize) -> Vec<String> {
     let mut gaps = Vec::new();
@@ -223,10 +230,7 @@ fn gaps(run: &RunReader, stored_trials: usize) -> Vec<String> {
         }
     };
     gaps.extend(why_unfinished.map(str::to_owned));
-    let planned = run
-        .resolved::<Value>()
-        .ok()
-        .and_then(|resolved| resolved["trials"].as_u64());
+    let planned = run.resolved::<Resolved>().ok().map(|resolved| resolved.trials);
     if let Some(planned) = planned.filter(|planned| *planned > stored_trials as u64) {
         gaps.push(format!("{stored_trials} of its {planned} trials have a record"));
     }
