@@ -1,9 +1,9 @@
 //! Every kind of page, opened in a browser.
 
 use tally_history::{WorkloadRise, WorkloadSummary};
-use tally_reports::RunReport;
+use tally_reports::{Comparison, RunReport, Text, to_html};
 
-use crate::browser::{WINDOWS, assert_nothing_clipped, browser, clipped};
+use crate::browser::{WINDOWS, assert_nothing_clipped, browser, clipped, inspect};
 use crate::render::{comparison_html, html};
 use crate::{arms, skip, synthetic};
 
@@ -119,4 +119,30 @@ fn numbers_stay_with_their_units() {
     assert!(page.contains("-59.6\u{a0}% [-60.9, -59.6]"));
     assert!(page.contains("0\u{a0}points [0, 0]"));
     assert!(page.contains("\u{a0}ms, ") && page.contains("\u{a0}ms]"));
+}
+
+/// A column is as wide as the words of its heading, however much room the other columns ask for.
+#[test]
+fn a_heading_is_not_broken_within_a_word() {
+    let Some(browser) = browser() else {
+        skip::skip("chromium is not installed");
+        return;
+    };
+    let metric = "a long name ".repeat(30);
+    let page = to_html("differences", |doc| {
+        let row = [metric.as_str(), "1", "2", "+100 %", "worse"].map(Text::from);
+        doc.table(Comparison::differences_table(
+            "baseline",
+            "candidate",
+            [Vec::from(row)],
+        ));
+    })
+    .unwrap();
+    let broken = inspect(
+        &browser,
+        include_str!("support/headings.html"),
+        "#all",
+        &[("differences", page)],
+    );
+    assert!(broken.is_empty(), "{broken:#?}");
 }
