@@ -349,6 +349,8 @@ impl Fault for ProgramFault<'_> {
         }
 
         alive.shuffle(&mut ChaCha8Rng::seed_from_u64(self.injection.seed));
+        // Paused instances come last: killing one would end its pause early.
+        alive.sort_by_key(|(_, state)| state.phase == Phase::Paused);
         let candidates = alive.len() + others.len();
         alive.truncate(self.injection.selector.pick.of(candidates).max(1));
         alive.sort_by_key(|(index, _)| *index);

@@ -71,6 +71,7 @@ fn main() {
         with_nginx: software::workers_of_nginx_do_not_outlive_their_master,
         plain: faults::whoever_leaves_the_session_dies_too,
         plain: faults::one_or_all_instances_are_hit,
+        plain: faults::a_kill_prefers_a_victim_that_is_not_paused,
         plain: faults::a_fault_that_is_called_off_ends_at_once,
         plain: faults::who_does_not_come_back_is_reported,
         plain: starts::a_crash_is_reported_with_its_last_lines,

@@ -171,6 +171,30 @@ pub(crate) fn one_or_all_instances_are_hit() {
     programs.stop().unwrap();
 }
 
+/// Whatever the seed, a kill leaves an overlapping pause alone if it has another candidate.
+pub(crate) fn a_kill_prefers_a_victim_that_is_not_paused() {
+    let folder = tempdir().unwrap();
+    let both = ["paused", "running"].map(|name| shell(name, "exec sleep 1000", folder.path()));
+    let programs = start(&both, folder.path());
+    let ready = |_: &State| Ok::<(), String>(());
+    let (paused, cx) = (one("paused"), Silent(|| 0, || false));
+    let injection = Injection::new("pause", &paused, Duration::from_hours(1), &cx);
+    let mut fault = ProgramFault::new(&programs, ProcessFault::Pause, injection, &ready);
+    fault.set_up().unwrap();
+    fault.inject().unwrap();
+    fault.confirm_effect().unwrap();
+
+    let either = Selector::among(vec!["paused".to_owned(), "running".to_owned()], Pick::One);
+    for seed in 0..16 {
+        let mut injection = Injection::new("kill", &either, SHORT, &cx);
+        injection.seed = seed;
+        let mut overlapping = ProgramFault::new(&programs, ProcessFault::Kill, injection, &ready);
+        assert_eq!(overlapping.set_up().unwrap(), "running", "seed {seed}");
+    }
+    fault.clean_up().unwrap();
+    programs.stop().unwrap();
+}
+
 /// After Ctrl-C an hour-long fault ends at once, and its victim is brought back.
 pub(crate) fn a_fault_that_is_called_off_ends_at_once() {
     let folder = tempdir().unwrap();
