@@ -26,6 +26,8 @@ impl Estimator {
     const PEAK_WINDOW: Duration = Duration::from_mins(1);
     /// The forecast is at most this many times the largest rate in that time.
     const PEAK_FACTOR: f64 = 4.0;
+    /// The number of tasks in a layer fluctuates: its mean may be this many times a reading.
+    const TASKS_MARGIN: f64 = 2.0;
     /// The estimates are stale after this many intervals without a report.
     const MAX_MISSED_REPORTS: u32 = 5;
 
@@ -45,7 +47,7 @@ impl Estimator {
     /// Why no decision is possible: the report is unusable, or there has been none for too long.
     pub(crate) fn learn(&mut self, signal: &Signal) -> Result<Option<Interval>, String> {
         if let Some(interval) = signal.usable_interval()? {
-            self.record(signal.now, &interval);
+            self.record(signal, &interval);
             return Ok(Some(interval));
         }
         let last = *self.last_report.get_or_insert(signal.now);
@@ -59,18 +61,36 @@ impl Estimator {
         Ok(None)
     }
 
-    fn record(&mut self, now: Instant, interval: &Interval) {
+    fn record(&mut self, signal: &Signal, interval: &Interval) {
+        let now = signal.now;
         let length = interval.length.as_secs_f64();
         self.load.observe(interval.arrivals, length);
+        let share = self.plausible_share(signal, interval);
         self.service.observe(&Completions {
             count: interval.completions,
-            busy: interval.busy.as_secs_f64(),
-            busy_squares: interval.busy_squares,
-            unqueued: interval.response.saturating_sub(interval.waiting).as_secs_f64(),
+            busy: share * interval.busy.as_secs_f64(),
+            busy_squares: share * share * interval.busy_squares,
+            unqueued: share * interval.response.saturating_sub(interval.waiting).as_secs_f64(),
         });
         let rate = interval.arrivals as f64 / length;
         self.peaks.add(now, rate, Self::PEAK_WINDOW);
         self.last_report = Some(now);
+    }
+
+    /// The share of an interval's service times that can be typical of the layer; usually 1.
+    ///
+    /// By Little's law, rate times service time is at most the number of tasks in the layer. So if a call of minutes ends and
+    /// few tasks are left, it was an exception among brief ones.
+    fn plausible_share(&self, signal: &Signal, interval: &Interval) -> f64 {
+        let Some(reading) = signal.reading else {
+            return 1.0;
+        };
+        let completions = interval.completions as f64;
+        let tasks = reading.visible as f64 + reading.in_flight as f64 + completions;
+        let longest_mean =
+            (Self::TASKS_MARGIN * tasks / self.load.rate(0, 0.0)).max(self.service.service(0.0));
+        let (busy, most_busy) = (interval.busy.as_secs_f64(), longest_mean * completions);
+        if busy > most_busy { most_busy / busy } else { 1.0 }
     }
 
     /// Expected tasks per second after `steps` intervals, limited by the rates of the last minute.

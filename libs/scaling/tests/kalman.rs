@@ -132,6 +132,49 @@ fn rare_long_tasks_do_not_inflate_the_service_time() {
     assert!(longest <= 5, "inflated for {longest} intervals");
 }
 
+/// At ten tasks a second, one that took 200 s means many more slots only if the others are just as slow and have piled up.
+#[test]
+fn the_end_of_a_very_long_task_adds_sets_only_behind_a_backlog() {
+    let sets_after = |waiting: u64| {
+        let mut rules = rules(64);
+        rules.slots = 16;
+        let mut policy = Kalman::new(rules);
+        let mut decide = |second: u64, times: &[f64], visible: u64| {
+            let now = Instant::ZERO + Duration::from_secs(second);
+            let busy = Duration::from_secs_f64(times.iter().sum());
+            let interval = Interval {
+                length: Duration::from_secs(1),
+                arrivals: 10,
+                completions: times.len() as u64,
+                busy,
+                busy_squares: times.iter().map(|time| time * time).sum(),
+                waiting: Duration::ZERO,
+                response: busy,
+            };
+            let signal = Signal {
+                now,
+                arrivals: 10,
+                reading: Some(Reading {
+                    at: now,
+                    visible,
+                    in_flight: 1,
+                }),
+                interval: Some(Ok(interval)),
+                start_delay: None,
+                ready: 1,
+                starting: 0,
+            };
+            policy.decide(&signal).wanted
+        };
+        for second in 1..200 {
+            decide(second, &[0.05; 10], 0);
+        }
+        decide(200, &[0.05, 0.05, 200.0], waiting)
+    };
+    assert!(sets_after(0) <= 2, "{}", sets_after(0));
+    assert_eq!(sets_after(2_000), 64);
+}
+
 /// Under steady load the number of sets is stable, and the objective is met.
 #[test]
 fn steady_load_neither_flaps_nor_starves() {
