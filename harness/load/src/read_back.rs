@@ -3,7 +3,10 @@
 //!
 //! A *pass* runs one check on a set of writes, in *rounds* that read each open write once. A write is *settled* when it
 //! needs no further read. A *miss* is *provisional* while the write still has time to appear, or while the miss proves
-//! nothing.
+//! nothing. An *early* pass follows a fault while the load still runs.
+//!
+//! Two tests show that a check can be trusted. The *rehearsal* tries it on real items before the load, and the negative
+//! *control* tries it on an item that was never written.
 
 mod blame;
 mod control;
@@ -113,8 +116,8 @@ struct Progress {
 #[derive(Clone, Copy, Debug, Default)]
 struct Pending {
     write: u32,
-    /// Whether a miss is recorded, and if so, whether that one is provisional.
-    miss: Option<bool>,
+    /// Whether the last recorded miss is provisional; none if no miss is recorded.
+    miss_is_provisional: Option<bool>,
     /// The node that has to be asked, because it lacked the write.
     node: Option<u16>,
     /// How often it has been found since the last miss.
@@ -123,7 +126,7 @@ struct Pending {
     needs_follow_up: bool,
     /// Its reply is empty and passes the check, which the negative control has to explain.
     is_undecided: bool,
-    has_unknown: bool,
+    has_recorded_unknown: bool,
     /// See [`ReadBack::unreadable`].
     is_unreadable: bool,
     /// See [`ReadBack::server_errors`].
@@ -182,10 +185,10 @@ impl Reader<'_> {
     }
 
     /// Runs each check on the writes of its load that passed the check before. The newest writes go first: they are the likeliest
-    /// to be lost or late.
+    /// to be lost or late. `early_pace` is set if the load still runs.
     fn read(
         &self,
-        early: Option<Pace>,
+        early_pace: Option<Pace>,
         timeout: Duration,
         progress: &dyn Fn(usize, usize),
     ) -> Result<(), TrialError> {
@@ -194,21 +197,21 @@ impl Reader<'_> {
                 continue;
             }
 
-            let is_own = |write: &AckedWrite| write.position.load == number;
-            let mut writes: Writes = match early {
+            let is_of_load = |write: &AckedWrite| write.position.load == number;
+            let mut writes: Writes = match early_pace {
                 Some(_) => self
                     .recorder
-                    .newest(|write| is_own(write) && write.missed.is_none())
+                    .newest(|write| is_of_load(write) && write.missed.is_none())
                     .take(MAX_WRITES_AFTER_FAULT)
                     .collect(),
-                None => self.recorder.newest(is_own).collect(),
+                None => self.recorder.newest(is_of_load).collect(),
             };
             tracing::info!("reading back {} write(s) of `{}`", writes.count(), load.name);
 
             let began = self.transport.now();
-            let routed_by = match early {
+            let routing_deadline = match early_pace {
                 Some(_) => 0,
-                None => self.routed_by(number, timeout).unwrap_or(0),
+                None => self.routing_deadline(number, timeout).unwrap_or(0),
             };
             for (index, check) in (0..).zip(&load.read_backs) {
                 self.note_shared_requests(number, check, &writes);
@@ -216,9 +219,9 @@ impl Reader<'_> {
                     load: number,
                     index,
                     check,
-                    pace: early.unwrap_or(Pace::ALONE),
-                    deadline: routed_by.max(self.transport.now() + check.within.as_nanos() as u64),
-                    early: early.is_some(),
+                    pace: early_pace.unwrap_or(Pace::ALONE),
+                    deadline: routing_deadline.max(self.transport.now() + check.within.as_nanos() as u64),
+                    early: early_pace.is_some(),
                     timeout,
                     progress,
                     empty_reply: EmptyReply::Undecided,
@@ -229,7 +232,7 @@ impl Reader<'_> {
                 writes = self.run_with_control(&mut pass, &writes)?;
             }
 
-            if early.is_some() {
+            if early_pace.is_some() {
                 // These writes passed every check, so a later loss is not blamed on the faults so far.
                 for write in writes.newest_first() {
                     self.recorder.update(write, |write| {
@@ -251,7 +254,7 @@ impl Reader<'_> {
 
     /// The time by which the service must route requests again, if it also answers the load itself with "not found".
     /// Until then, "not found" may only mean that the service is still starting.
-    fn routed_by(&self, load: u16, timeout: Duration) -> Option<u64> {
+    fn routing_deadline(&self, load: u16, timeout: Duration) -> Option<u64> {
         let end = self.last_fault_end()?;
         self.recorder
             .is_unrouted(load)
@@ -262,8 +265,8 @@ impl Reader<'_> {
     fn is_before_routing(&self, pass: &Pass<'_>, exchange: &Exchange) -> bool {
         let response = exchange.response.as_ref();
         response.is_some_and(|response| pass.check.request.protocol.status(response).is_gone())
-            && (self.routed_by(pass.load, pass.timeout))
-                .is_some_and(|by| pass.early || exchange.sent.sent_ns < Some(by))
+            && (self.routing_deadline(pass.load, pass.timeout))
+                .is_some_and(|deadline| pass.early || exchange.sent.sent_ns < Some(deadline))
     }
 
     /// Returns the writes that were found. The control follows the reads, when the service is known to respond and users are logged in.
@@ -349,16 +352,16 @@ impl Reader<'_> {
             || {
                 // Follow-ups are sent at once, in a round of their own.
                 let is_follow_up_round = open.iter().any(|pending| pending.needs_follow_up);
-                let mut is_silent = !is_follow_up_round;
+                let mut has_timed_out = !is_follow_up_round;
                 for group in
                     open.chunk_by_mut(|a, b| (a.node, a.needs_follow_up) == (b.node, b.needs_follow_up))
                 {
                     if group[0].needs_follow_up == is_follow_up_round && !stop() {
-                        is_silent &= self.round(pass, group, progress)?;
+                        has_timed_out &= self.read_group(pass, group, progress)?;
                     }
                 }
 
-                let is_stuck = open.iter().all(|pending| !pending.was_read);
+                let has_read_nothing = open.iter().all(|pending| !pending.was_read);
                 open.retain(|pending| !pending.is_settled);
                 // A round that was cut short goes on where it stopped.
                 open.sort_by_key(|pending| (pending.node, pending.needs_follow_up, pending.was_read));
@@ -369,16 +372,16 @@ impl Reader<'_> {
                 if scenario::log_in_again(self.loads, self.transport, self.cx)? {
                     if !progress.is_extended.replace(true) {
                         progress.last_conclusive_at.set(self.transport.now());
-                        is_silent = false;
+                        has_timed_out = false;
                     }
-                    if !is_silent {
+                    if !has_timed_out {
                         return Ok(Round::Again);
                     }
                 }
                 let now = self.transport.now();
-                if open.is_empty() || ((is_silent || is_stuck) && now >= pass.deadline) {
+                if open.is_empty() || ((has_timed_out || has_read_nothing) && now >= pass.deadline) {
                     Ok(Round::Done)
-                } else if is_stuck || open.iter().all(|pending| !pending.needs_follow_up) {
+                } else if has_read_nothing || open.iter().all(|pending| !pending.needs_follow_up) {
                     scenario::age_sessions(self.loads);
                     Ok(Round::Wait {
                         deadline: pass.deadline,
@@ -390,13 +393,20 @@ impl Reader<'_> {
         )
     }
 
+    /// Reports progress, and returns whether the trial is cancelled.
     fn must_stop(&self, pass: &Pass<'_>, progress: &Progress) -> bool {
         (pass.progress)(progress.settled.get(), progress.total);
         self.cx.is_cancelled()
     }
 
     /// Reads each of `group` once, from the node that they share. Returns whether responses have been inconclusive for too long.
-    fn round(&self, pass: &Pass<'_>, group: &mut [Pending], progress: &Progress) -> Result<bool, TrialError> {
+    fn read_group(
+        &self,
+        pass: &Pass<'_>,
+        group: &mut [Pending],
+        progress: &Progress,
+    ) -> Result<bool, TrialError> {
+        // Requests are made from a copy, because `on_response` changes `group` meanwhile.
         let order = group.to_vec();
         let pace = Pace {
             node: pass.pace.node.or(group[0].node),
@@ -406,11 +416,11 @@ impl Reader<'_> {
         let recorder = self.recorder;
         let check = pass.check;
         let request = &check.request;
-        let write = |index: usize, bytes: &mut Vec<u8>| {
+        let write_request = |index: usize, bytes: &mut Vec<u8>| {
             order[index].with_values(loads, recorder, check, |values| request.write(values, bytes));
         };
 
-        let is_silent = Cell::new(false);
+        let has_timed_out = Cell::new(false);
         let mut on_response = |exchange: &Exchange| {
             // A read that Tally stopped, or never sent, says nothing about the service.
             if exchange.sent.failure == Some(Failure::Stopped) {
@@ -424,8 +434,8 @@ impl Reader<'_> {
             let position = recorder.acked(pending.write).0.position;
             let at = exchange.sent.last_byte_ns;
             let give_up_at = progress.last_conclusive_at.get() + pass.timeout.as_nanos() as u64;
-            // The history has to show for how long Tally tried.
-            pending.has_unknown &= sent < give_up_at;
+            // After the timeout an inconclusive read is recorded again, so that the history shows how long Tally tried.
+            pending.has_recorded_unknown &= sent < give_up_at;
             let is_malfunction = (exchange.response.as_ref())
                 .is_some_and(|response| request.status(response).is_malfunction())
                 && self.unseen_request(pass.check, position).is_none();
@@ -447,12 +457,13 @@ impl Reader<'_> {
                 progress.server_errors.set(0);
                 progress.is_extended.set(false);
             }
-            is_silent.set(!pass.early && found == Found::Unknown && sent >= give_up_at);
+            has_timed_out.set(!pass.early && found == Found::Unknown && sent >= give_up_at);
 
             pending.was_read = true;
             pending.is_settled = match found {
                 Found::Kept => !pending.needs_follow_up,
-                Found::Unknown => pass.early && pending.miss.is_none(),
+                Found::Unknown => pass.early && pending.miss_is_provisional.is_none(),
+                // A missing write may still appear until the deadline.
                 _ => sent >= pass.deadline,
             };
             progress
@@ -468,10 +479,10 @@ impl Reader<'_> {
             }
         };
 
-        let stop = || self.must_stop(pass, progress) || is_silent.get();
+        let stop = || self.must_stop(pass, progress) || has_timed_out.get();
         self.transport
-            .send(order.len(), &write, pace, &mut on_response, &stop)?;
-        Ok(is_silent.get())
+            .send(order.len(), &write_request, pace, &mut on_response, &stop)?;
+        Ok(has_timed_out.get())
     }
 
     /// Whether a request can be made of the write's captured value; if not, that is recorded.
@@ -523,8 +534,8 @@ impl Reader<'_> {
             return (Found::Kept, String::new());
         }
 
-        let names = scenario::other_names(self.loads, write.position, check).len();
-        let is_searching = names > 0 && usize::from(pending.names_tried) <= names;
+        let other_name_count = scenario::other_names(self.loads, write.position, check).len();
+        let is_searching = other_name_count > 0 && usize::from(pending.names_tried) <= other_name_count;
         let read = scenario::Read {
             exchange,
             missing,
@@ -536,6 +547,7 @@ impl Reader<'_> {
         if !is_searching && found != Found::Kept {
             pending.names_tried = 0;
         } else if found.is_miss() {
+            // The miss does not count until the item has been sought under all its names.
             pending.names_tried += 1;
             pending.needs_follow_up = true;
             return (Found::Unknown, why);
@@ -584,11 +596,11 @@ impl Reader<'_> {
             return;
         }
 
-        let is_wanted = || {
+        let wants_absence = || {
             self.loads
                 .values_after(position, captured, |values| demands_absence(load, check, values))
         };
-        if has_content || is_wanted() {
+        if has_content || wants_absence() {
             check.observed().note_state(&request, Found::Kept);
         }
     }
@@ -611,9 +623,9 @@ impl Reader<'_> {
         let (write, _) = self.recorder.acked(pending.write);
         let check = pass.check;
         let sent = exchange.sent.sent_ns;
-        let in_scenario = scenario::is_overwritten(self.loads, write.position, check);
-        let is_shared = check.is_shared && in_scenario.is_none();
-        let overwritten = in_scenario.unwrap_or_else(|| {
+        let overwritten_in_scenario = scenario::is_overwritten(self.loads, write.position, check);
+        let is_shared = check.is_shared && overwritten_in_scenario.is_none();
+        let overwritten = overwritten_in_scenario.unwrap_or_else(|| {
             is_shared
                 && pass
                     .overwrites
@@ -627,8 +639,9 @@ impl Reader<'_> {
         let adds_to_history = match found {
             // A shared item may be overwritten before the final read.
             Found::Kept => !pass.early || write.missed.is_some() || (is_shared && !overwritten),
-            Found::Unknown => !pass.early && !std::mem::replace(&mut pending.has_unknown, true),
-            _ => pending.miss.replace(provisional) != Some(provisional),
+            // A result that repeats the recorded one is left out.
+            Found::Unknown => !pass.early && !std::mem::replace(&mut pending.has_recorded_unknown, true),
+            _ => pending.miss_is_provisional.replace(provisional) != Some(provisional),
         };
         if !adds_to_history {
             return found;

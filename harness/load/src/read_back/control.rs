@@ -73,7 +73,7 @@ impl Reader<'_> {
                         return Ok(judge_empty_reply(check, values, record));
                     }
 
-                    let exchange = self.ask(check, values)?;
+                    let exchange = self.send_control(check, values)?;
                     let judged =
                         exchange.map(|exchange| self.judge_control(check, values, &exchange, record.clone()));
                     Ok::<_, TrialError>(match judged {
@@ -116,17 +116,17 @@ impl Reader<'_> {
         let (write, captured) = self.recorder.acked(write);
         self.with_unwritten(check, write.position, &captured, n, |values, names_other_item| {
             if names_other_item {
-                return self.ask(check, values);
+                return self.send_control(check, values);
             }
-            let other = |cell: &Cell| {
+            let unwritten_cell = |cell: &Cell| {
                 let text = unwritten_id(cell.text()).unwrap_or_else(|| format!("{}unwritten", cell.text()));
                 Cell::new(text, cell.kind())
             };
-            let row: Vec<Cell> = values.row.iter().map(other).collect();
+            let row: Vec<Cell> = values.row.iter().map(unwritten_cell).collect();
             let values = Values { row: &row, ..*values };
             let has_key = check.item.iter().any(|name| matches!(name, Name::Row(_)));
             if has_key && check.request.bound.check(&values).is_ok() {
-                self.ask(check, &values)
+                self.send_control(check, &values)
             } else {
                 Ok(None)
             }
@@ -158,10 +158,11 @@ impl Reader<'_> {
         use_values: impl FnOnce(&Values<'_>, bool) -> T,
     ) -> T {
         let mut id = String::new();
-        let other = unwritten_id(values.captured);
+        let unwritten_capture = unwritten_id(values.captured);
         self.loads.write_id(n, &mut id);
         let mut names_other_item = check.item.iter().any(|name| {
-            matches!(name, Name::Id | Name::Number) || (*name == Name::Captured && other.is_some())
+            matches!(name, Name::Id | Name::Number)
+                || (*name == Name::Captured && unwritten_capture.is_some())
         });
         let mut variables = values.variables.to_vec();
         for index in scenario::item_variables(self.loads, load, check) {
@@ -176,7 +177,7 @@ impl Reader<'_> {
         let values = Values {
             id: &id,
             n,
-            captured: other.as_deref().unwrap_or(values.captured),
+            captured: unwritten_capture.as_deref().unwrap_or(values.captured),
             variables: &variables,
             ..*values
         };
@@ -187,7 +188,11 @@ impl Reader<'_> {
     }
 
     /// Sends the control request, with retries; none if no response says anything about the item.
-    fn ask(&self, check: &ReadBackCheck, values: &Values<'_>) -> Result<Option<Exchange>, TrialError> {
+    fn send_control(
+        &self,
+        check: &ReadBackCheck,
+        values: &Values<'_>,
+    ) -> Result<Option<Exchange>, TrialError> {
         let mut request = Vec::new();
         check.request.write(values, &mut request);
         let stop = || self.cx.is_cancelled();
@@ -204,9 +209,10 @@ impl Reader<'_> {
                         .response
                         .as_ref()
                         .map(|response| check.request.status(response));
-                    conclusive_reply = status
-                        .filter(|status| !status.leaves_open())
-                        .map(|_| exchange.clone());
+                    conclusive_reply = match status {
+                        Some(status) if !status.leaves_open() => Some(exchange.clone()),
+                        _ => None,
+                    };
                 },
                 &stop,
             )?;
@@ -301,6 +307,7 @@ fn judge_empty_reply(
 /// An id of the same form as `id` that the service has not assigned: a serial number becomes a huge one, and a random id gets another
 /// end. None if it is too short for either.
 fn unwritten_id(id: &str) -> Option<String> {
+    // Only the last run of letters and digits changes, such as the `12` of `/notes/12/`.
     let end = id.trim_end_matches(|c: char| !c.is_ascii_alphanumeric()).len();
     let start = id[..end]
         .trim_end_matches(|c: char| c.is_ascii_alphanumeric())

@@ -51,6 +51,7 @@ enum Ending {
 /// The rehearsal of one load.
 struct Rehearsal<'a> {
     reader: &'a Reader<'a>,
+    /// The index of the load.
     index: u16,
     load: &'a BoundLoad,
     /// How long to read again while no reply says anything about the item.
@@ -104,7 +105,7 @@ impl Reader<'_> {
         user: Option<u32>,
         timeout: Duration,
     ) -> Result<bool, TrialError> {
-        // What else it shows is left out: after the faults, the service is no longer known to be whole.
+        // This rehearsal is not published: after the faults, the service may no longer work correctly.
         let mut rehearsal = Rehearsal::new(self, load, user, timeout);
         rehearsal.run()?;
         let witness = &rehearsal.witnesses[usize::from(check)];
@@ -112,7 +113,7 @@ impl Reader<'_> {
     }
 
     /// Sends one request; none if the trial was cancelled first.
-    fn exchange(&self, request: &[u8]) -> Result<Option<Exchange>, TrialError> {
+    fn send_one(&self, request: &[u8]) -> Result<Option<Exchange>, TrialError> {
         let mut answered = None;
         self.transport.send(
             1,
@@ -133,7 +134,7 @@ impl Reader<'_> {
     ) -> Result<Option<Exchange>, TrialError> {
         let mut request = Vec::new();
         check.request.write(values, &mut request);
-        let exchange = self.exchange(&request)?;
+        let exchange = self.send_one(&request)?;
         if let Some(exchange) = &exchange {
             let status = (exchange.response.as_ref()).map(|response| check.request.status(response));
             let outcome = match status {
@@ -186,7 +187,7 @@ impl<'a> Rehearsal<'a> {
             ordinal: 0,
             n: 0,
         };
-        let mut exists = false;
+        let mut item_exists = false;
         for witness in &mut self.witnesses {
             let check = witness.check;
             if self.load.scenario.is_some() || !check.may_name_old_item() {
@@ -198,9 +199,9 @@ impl<'a> Rehearsal<'a> {
                 Ok::<_, TrialError>(reply.map(|reply| outcome::found(loads, check, &reply, values, None).0))
             })?;
             witness.observed.fails_for_old_item = found == Some(Found::Changed);
-            exists |= matches!(found, Some(Found::Kept | Found::Changed));
+            item_exists |= matches!(found, Some(Found::Kept | Found::Changed));
         }
-        Ok(exists)
+        Ok(item_exists)
     }
 
     /// Sends iterations until they have shown all that they can. Returns whether every request with an effect had its chance to
@@ -212,7 +213,7 @@ impl<'a> Rehearsal<'a> {
             let Some(position) = self.next_position() else {
                 break;
             };
-            let branches = self.branches.clone();
+            let branches_before = self.branches.clone();
             let ending = match Steps::of(self.reader.loads, self.index) {
                 Some(steps) => self.send_steps(steps, position)?,
                 None => self.send_request(position)?,
@@ -222,9 +223,9 @@ impl<'a> Rehearsal<'a> {
                 break;
             }
 
-            let has_more =
+            let has_untried_paths =
                 self.branches.values().any(|taken| *taken == 0) || iteration + 1 < self.load.request_count();
-            if has_more && ending != Ending::Deferred {
+            if has_untried_paths && ending != Ending::Deferred {
                 continue;
             }
             let is_done = ending == Ending::Refused || (ending == Ending::Completed && self.has_seen_all());
@@ -233,7 +234,7 @@ impl<'a> Rehearsal<'a> {
             }
             retries += 1;
             if ending == Ending::Deferred {
-                self.branches = branches;
+                self.branches = branches_before;
                 self.login = None;
                 self.reader
                     .transport
@@ -256,6 +257,7 @@ impl<'a> Rehearsal<'a> {
         declared.chain(0..self.load.request_count())
     }
 
+    /// Whether every check is satisfied, and no writing step has gone unseen by the checks.
     fn has_seen_all(&self) -> bool {
         let sightings = |step| {
             self.witnesses
@@ -302,15 +304,14 @@ impl<'a> Rehearsal<'a> {
 
         let mut request = Vec::new();
         loads.write(position, &mut request);
-        let Some(exchange) = self.reader.exchange(&request)? else {
+        let Some(exchange) = self.reader.send_one(&request)? else {
             return Ok(Ending::Final);
         };
         let (record, captured) = outcome::complete(loads, position, &exchange);
-        let failure = (!record.done.is_acknowledged()).then(|| ending_of(&record.done));
         let done = record.done.clone();
         self.reader.record_extra(position, record);
-        if let Some(ending) = failure {
-            return Ok(ending);
+        if !done.is_acknowledged() {
+            return Ok(ending_of(&done));
         }
 
         values.captured = captured;

@@ -45,7 +45,7 @@ enum CatchAllReply {
     Body(String),
 }
 
-fn body(check: &ReadBackCheck, exchange: &Exchange) -> Option<String> {
+fn body_text(check: &ReadBackCheck, exchange: &Exchange) -> Option<String> {
     decoded(check, exchange, |view| Some(view.text().into_owned()))
 }
 
@@ -64,7 +64,7 @@ impl CatchAllReply {
                 true
             }
             Self::Refuted => false,
-            Self::Body(known) => body(check, exchange).is_some_and(|own| own == *known),
+            Self::Body(known) => body_text(check, exchange).is_some_and(|text| text == *known),
         }
     }
 }
@@ -204,7 +204,7 @@ impl Reader<'_> {
             control = self.read_unwritten(pass.check, write, UNWRITTEN)?;
         }
         let content = control.filter(|reply| Empty::of(&pass.check.request, reply).is_none());
-        let content = content.and_then(|reply| body(pass.check, &reply));
+        let content = content.and_then(|reply| body_text(pass.check, &reply));
         pass.unproven.get_mut().catch_all = content.map_or(CatchAllReply::Refuted, CatchAllReply::Body);
 
         if listing_may_be_full || writes.count() > 0 {

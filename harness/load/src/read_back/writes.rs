@@ -30,15 +30,15 @@ impl Writes {
     }
 
     pub(super) fn remove_all(&mut self, other: &Self) {
-        for (own, theirs) in self.0.iter_mut().zip(&other.0) {
-            *own &= !theirs;
+        for (word, other_word) in self.0.iter_mut().zip(&other.0) {
+            *word &= !other_word;
         }
     }
 
     pub(super) fn keep_common(&mut self, other: &Self) {
         self.0.truncate(other.0.len());
-        for (own, theirs) in self.0.iter_mut().zip(&other.0) {
-            *own &= theirs;
+        for (word, other_word) in self.0.iter_mut().zip(&other.0) {
+            *word &= other_word;
         }
     }
 }

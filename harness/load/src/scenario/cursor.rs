@@ -71,7 +71,7 @@ pub(super) struct Pauses {
     /// When they begin.
     pub(super) from: u64,
     /// Their sum, if there is any.
-    pub(super) passed: Option<u64>,
+    pub(super) total: Option<u64>,
     /// The pause that applies if there is none.
     pub(super) default: u64,
 }
@@ -80,13 +80,13 @@ impl Pauses {
     pub(super) const fn at(from: u64) -> Self {
         Self {
             from,
-            passed: None,
+            total: None,
             default: 0,
         }
     }
 
     pub(super) fn end(&self) -> u64 {
-        self.from.saturating_add(self.passed.unwrap_or(self.default))
+        self.from.saturating_add(self.total.unwrap_or(self.default))
     }
 }
 
@@ -102,7 +102,7 @@ impl Cursor {
     }
 
     /// The condition of a loop that it is in, and that nothing else ends.
-    pub(super) fn open_loop<'a>(&self, steps: Steps<'a>) -> Option<&'a str> {
+    pub(super) fn unbounded_loop_condition<'a>(&self, steps: Steps<'a>) -> Option<&'a str> {
         let frame = self
             .frames
             .iter()
@@ -159,25 +159,26 @@ impl Cursor {
                 Instruction::Pause(think) => {
                     let pause =
                         nanos(think.min) + self.random().up_to(nanos(think.max.saturating_sub(think.min)));
-                    pauses.passed = Some(pauses.passed.unwrap_or(0).saturating_add(pause));
+                    pauses.total = Some(pauses.total.unwrap_or(0).saturating_add(pause));
                 }
                 Instruction::Choose { targets, .. } if let Some(branches) = &mut self.branches => {
                     self.at = least_taken(targets, branches);
                 }
                 Instruction::Choose { salt, targets } => {
-                    let drawn = Random::new(self.draw, *salt).up_to(targets[targets.len() - 1].0 - 1);
+                    let (total_weight, _) = targets[targets.len() - 1];
+                    let drawn = Random::new(self.draw, *salt).up_to(total_weight - 1);
                     self.at = targets[targets.partition_point(|(sum, _)| *sum <= drawn)].1;
                 }
                 Instruction::Jump(target) => self.at = *target,
                 Instruction::JumpUnless(condition, target) => {
-                    match holds("if", condition, steps, session, latest) {
+                    match condition_holds("if", condition, steps, session, latest) {
                         Ok(true) => {}
                         Ok(false) => self.at = *target,
                         Err(stop) => return stop,
                     }
                 }
                 Instruction::Enter(index) => {
-                    match self.bound(&program.loops[*index], steps, session, pauses.end()) {
+                    match self.loop_bound(&program.loops[*index], steps, session, pauses.end()) {
                         Ok(bound) => self.frames.push(Frame {
                             index: *index,
                             passes: 0,
@@ -191,7 +192,7 @@ impl Cursor {
                 }
                 Instruction::Pass(exit) => {
                     passes += 1;
-                    let goes_on = self.pass(steps, session, latest, pauses.end());
+                    let goes_on = self.begin_pass(steps, session, latest, pauses.end());
                     if !matches!(goes_on, Ok(true)) {
                         self.frames.pop();
                         self.at = *exit;
@@ -204,7 +205,7 @@ impl Cursor {
         }
     }
 
-    fn bound(&self, spec: &Loop, steps: Steps<'_>, session: &Session, now: u64) -> Result<Bound, Stop> {
+    fn loop_bound(&self, spec: &Loop, steps: Steps<'_>, session: &Session, now: u64) -> Result<Bound, Stop> {
         let Some(each) = &spec.each else {
             return Ok(match spec.repeat {
                 None => Bound::Nothing,
@@ -232,7 +233,7 @@ impl Cursor {
     }
 
     /// Begins the next pass of the innermost loop, if it has one.
-    fn pass(
+    fn begin_pass(
         &mut self,
         steps: Steps<'_>,
         session: &mut Session,
@@ -246,12 +247,12 @@ impl Cursor {
         // `until` applies only after the first pass.
         let until = if *passes > 0 { spec.until.as_ref() } else { None };
         if let Some(until) = until
-            && holds("until", until, steps, session, latest)?
+            && condition_holds("until", until, steps, session, latest)?
         {
             return Ok(false);
         }
 
-        let (is_spent, value) = match bound {
+        let (has_reached_bound, value) = match bound {
             Bound::Nothing if *passes == MAX_PASSES => {
                 return Err(Stop::Stuck(format!(
                     "a loop had not ended after {MAX_PASSES} passes"
@@ -268,7 +269,7 @@ impl Cursor {
             ),
             Bound::List(list) => (false, list.next()),
         };
-        if is_spent {
+        if has_reached_bound {
             return until.map_or(Ok(false), |until| {
                 Err(Stop::Exhausted(format!(
                     "`{}` was still false after {passes} passes",
@@ -283,7 +284,7 @@ impl Cursor {
             (None, _) => {}
         }
         if let Some(condition) = &spec.as_long_as
-            && !holds("while", condition, steps, session, latest)?
+            && !condition_holds("while", condition, steps, session, latest)?
         {
             return Ok(false);
         }
@@ -300,20 +301,23 @@ impl Cursor {
 
 /// Takes the branch of a choice that has been taken least, unless it has no weight.
 fn least_taken(targets: &[(u64, usize)], branches: &mut BTreeMap<usize, u32>) -> usize {
-    let mut sum = 0;
+    let mut weight_before = 0;
     // The lowest count so far, and the target that has it.
     let mut best = (u32::MAX, 0);
-    for (weights, target) in targets {
-        if *weights > std::mem::replace(&mut sum, *weights) {
+    for (cumulative_weight, target) in targets {
+        let has_weight = *cumulative_weight > weight_before;
+        weight_before = *cumulative_weight;
+        if has_weight {
             best = best.min((*branches.entry(*target).or_default(), *target));
         }
     }
-    branches.insert(best.1, best.0.saturating_add(1));
-    best.1
+    let (count, target) = best;
+    branches.insert(target, count.saturating_add(1));
+    target
 }
 
-/// Tests the condition of `key`.
-fn holds(
+/// Tests a condition. `key` names it in the trace: `if`, `until` or `while`.
+fn condition_holds(
     key: &str,
     condition: &BoundCheck,
     steps: Steps<'_>,

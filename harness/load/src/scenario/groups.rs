@@ -19,8 +19,15 @@ pub(super) enum Sequel {
 /// The passes that a user is in.
 #[derive(Debug, Default)]
 pub(super) struct Passes {
-    /// By group: when its first request was due, and whether a step has failed since.
-    open: Vec<Option<(u64, bool)>>,
+    /// By group.
+    open: Vec<Option<OpenPass>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct OpenPass {
+    /// When its first request was due.
+    began: u64,
+    has_failed: bool,
 }
 
 impl Passes {
@@ -37,14 +44,18 @@ impl Passes {
             if !group.steps.contains(&step) {
                 continue;
             }
-            let (began, failed_before) = pass.unwrap_or((sent.intended_ns, false));
-            let (began, failed) = (began.min(sent.intended_ns), failed_before || has_failed);
-            *pass = Some((began, failed));
+            let mut current = pass.unwrap_or(OpenPass {
+                began: sent.intended_ns,
+                has_failed: false,
+            });
+            current.began = current.began.min(sent.intended_ns);
+            current.has_failed |= has_failed;
+            *pass = Some(current);
 
             if ends_pass(group, sequel) {
                 *pass = None;
-                if !failed {
-                    let took = sent.last_byte_ns.saturating_sub(began);
+                if !current.has_failed {
+                    let took = sent.last_byte_ns.saturating_sub(current.began);
                     samples.push((group_sample(&group.name), took.into()));
                 }
             }

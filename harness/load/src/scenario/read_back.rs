@@ -1,4 +1,7 @@
 //! Judges the read-back of a scenario's write: the item must be as that write left it, or as a later change may have.
+//!
+//! An item has a *version* for each request that may have changed it. A reply is checked with the values of each version
+//! that matters to the check, which shows the version that the service holds.
 
 use std::collections::BTreeSet;
 
@@ -41,7 +44,7 @@ pub(crate) fn is_changing(loads: &BoundLoads, position: RequestPosition) -> bool
 }
 
 /// A version that makes a difference to one check.
-struct Changed<'a> {
+struct RelevantChange<'a> {
     /// Its index among the versions of the item.
     index: usize,
     version: &'a Version,
@@ -50,20 +53,25 @@ struct Changed<'a> {
     is_certain: bool,
 }
 
-fn changes<'a>(scenario: &BoundScenario, item: &'a Item, observed: &Observations) -> Vec<Changed<'a>> {
+/// The versions of `item` that write or delete it as far as one check can tell, in order.
+fn relevant_changes<'a>(
+    scenario: &BoundScenario,
+    item: &'a Item,
+    observed: &Observations,
+) -> Vec<RelevantChange<'a>> {
     let changes = item.versions.iter().enumerate().filter_map(|(index, version)| {
-        let seen = observed.effect(version.step, version.effect);
+        let known_effect = observed.effect(version.step, version.effect);
         // It may be an update that happened to send the same value in the rehearsal.
         let may_write = scenario.steps[version.step].sets_compared;
-        let effect = seen.or(may_write.then_some(Effect::Write))?;
+        let effect = known_effect.or(may_write.then_some(Effect::Write))?;
         // A receipt, for example, outlives the deletion of its order.
-        let is_survived =
+        let survives_delete =
             effect == Effect::Delete && observed.changes.get(&version.step) == Some(&Change::Unchanged);
-        Some(Changed {
+        Some(RelevantChange {
             index,
             version,
             effect,
-            is_certain: version.is_acknowledged && seen.is_some() && !is_survived,
+            is_certain: version.is_acknowledged && known_effect.is_some() && !survives_delete,
         })
     });
     changes.collect()
@@ -82,14 +90,14 @@ pub(crate) fn is_overwritten(
     let scenario = Steps::of(loads, position.load)?.scenario;
     let item = scenario.items.get(position.ordinal)?;
     let observed = check.observed();
-    let changes = changes(scenario, &item, &observed);
+    let changes = relevant_changes(scenario, &item, &observed);
     let was_written = changes.iter().any(|change| change.effect == Effect::Write);
     let last = changes.iter().rfind(|change| change.is_certain)?;
-    let is_false = last.effect == Effect::Delete
+    let expects_miss = last.effect == Effect::Delete
         || observed
             .state_after(&steps_of(&item)[..=last.index])
             .is_some_and(Found::is_miss);
-    Some(item.versions[item.latest].n != position.n || (is_false && was_written))
+    Some(item.versions[item.latest].n != position.n || (expects_miss && was_written))
 }
 
 /// The key that the service gave to the item which this write created; none if a step may have deleted it since.
@@ -100,7 +108,7 @@ pub(crate) fn assigned_key(
 ) -> Option<String> {
     let scenario = Steps::of(loads, position.load)?.scenario;
     let item = scenario.items.get(position.ordinal)?;
-    let changes = changes(scenario, &item, &check.observed());
+    let changes = relevant_changes(scenario, &item, &check.observed());
     let is_kept = changes.iter().all(|change| change.effect == Effect::Write);
     if is_kept && item.versions[0].n == position.n {
         item.key.clone()
@@ -138,11 +146,11 @@ pub(crate) fn item_variables(loads: &BoundLoads, load: u16, check: &ReadBackChec
     let Some(Steps { scenario, .. }) = Steps::of(loads, load) else {
         return Vec::new();
     };
-    let iterated = &scenario.steps[scenario.spec.login.end..scenario.spec.teardown];
+    let iteration_steps = &scenario.steps[scenario.spec.login.end..scenario.spec.teardown];
     let set = scenario
         .set
         .iter()
-        .chain(iterated.iter().flat_map(|step| &step.set));
+        .chain(iteration_steps.iter().flat_map(|step| &step.set));
     let names = scenario.spec.variables();
     let candidates = set.map(|set| set.variable).chain(scenario.key.iter().copied());
     candidates
@@ -171,8 +179,9 @@ pub(crate) fn other_names(
         let texts = cells.map(|cell| (cell.kind() != CellType::Unset).then(|| cell.text().to_owned()));
         texts.collect::<Option<Vec<String>>>()
     };
-    let mut known = BTreeSet::from([None, name(&item.versions[item.latest])]);
-    let renamed = writes.filter(|version| known.insert(name(version)));
+    // `None` stands for a name with an unset variable. Listing it as known skips such versions.
+    let mut known_names = BTreeSet::from([None, name(&item.versions[item.latest])]);
+    let renamed = writes.filter(|version| known_names.insert(name(version)));
     let sessions = renamed.map(|version| scenario.reader_of(&item, version));
     sessions.take(MAX_OTHER_NAMES).collect()
 }
@@ -232,8 +241,8 @@ pub(crate) fn found(
     let steps = Steps::of(loads, position.load)?;
     let scenario = steps.scenario;
     let item = steps.scenario.items.get(position.ordinal)?;
-    let changes = changes(scenario, &item, &check.observed());
-    let seen: Vec<_> = changes
+    let changes = relevant_changes(scenario, &item, &check.observed());
+    let results: Vec<_> = changes
         .iter()
         .map(|change| {
             outcome::found(
@@ -247,8 +256,8 @@ pub(crate) fn found(
         .collect();
     let own_index = changes.iter().position(|change| change.version.n == position.n)?;
     let mut mismatches = Vec::new();
-    if is_absent(&seen) {
-        mismatches.extend(changes.iter().zip(&seen).map(|(change, (found, _))| {
+    if is_absent(&results) {
+        mismatches.extend(changes.iter().zip(&results).map(|(change, (found, _))| {
             outcome::mismatch(check, exchange, &steps.values(&change.version.session), *found)
         }));
     }
@@ -257,12 +266,12 @@ pub(crate) fn found(
         &item,
         &changes,
         own_index,
-        &seen,
+        &results,
         &mismatches,
         &check.observed(),
     );
     if !read.is_searching {
-        learn(&item, &changes, &seen, &mut check.observed());
+        learn(&item, &changes, &results, &mut check.observed());
         if matches!(found, Found::Gone | Found::Changed)
             && let Some(step) = unanswered_step(scenario, &item, &changes)
         {
@@ -272,11 +281,9 @@ pub(crate) fn found(
     }
 
     if read.is_early {
-        let found = if found == Found::Kept {
-            found
-        } else {
-            Found::Unknown
-        };
+        if found != Found::Kept {
+            found = Found::Unknown;
+        }
         return Some((found, why));
     }
     if scenario.spec.login.is_empty() {
@@ -298,7 +305,7 @@ pub(crate) fn found(
 
     let mut table = scenario.items.lock();
     let reader = table.readers.entry(item.user).or_default();
-    if !is_denied && !is_absent(&seen) {
+    if !is_denied && !is_absent(&results) {
         reader.has_seen_item |= found != Found::Unknown;
         return Some((found, why));
     }
@@ -309,14 +316,16 @@ pub(crate) fn found(
 
     let may_be_hidden = reader.is_aged && !is_denied;
     reader.needs_login |= may_be_hidden;
-    let is_settled = match found {
+    let is_trusted = match found {
+        // The session may have expired during a pause, so the user logs in before the read counts.
         _ if may_be_hidden => false,
+        // The write passes because its item is absent, which an expired session could also cause.
         Found::Kept => reader.is_reviewed,
         _ => reader.has_tried_login,
     };
-    reader.needs_review |= !is_settled;
+    reader.needs_review |= !is_trusted;
     reader.needs_login |= is_denied || (found != Found::Kept && reader.session.is_none());
-    Some(if is_settled || is_denied {
+    Some(if is_trusted || is_denied {
         (found, why)
     } else {
         (
@@ -327,7 +336,11 @@ pub(crate) fn found(
 }
 
 /// The name of a last step that got no response, although only that says where the item is or what it should contain.
-fn unanswered_step<'a>(scenario: &'a BoundScenario, item: &Item, changes: &[Changed<'_>]) -> Option<&'a str> {
+fn unanswered_step<'a>(
+    scenario: &'a BoundScenario,
+    item: &Item,
+    changes: &[RelevantChange<'_>],
+) -> Option<&'a str> {
     let open = changes.iter().find(|change| {
         change.index > item.latest
             && !change.version.is_acknowledged
@@ -337,26 +350,32 @@ fn unanswered_step<'a>(scenario: &'a BoundScenario, item: &Item, changes: &[Chan
 }
 
 /// Whether the response shows no version of the item.
-fn is_absent(seen: &[(Found, String)]) -> bool {
-    seen.iter()
+fn is_absent(results: &[(Found, String)]) -> bool {
+    results
+        .iter()
         .all(|(found, _)| matches!(found, Found::Gone | Found::Changed))
 }
 
 /// Adds what a read shows about the check, for the flows that the rehearsal did not take.
-fn learn(item: &Item, changes: &[Changed<'_>], seen: &[(Found, String)], observed: &mut Observations) {
+fn learn(
+    item: &Item,
+    changes: &[RelevantChange<'_>],
+    results: &[(Found, String)],
+    observed: &mut Observations,
+) {
     let Some(last) = changes.iter().rposition(|change| change.is_certain) else {
         return;
     };
-    let found = seen[last].0;
+    let found = results[last].0;
     match changes[last].effect {
         Effect::Write if found == Found::Kept => {
             if let Some(before) = last.checked_sub(1)
                 && changes[before].effect == Effect::Write
             {
-                observed.note_visibility(changes[last].version.step, seen[before].0.is_miss());
+                observed.note_visibility(changes[last].version.step, results[before].0.is_miss());
             }
         }
-        Effect::Delete if is_absent(seen) => {}
+        Effect::Delete if is_absent(results) => {}
         Effect::Write | Effect::Delete => return,
     }
     if item.versions.iter().all(|version| version.is_acknowledged) {
@@ -364,72 +383,72 @@ fn learn(item: &Item, changes: &[Changed<'_>], seen: &[(Found, String)], observe
     }
 }
 
-/// `seen` is the result of the check with the values of each of `changes`, and if it fails with all, `mismatches` has how.
+/// `results` has the result of the check with the values of each of `changes`, and if it fails with all, `mismatches` says how.
 /// `own_index` is the index of the write in question.
 fn judge(
     steps: Steps<'_>,
     item: &Item,
-    changes: &[Changed<'_>],
+    changes: &[RelevantChange<'_>],
     own_index: usize,
-    seen: &[(Found, String)],
+    results: &[(Found, String)],
     mismatches: &[Mismatch],
     observed: &Observations,
 ) -> (Found, String) {
     let scenario = steps.scenario;
     let name = |index: usize| &scenario.spec.steps[changes[index].version.step].name;
-    let first = |wanted: Found| seen.iter().position(|(found, _)| *found == wanted);
+    let first_with = |wanted: Found| results.iter().position(|(found, _)| *found == wanted);
 
-    // A step without an `effect` is not read back itself, so the write before it answers for it.
+    // A step without an `effect` is not read back itself, so the read-back of the write before it covers it.
     let undeclared = changes[own_index + 1..]
         .iter()
         .take_while(|change| change.version.effect.is_none());
-    let answered = &changes[..=own_index + undeclared.count()];
+    let covered = &changes[..=own_index + undeclared.count()];
     // The change that the reply must show, unless it shows a later or a delayed one.
-    let required = answered.iter().rposition(|change| change.is_certain).unwrap_or(0);
+    let required = covered.iter().rposition(|change| change.is_certain).unwrap_or(0);
 
     // A write that timed out may have been applied after the delete.
     let has_late_write = changes
         .iter()
         .any(|change| change.effect == Effect::Write && change.version.may_be_late);
-    let taken = steps_of(item);
+    let steps_taken = steps_of(item);
     let is_alive_after = |last: usize| {
         !has_late_write
             && mismatches
                 .iter()
-                .any(|reply| observed.has_returned(&taken[..=last], reply))
+                .any(|reply| observed.has_returned(&steps_taken[..=last], reply))
     };
 
     let mut allowed = (changes.iter().enumerate())
         .filter(|(index, change)| *index >= required || change.version.may_be_late);
     let is_shown = allowed.any(|(index, change)| match change.effect {
-        Effect::Write => seen[index].0 == Found::Kept,
+        Effect::Write => results[index].0 == Found::Kept,
         Effect::Delete => {
-            (is_absent(seen) && !is_alive_after(change.index))
+            (is_absent(results) && !is_alive_after(change.index))
                 || scenario.items.is_reused(item, change.version.span.0)
         }
     });
     // An iteration may have ended on its way to the state that the check wants.
-    let is_on_its_way = || {
-        let ends = (changes[required].index..taken.len()).filter(|last| !is_alive_after(*last));
-        let mut states = ends.filter_map(|last| observed.state_after(&taken[..=last]));
-        is_absent(seen) && states.any(|state| state == Found::Gone || state == mismatches[required].state)
+    let ended_unfinished = || {
+        let ends = (changes[required].index..steps_taken.len()).filter(|last| !is_alive_after(*last));
+        let mut states = ends.filter_map(|last| observed.state_after(&steps_taken[..=last]));
+        is_absent(results) && states.any(|state| state == Found::Gone || state == mismatches[required].state)
     };
-    if is_shown || is_on_its_way() {
+    if is_shown || ended_unfinished() {
         return (Found::Kept, String::new());
     }
 
-    if let Some(index) = first(Found::Unknown).or_else(|| first(Found::Doubled)) {
-        return seen[index].clone();
+    if let Some(index) = first_with(Found::Unknown).or_else(|| first_with(Found::Doubled)) {
+        return results[index].clone();
     }
     // The values of a step without an `effect` go into later writes, although the service may always ignore them.
     let is_ignored = |index: &usize| {
         let step = changes[*index].version.step;
         !changes[*index].is_certain
-            && seen[*index].0.is_miss()
+            && results[*index].0.is_miss()
             && observed.changes.get(&step) == Some(&Change::Unchanged)
             && observed.sees(step) != Some(true)
     };
-    match (first(Found::Kept), changes[required].effect) {
+    match (first_with(Found::Kept), changes[required].effect) {
         (Some(older), Effect::Write) if let Some(index) = (older..required).find(is_ignored) => (
             Found::Unknown,
             format!(
@@ -450,7 +469,7 @@ fn judge(
                 "the item is as the step `{}` left it, without the later `{}`: {}",
                 name(older),
                 name(required),
-                seen[required].1
+                results[required].1
             ),
         ),
         (None, Effect::Write) if mismatches.iter().any(|reply| observed.is_unfinished(reply)) => (
@@ -458,10 +477,10 @@ fn judge(
             format!(
                 "the item is as it was before the step `{}`: {}",
                 name(required),
-                seen[required].1
+                results[required].1
             ),
         ),
-        _ => seen[required].clone(),
+        _ => results[required].clone(),
     }
 }
 

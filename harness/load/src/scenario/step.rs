@@ -105,7 +105,7 @@ impl<'a> Steps<'a> {
         self.scenario.spec.variables().swap_remove(variable)
     }
 
-    pub(super) fn lacks(self, variable: usize) -> String {
+    pub(super) fn describe_unset(self, variable: usize) -> String {
         format!(
             "the next step needs `{}`, which has no value",
             self.variable_name(variable)
@@ -288,11 +288,12 @@ impl<'a> Steps<'a> {
             });
         }
 
-        let traced = self
-            .loads
-            .trace
-            .as_ref()
-            .map(|trace| (trace, Box::new(self.traced(index, session, exchange, &captured))));
+        let traced = self.loads.trace.as_ref().map(|trace| {
+            (
+                trace,
+                Box::new(self.trace_entry(index, session, exchange, &captured)),
+            )
+        });
 
         let mut is_complete = is_ok;
         let mut captured = captured.into_iter();
@@ -351,9 +352,9 @@ impl<'a> Steps<'a> {
         let is_captured_by_step = |name: &Name| {
             spec.captures
                 .iter()
-                .any(|own| name.as_variable() == Some(own.name.as_str()))
+                .any(|capture| name.as_variable() == Some(capture.name.as_str()))
         };
-        let take = || {
+        let evaluate = || {
             self.with_response(session, Some((index, exchange)), |view, values| {
                 let mut samples = Vec::new();
                 let mut problem = None;
@@ -379,13 +380,14 @@ impl<'a> Steps<'a> {
             .unwrap_or_else(|why| (Vec::new(), Some(why)))
         };
 
-        let (samples, problem) = take();
+        let (samples, problem) = evaluate();
         done.samples.extend(samples);
         if problem.is_some() && !has_failed {
             done.outcome = Outcome::Unknown;
             done.cause = Some(Cause::Undecided);
             done.unconfirmed = false;
-            done.reason = with_issued(self.secrets(index, session, &[]), take).1;
+            // Evaluated again, so that the user's credentials are masked in the reason.
+            done.reason = with_issued(self.secrets(index, session, &[]), evaluate).1;
         }
     }
 
@@ -410,13 +412,13 @@ impl<'a> Steps<'a> {
             return Ok(());
         }
 
-        let take = || {
+        let evaluate = || {
             self.with_response(session, latest, |view, values| from.sample(view, values))
                 .flatten()
         };
-        let value = match take() {
+        let value = match evaluate() {
             Err(_) if status.is_some_and(|status| !status.is_error()) => {
-                with_issued(self.secrets(index, session, &[]), take)
+                with_issued(self.secrets(index, session, &[]), evaluate)
                     .map_err(|why| format!("`metric.{name}`: {why}"))?
             }
             taken => taken.unwrap_or_default(),
@@ -491,7 +493,7 @@ impl<'a> Steps<'a> {
     }
 
     /// Step `index` for the trace, and the credentials in it.
-    fn traced(
+    fn trace_entry(
         self,
         index: usize,
         session: &Session,

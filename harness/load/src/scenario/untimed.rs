@@ -185,7 +185,7 @@ impl<'a> Sequence<'a> {
         let steps = self.steps;
         let walker = &mut self.users[user as usize];
         let mut pauses = Pauses::at(now);
-        let stop = match walker.cursor.open_loop(steps) {
+        let stop = match walker.cursor.unbounded_loop_condition(steps) {
             Some(condition) if now > MAX_WAIT_NS => Stop::Stuck(format!(
                 "the loop on `{condition}` had not ended after a minute; `repeat` sets another limit"
             )),
@@ -207,7 +207,7 @@ impl<'a> Sequence<'a> {
                 self.last_pause = self.last_pause.max(Duration::from_nanos(pauses.end() - answered));
                 return;
             }
-            Stop::Unset(variable) => steps.lacks(variable),
+            Stop::Unset(variable) => steps.describe_unset(variable),
             Stop::Exhausted(why) | Stop::Stuck(why) => why,
         };
         walker.failure = Some(format!("in the load `{}`, {why}", steps.scenario.name));

@@ -65,7 +65,7 @@ impl Iteration {
         self.lanes[lane].into()
     }
 
-    fn send(&mut self, mut steps: Range<usize>) {
+    fn assign_lanes(&mut self, mut steps: Range<usize>) {
         self.busy = steps.len().min(LANES) as u32;
         self.forks = self.busy - 1;
         for (lane, step) in self.lanes.iter_mut().zip(&mut steps) {
@@ -110,8 +110,8 @@ impl User {
 
         let mut pauses = Pauses::at(turn.due);
         let stop = self.advance(steps, None, &mut pauses);
-        if self.settle(steps, stop) {
-            Start::After(pauses.passed.unwrap_or(0))
+        if self.handle_stop(steps, stop) {
+            Start::After(pauses.total.unwrap_or(0))
         } else if self.iteration.stuck.is_some() {
             // Only a request can record the reason. It is left empty, and so is never sent.
             self.iteration.lanes[0] = scenario.spec.login.end as u16;
@@ -119,7 +119,7 @@ impl User {
         } else {
             Start::Never(
                 pauses
-                    .passed
+                    .total
                     .map(|pause| Think::fixed(Duration::from_nanos(pause))),
             )
         }
@@ -160,20 +160,20 @@ impl User {
     }
 
     /// Returns whether there is a request to send.
-    fn settle(&mut self, steps: Steps<'_>, stop: Stop) -> bool {
+    fn handle_stop(&mut self, steps: Steps<'_>, stop: Stop) -> bool {
         let iteration = &mut self.iteration;
         match stop {
             Stop::Send(range) => {
-                iteration.send(range);
+                iteration.assign_lanes(range);
                 return true;
             }
             Stop::End => {}
             Stop::Unset(variable) if iteration.has_failed => {
                 // If the login should have captured it, the next iteration tries that again.
                 self.is_logged_in &= !steps.scenario.lasting.contains(&variable);
-                steps.note(false, || steps.lacks(variable));
+                steps.note(false, || steps.describe_unset(variable));
             }
-            Stop::Unset(variable) => iteration.stuck = Some(steps.lacks(variable)),
+            Stop::Unset(variable) => iteration.stuck = Some(steps.describe_unset(variable)),
             Stop::Stuck(why) | Stop::Exhausted(why) => iteration.stuck = Some(why),
         }
         false
@@ -208,14 +208,14 @@ impl User {
             return Next::Beside;
         }
         iteration.busy -= 1;
-        let renews = iteration.busy == 0 && !iteration.must_stop && iteration.renewal.needs_login();
-        if renews {
+        let renews_login = iteration.busy == 0 && !iteration.must_stop && iteration.renewal.needs_login();
+        if renews_login {
             self.log_in(steps);
         }
 
         let iteration = &self.iteration;
         let is_login = iteration.login.is_some();
-        let after_failure = if is_login {
+        let pause_after_failure = if is_login {
             load_think
         } else {
             spec.think.unwrap_or(load_think)
@@ -223,17 +223,17 @@ impl User {
         if iteration.busy > 0 {
             return Next::Wait;
         } else if iteration.must_stop {
-            return self.end_early(steps, exchange, after_failure);
+            return self.end_early(steps, exchange, pause_after_failure);
         }
 
-        let step_think = if renews || (!is_login && iteration.renewal.is_under_way()) {
+        let step_think = if renews_login || (!is_login && iteration.renewal.is_under_way()) {
             Some(Think::NONE)
         } else {
             spec.think.or(is_login.then_some(Think::NONE))
         };
         let mean = |think: Think| nanos(think.min).midpoint(nanos(think.max));
         let mut pauses = Pauses {
-            default: step_think.map_or_else(|| mean(load_think), |_| 0),
+            default: if step_think.is_some() { 0 } else { mean(load_think) },
             ..Pauses::at(exchange.sent.last_byte_ns + step_think.map_or(0, mean))
         };
 
@@ -243,25 +243,22 @@ impl User {
                     steps.fail(step, &self.session, exchange, done, why);
                     self.iteration.has_failed = true;
                     if !spec.continues {
-                        return self.end_early(steps, exchange, after_failure);
+                        return self.end_early(steps, exchange, pause_after_failure);
                     }
                 }
                 stop => break stop,
             }
         };
 
-        let think = pauses
-            .passed
-            .map(Duration::from_nanos)
-            .map_or(step_think, |more| {
-                let Think { min, max } = step_think.unwrap_or(Think::NONE);
-                Some(Think {
-                    min: min + more,
-                    max: max + more,
-                })
-            });
+        let think = pauses.total.map(Duration::from_nanos).map_or(step_think, |more| {
+            let Think { min, max } = step_think.unwrap_or(Think::NONE);
+            Some(Think {
+                min: min + more,
+                max: max + more,
+            })
+        });
         let is_at_end = matches!(stop, Stop::End);
-        if self.settle(steps, stop) {
+        if self.handle_stop(steps, stop) {
             Next::Step(think)
         } else if is_at_end {
             Next::End(think)
@@ -323,7 +320,7 @@ impl User {
                 return None;
             }
             let mut cursors = iteration.login.iter().chain(&iteration.cursor);
-            let condition = cursors.find_map(|cursor| cursor.open_loop(steps))?;
+            let condition = cursors.find_map(|cursor| cursor.unbounded_loop_condition(steps))?;
             Some(format!(
                 "the loop on `{condition}` had not ended by the end of the drain"
             ))
@@ -331,7 +328,7 @@ impl User {
         if let Some(why) = stuck {
             steps.note(false, || why.clone());
             last.reason = Some(match last.reason.take() {
-                Some(own) if own != why => format!("{own}; {why}"),
+                Some(earlier) if earlier != why => format!("{earlier}; {why}"),
                 _ => why,
             });
             Ending::Stuck

@@ -45,7 +45,11 @@ impl Snapshot {
         let values = self.session.values(&load.rows);
         Values {
             captured: &self.captured,
-            cookies: load.scenario.as_ref().and(values.cookies),
+            cookies: if load.scenario.is_some() {
+                values.cookies
+            } else {
+                None
+            },
             ..values
         }
     }
@@ -157,13 +161,13 @@ impl<'a> Item<'a> {
         let mut last_reply = None;
         let mut is_first = true;
         let mut has_just_logged_in = false;
-        let tick = || {
+        let report_progress = || {
             reader
                 .cx
                 .status(&format!("rehearsing the check `{}`", check.name));
         };
 
-        reader.in_rounds(&tick, || {
+        reader.in_rounds(&report_progress, || {
             let values = self.read_values();
             let sent = reader.transport.now();
             let Some(exchange) = reader.read_extra(check, self.position, &values.values(self.load()))? else {
@@ -185,8 +189,8 @@ impl<'a> Item<'a> {
             let is_last = wanted(found) || sent >= deadline;
 
             // A service may refuse an expired session, or hide the item from it.
-            let is_fresh = std::mem::take(&mut has_just_logged_in);
-            if self.user.is_some() && !is_fresh && (is_last || found == Found::Unknown) {
+            let is_session_fresh = std::mem::take(&mut has_just_logged_in);
+            if self.user.is_some() && !is_session_fresh && (is_last || found == Found::Unknown) {
                 has_just_logged_in = self.log_in_again()?;
                 if has_just_logged_in {
                     return Ok(Round::Again);

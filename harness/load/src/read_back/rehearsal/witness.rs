@@ -46,7 +46,7 @@ struct Miss {
 
 /// What the check has seen of the current item.
 #[derive(Debug, Default)]
-struct View {
+struct ItemView {
     reply: Option<Exchange>,
     state: Option<Found>,
     /// The values of the last change.
@@ -67,7 +67,7 @@ struct View {
 pub(super) struct Witness<'a> {
     pub(super) check: &'a ReadBackCheck,
     pub(super) observed: Observations,
-    view: View,
+    view: ItemView,
     /// The misses of earlier items, after which the check did not hold.
     open_misses: Vec<Miss>,
     /// The paths at whose end the check has waited in vain.
@@ -99,7 +99,7 @@ impl<'a> Witness<'a> {
             check,
             needs_absence: check.reads_content && !check.is_listing && observed.changes.is_empty(),
             observed,
-            view: View::default(),
+            view: ItemView::default(),
             open_misses: Vec::new(),
             timed_out_paths: BTreeSet::new(),
             idle_waits: 0,
@@ -119,12 +119,13 @@ impl<'a> Witness<'a> {
 
     /// Whether it has held at or after every write, so that another iteration would show no more.
     pub(super) fn is_satisfied(&self) -> bool {
-        let is_open = |step: &usize| self.observed.changes.get(step) == Some(&Change::Unchanged);
+        let seems_unchanged = |step: &usize| self.observed.changes.get(step) == Some(&Change::Unchanged);
         self.has_held
             && self.declared_writes.is_subset(&self.confirmed_steps)
-            && !self.coincidences.iter().any(is_open)
+            && !self.coincidences.iter().any(seems_unchanged)
     }
 
+    /// The doubt to report if the check failed after a declared write and held at no other time.
     pub(super) fn never_held(&self) -> Option<Doubt> {
         if self.has_held {
             return None;
@@ -150,27 +151,27 @@ impl<'a> Witness<'a> {
     /// Reads the item before its first write, if `values` name it already.
     pub(super) fn read_before(&mut self, item: &Item<'_>, values: &Snapshot) -> Result<(), TrialError> {
         let (check, load) = (self.check, item.load());
-        let own = values.values(load);
+        let request_values = values.values(load);
         let keys = item_variables(item.reader.loads, item.position.load, check);
-        let is_assigned = load
+        let service_assigns_key = load
             .scenario
             .as_ref()
             .is_some_and(|scenario| !scenario.key.is_empty());
         let is_named = !check.names_captured
-            && !is_assigned
+            && !service_assigns_key
             && keys
                 .iter()
-                .all(|key| own.variables[*key].kind() != CellType::Unset)
-            && check.request.bound.check(&own).is_ok();
+                .all(|key| request_values.variables[*key].kind() != CellType::Unset)
+            && check.request.bound.check(&request_values).is_ok();
         if !is_named {
             return Ok(());
         }
-        let Some(reply) = item.reader.read_extra(check, item.position, &own)? else {
+        let Some(reply) = item.reader.read_extra(check, item.position, &request_values)? else {
             return Ok(());
         };
 
         // An empty reply that passes is a miss, unless absence is what the check is for.
-        let wants_absence = self.observed.fails_for_old_item || holds_only_if_absent(check, &own);
+        let wants_absence = self.observed.fails_for_old_item || holds_only_if_absent(check, &request_values);
         if load.scenario.is_some() || !wants_absence {
             self.view.missing = Empty::of(&check.request, &reply);
         }
@@ -192,11 +193,11 @@ impl<'a> Witness<'a> {
             if reply.as_ref().is_some_and(|reply| judge(reply) != Found::Unknown) {
                 break;
             }
-            let own = action.values.values(item.load());
+            let request_values = action.values.values(item.load());
             reply = reader.vary_name(
                 check,
                 item.position.load,
-                &own,
+                &request_values,
                 UNWRITTEN,
                 |values, names_other_item| {
                     if names_other_item {
@@ -239,6 +240,7 @@ impl<'a> Witness<'a> {
             self.declared_writes.insert(action.step);
         }
 
+        // One reply is judged twice: with the values from before the request, and with those after it.
         let with_old = self.judge(item, &reply, &old);
         let with_new = self.judge(item, &reply, &action.values);
         let is_write = match action.declares {
@@ -247,7 +249,9 @@ impl<'a> Witness<'a> {
         };
         let state = if with_old == Found::Kept && !is_write {
             let scenario = item.load().scenario.as_ref();
-            if with_new == Found::Kept && scenario.is_some_and(|own| own.steps[action.step].sets_compared) {
+            if with_new == Found::Kept
+                && scenario.is_some_and(|scenario| scenario.steps[action.step].sets_compared)
+            {
                 self.coincidences.insert(action.step);
             }
             self.note_untouched(item, &action);
@@ -263,9 +267,10 @@ impl<'a> Witness<'a> {
             self.note_mismatch(item, mismatch);
             state
         } else {
-            // An update did not appear, the item is doubled, or the reply says nothing. Only the last can precede a first sight.
+            // An update did not appear, the item is doubled, or the reply says nothing. Later steps can still be
+            // judged only in the last case, and only if the check did not hold before this step.
             self.view.is_blind = with_new != Found::Unknown || self.view.state == Some(Found::Kept);
-            // Without a sight of the deleted item, nothing tells it from an unfinished one.
+            // The deleted state was not observed, so it cannot be told from that of an unfinished item.
             if action.declares == Some(Effect::Delete) && !self.view.unfinished.is_empty() {
                 self.observed.note_visibility(action.step, false);
             }
@@ -297,7 +302,7 @@ impl<'a> Witness<'a> {
         let judge = |reply: &Exchange, values: &Snapshot| {
             outcome::found(reader.loads, check, reply, &values.values(load), missing).0
         };
-        let with_either = |reply: &Exchange| match judge(reply, old) {
+        let judge_old_or_new = |reply: &Exchange| match judge(reply, old) {
             Found::Kept => Found::Kept,
             _ => judge(reply, &action.values),
         };
@@ -305,12 +310,12 @@ impl<'a> Witness<'a> {
         self.lags |= action.is_pending;
 
         if action.declares.is_none() && self.view.state == Some(Found::Kept) {
-            // Nothing is expected, so only time can show that nothing comes. A miss may also be that of a replica which is behind.
+            // The step declares no effect, so only waiting can rule out a delayed one. A miss may also come from a lagging replica.
             // A step that happened to send the value that the item had has shown nothing yet.
             let is_retried = self.coincidences.contains(&action.step);
             let is_known = self.observed.changes.contains_key(&action.step) && !is_retried;
-            let reply = item.read_until(check, Duration::ZERO, with_either, holds)?;
-            let is_there = reply.as_ref().is_some_and(|reply| holds(with_either(reply)));
+            let reply = item.read_until(check, Duration::ZERO, judge_old_or_new, holds)?;
+            let is_there = reply.as_ref().is_some_and(|reply| holds(judge_old_or_new(reply)));
             if is_there && (is_known || !self.lags) {
                 return Ok(reply);
             }
@@ -322,7 +327,7 @@ impl<'a> Witness<'a> {
                 .cx
                 .status(&format!("rehearsing the check `{}`", check.name));
             reader.transport.sleep(check.within, &|| reader.cx.is_cancelled());
-            return item.read_until(check, Duration::ZERO, with_either, holds);
+            return item.read_until(check, Duration::ZERO, judge_old_or_new, holds);
         }
 
         let path = self.observed.path(item.steps());
@@ -342,7 +347,7 @@ impl<'a> Witness<'a> {
         let watch = |reply: &Exchange| {
             let found = match action.declares {
                 Some(Effect::Write) => judge(reply, &action.values),
-                Some(Effect::Delete) | None => with_either(reply),
+                Some(Effect::Delete) | None => judge_old_or_new(reply),
             };
             is_reached = wanted(found);
             // A reply that says nothing, such as a 403 or a 429, may hide a delay too.
