@@ -210,8 +210,8 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
             .iter()
             .any(|finding| finding.check == check && finding.state == State::Ok)
     };
-    for (kind, lacking) in faults(&tally_runner::registry().format, &works) {
-        let (mark, needs) = match lacking {
+    for (kind, availability) in faults(&tally_runner::registry().format, &works) {
+        let (mark, needs) = match availability {
             Ok(targets) if targets.is_empty() => ("ok      ", targets),
             Ok(targets) => ("ok      ", format!("with {targets}")),
             Err(check) => ("limited ", format!("needs {check}, see above")),
@@ -480,7 +480,7 @@ mod tests {
     fn a_fault_works_only_if_what_it_needs_does() {
         let without = |missing: &str| -> Vec<&str> {
             let all = faults(tally_faults::format(), &|check| check != missing).into_iter();
-            all.filter_map(|(kind, lacking)| lacking.err().map(|_| kind))
+            all.filter_map(|(kind, availability)| availability.err().map(|_| kind))
                 .collect()
         };
         let cluster = without(KUBERNETES);

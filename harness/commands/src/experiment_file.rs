@@ -8,11 +8,8 @@ use std::path::Path;
 use tally_output::{Exit, Output, sanitize};
 use toml::{Table, Value};
 
-/// A problem, and what to do.
-pub(super) type Wrong = (String, String);
-
-/// The default expectation.
-pub(super) const USUAL: &str = tally_config::DEFAULT_EXPECTATION;
+/// An error message, and the help that is printed below it.
+pub(super) type ProblemWithHelp = (String, String);
 
 pub(super) fn text(text: &str) -> Value {
     Value::String(text.to_owned())
@@ -24,22 +21,22 @@ pub(super) fn table<const N: usize>(entries: [(&str, Value); N]) -> Value {
 }
 
 /// The text of a file with these keys in their order; values come before tables, and empty lists are left out.
-pub(super) fn file<'k>(keys: impl IntoIterator<Item = (&'k str, Value)>) -> Result<String, Wrong> {
+pub(super) fn file<'k>(keys: impl IntoIterator<Item = (&'k str, Value)>) -> Result<String, ProblemWithHelp> {
     let mut whole = String::new();
     for (key, value) in keys {
         if matches!(&value, Value::Array(list) if list.is_empty()) {
             continue;
         }
         let is_plain = !matches!(value, Value::Table(_) | Value::Array(_));
-        let one = Value::Table(Table::from_iter([(key.to_owned(), value)]));
-        let one = printable(one).map_err(|error| {
+        let entry = Value::Table(Table::from_iter([(key.to_owned(), value)]));
+        let entry = printable(entry).map_err(|error| {
             let help = "please report this".to_owned();
             (format!("`{key}` makes no file: {error}"), help)
         })?;
         if !is_plain {
             whole.push('\n');
         }
-        whole.push_str(&one);
+        whole.push_str(&entry);
     }
     Ok(whole)
 }
@@ -48,6 +45,7 @@ pub(super) fn file<'k>(keys: impl IntoIterator<Item = (&'k str, Value)>) -> Resu
 /// in a form that is not TOML, and the library writes them raw; so strings that have any are written here.
 fn printable(mut table: Value) -> Result<String, toml::ser::Error> {
     let plain = toml::to_string_pretty(&table)?;
+    // Such strings are swapped for a numbered marker that occurs nowhere else, and put back in escaped form at the end.
     let mut marker = "hidden".to_owned();
     while plain.contains(&marker) {
         marker.push('n');
@@ -80,12 +78,17 @@ fn printable(mut table: Value) -> Result<String, toml::ser::Error> {
 }
 
 /// Host and port from curl's `HOST:PORT:HOST:PORT`, or from `HOST:PORT`.
-pub(super) fn connect_to(value: &str) -> Result<String, Wrong> {
-    let mut inside = false;
+pub(super) fn connect_to(value: &str) -> Result<String, ProblemWithHelp> {
+    // The colons of an IPv6 address such as `[::1]` separate nothing.
+    let mut is_in_brackets = false;
     let parts: Vec<&str> = value
-        .split(|sign| {
-            inside = if inside { sign != ']' } else { sign == '[' };
-            sign == ':' && !inside
+        .split(|character| {
+            is_in_brackets = if is_in_brackets {
+                character != ']'
+            } else {
+                character == '['
+            };
+            character == ':' && !is_in_brackets
         })
         .collect();
     match parts[..] {

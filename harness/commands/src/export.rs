@@ -24,16 +24,12 @@ pub(crate) struct Export {
 
 /// Prints EDN, or JSON with `--json`.
 pub(crate) fn run(args: &Export, global: &Global, output: &Output) -> Exit {
-    match export(
-        args,
-        global,
-        output,
-        if output.is_json() {
-            Format::Json
-        } else {
-            Format::Edn
-        },
-    ) {
+    let format = if output.is_json() {
+        Format::Json
+    } else {
+        Format::Edn
+    };
+    match export(args, global, output, format) {
         Ok(text) => {
             output.raw(&String::from_utf8_lossy(&text));
             Exit::Pass

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use tally_config::{
-    Experiment, MAX_OPEN_SERVICE, Metric, MetricRef, Scenario, Service, TOO_FEW_REQUESTS, amount_keys,
+    DEFAULT_EXPECTATION, Experiment, MAX_OPEN_SERVICE, Metric, MetricRef, Scenario, Service,
+    TOO_FEW_REQUESTS, amount_keys,
 };
 use tally_output::{Exit, Output};
 use tally_runner::capacity::RateSearch;
@@ -12,7 +13,7 @@ use tally_runner::run::{Settings, seed, sets};
 use tally_workloads::{Pattern, Rate};
 use toml::{Table, Value};
 
-use crate::experiment_file::{USUAL, table, text};
+use crate::experiment_file::{table, text};
 
 /// A backlog is detected by comparing the seconds of a run, so a run needs at least two.
 const MIN_RUN_DURATION: Duration = Duration::from_secs(2);
@@ -71,7 +72,10 @@ impl<'a> Scalable<'a> {
         if !metrics.any(|metric| matches!(metric, Metric::SuccessRate | Metric::ErrorRate))
             && let Some(Value::Array(expectations)) = file.get_mut("expect")
         {
-            expectations.push(table([("that", text(USUAL)), ("when", text("steady"))]));
+            expectations.push(table([
+                ("that", text(DEFAULT_EXPECTATION)),
+                ("when", text("steady")),
+            ]));
         }
 
         Some(Self {

@@ -72,7 +72,7 @@ pub(crate) fn warn_of_placeholders(experiment: &Experiment, output: &Output) {
         .flat_map(|template| template.names())
         .any(|name| matches!(name, Name::Row(column) if column.is_empty()))
     {
-        note_headers(service, output);
+        note_csv_headers(service, output);
     }
 
     // Forms and URLs are percent-encoded by now.
@@ -91,7 +91,7 @@ pub(crate) fn warn_of_placeholders(experiment: &Experiment, output: &Output) {
 }
 
 /// `{{ row }}` names no column, so a CSV file without a header would lose its first line unnoticed.
-fn note_headers(service: &Service, output: &Output) {
+fn note_csv_headers(service: &Service, output: &Output) {
     for data in service.loads.iter().flat_map(|spec| &spec.data) {
         let is_json = data
             .file
@@ -106,6 +106,7 @@ fn note_headers(service: &Service, output: &Output) {
     }
 }
 
+/// The first `${name}` or `#{name}` in `text`.
 fn foreign_placeholder(text: &str) -> Option<&str> {
     text.match_indices(['$', '#']).find_map(|(start, _)| {
         let rest = text[start + 1..].strip_prefix('{')?;

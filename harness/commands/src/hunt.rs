@@ -97,7 +97,12 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
         output.error(&format!("{}: {error}", args.file.display()), None);
         Exit::BadInput
     })?;
-    if experiment.expectations.iter().any(|one| !one.is_default) || experiment.compare.is_some() {
+    if experiment
+        .expectations
+        .iter()
+        .any(|expectation| !expectation.is_default)
+        || experiment.compare.is_some()
+    {
         output.note("the search looks for checker violations and crashes; [[expect]] and [compare] apply only to `tally run`");
     }
     let mut runner = Runner::new(
@@ -154,7 +159,7 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
         output.line(&format!("kept: {}\n  {doubt}", page_of(directory)));
     }
     let kept: Vec<_> = kept.into_iter().map(|(directory, _)| directory).collect();
-    let next = tally_runner::run::seed(original.seed, coverage.drawn);
+    let next = tally_runner::run::seed(original.seed, coverage.seeds_used);
     output.line(&format!(
         "continue: tally hunt {} --seed {next}",
         args.file.display()
@@ -167,7 +172,7 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
 
 /// Why a search that found nothing is inconclusive; none if it is not.
 fn cannot_tell(coverage: &Coverage, runner: &Runner<'_>) -> Option<&'static str> {
-    if runner.set_aside > 0 {
+    if runner.failures_with_overlap > 0 {
         Some("runs failed only when faults overlapped. Leave more time between the faults of the file")
     } else if coverage.checked == 0 {
         Some("no run could be checked")
@@ -175,8 +180,10 @@ fn cannot_tell(coverage: &Coverage, runner: &Runner<'_>) -> Option<&'static str>
         Some("a run that could not be checked may hide a violation")
     } else if !coverage.untested.is_empty() {
         Some("not every fault of the file was tested")
+    } else if coverage.checked * 2 < coverage.runs {
+        Some("most runs tested nothing")
     } else {
-        (coverage.checked * 2 < coverage.runs).then_some("most runs tested nothing")
+        None
     }
 }
 
@@ -258,17 +265,18 @@ fn shrink_and_print(
     runner.keeps_doubts = false;
     runner.status = format!("looking for `{}` again", first.kinds[0]);
     let case = shrink::shrink(found.clone(), &first.suspects, &mut |case| {
-        let has_time = started.elapsed() < args.shrink_for;
-        has_time
-            .then(|| runner.reproduces(case, "shrinking", first, &mut latest))
-            .flatten()
+        if started.elapsed() >= args.shrink_for {
+            return None;
+        }
+        runner.reproduces(case, "shrinking", first, &mut latest)
     });
 
     let limit = args.shrink_for.max(CONFIRM_FOR);
-    let sturdier = [case.repeated(REPETITIONS), found.clone()];
+    let fallbacks = [case.repeated(REPETITIONS), found.clone()];
     let mut best = confirm(case, limit, &mut runner, first, &mut latest);
-    for case in sturdier {
-        if best.reproduced * 10 < best.runs * 9 && started.elapsed() < args.shrink_for && case != best.case {
+    for case in fallbacks {
+        let is_unreliable = best.reproduced * 10 < best.runs * 9;
+        if is_unreliable && started.elapsed() < args.shrink_for && case != best.case {
             let other = confirm(case, limit, &mut runner, first, &mut latest);
             if other.reproduced > best.reproduced {
                 best = other;

@@ -185,7 +185,7 @@ fn chosen(args: &Init, output: &Output) -> Option<Vec<Named>> {
 
 impl NewFile {
     /// Whether a file of the user's has its name in `dir`, and stays even with `--force`.
-    fn yields_in(&self, dir: &Path) -> bool {
+    fn is_taken_by_user(&self, dir: &Path) -> bool {
         let path = dir.join(&self.name);
         if path.symlink_metadata().is_err() {
             return false;
@@ -207,7 +207,7 @@ fn schema_title(schema: &str) -> Option<String> {
 }
 
 fn write_all(dir: &Path, files: &[NewFile], force: bool, output: &Output) -> Exit {
-    let (kept, files): (Vec<_>, Vec<_>) = files.iter().partition(|file| file.yields_in(dir));
+    let (kept, files): (Vec<_>, Vec<_>) = files.iter().partition(|file| file.is_taken_by_user(dir));
     let experiments = || {
         let all = files
             .iter()

@@ -28,10 +28,10 @@ pub(super) fn to_compare(root: &Path) -> Result<Vec<String>, String> {
         Some((run.record().started, run.id()))
     });
     // A run without results cannot be compared.
-    let judged = |(_, id): &(u64, String)| root.join(id).join("results.json").exists();
+    let has_results = |(_, id): &(u64, String)| root.join(id).join("results.json").exists();
     match runs
         .filter(|(earlier, _)| *earlier < started)
-        .filter(judged)
+        .filter(has_results)
         .max()
     {
         Some((_, before)) => Ok(vec![format!("before={before}"), format!("now={id}")]),
@@ -49,8 +49,8 @@ fn comparison(root: &Path, name: &str) -> Option<ComparisonReader> {
     }
     let comparison = ComparisonReader::open(root, name).ok().flatten()?;
     let run = RunReader::open(root, name).ok();
-    let run = run.map(|run| run.record().started);
-    (run < Some(comparison.record().started)).then_some(comparison)
+    let is_newer = run.is_none_or(|run| run.record().started < comparison.record().started);
+    is_newer.then_some(comparison)
 }
 
 /// For commands that take runs: if the newest result is a comparison, all of its runs.
@@ -78,7 +78,7 @@ pub(super) fn runs(root: &Path, wanted: &[String], output: &Output) -> Vec<Strin
 
 /// For `compare`: the newest comparison or run, each with or without `LABEL=` before it.
 pub(super) fn compared(root: &Path, wanted: &[String], output: &Output) -> Vec<String> {
-    let one = |text: &String| {
+    let resolve = |text: &String| {
         let (label, name) = match text.split_once('=') {
             Some((label, name)) if !Path::new(text).exists() => (format!("{label}="), name),
             _ => (String::new(), text.as_str()),
@@ -99,5 +99,5 @@ pub(super) fn compared(root: &Path, wanted: &[String], output: &Output) -> Vec<S
             _ => text.clone(),
         }
     };
-    wanted.iter().map(one).collect()
+    wanted.iter().map(resolve).collect()
 }

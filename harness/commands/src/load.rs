@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use tally_config::Url;
+use tally_config::{DEFAULT_EXPECTATION, Url};
 use tally_request::{MAX_BODY, Request, Within, body_text, split_url};
 use toml::{Table, Value};
 
-use crate::experiment_file::{USUAL, Wrong, connect_to, file as written, save, table, text};
+use crate::experiment_file::{ProblemWithHelp, connect_to, file as written, save, table, text};
 use crate::global::Global;
 use crate::launcher::Services;
 use crate::overwrite::{self, Kind};
 use crate::run::run_all;
-use crate::validate::with_contents;
+use crate::validate::fingerprint_files;
 use tally_output::{Exit, Output};
 use tally_runner::run::Settings;
 
@@ -133,7 +133,7 @@ pub(crate) struct Load {
 }
 
 /// How often `--location` follows redirects.
-pub(super) const MOST_REDIRECTS: i64 = 10;
+pub(super) const MAX_REDIRECTS: i64 = 10;
 
 /// The largest file of `-d @FILE` that is copied into the experiment; a larger one is named by `body_file`.
 const MAX_INLINE_BODY: usize = 256 << 10;
@@ -143,10 +143,8 @@ const DATA_HELP: &str =
 
 /// Runs the experiment, or writes it to a file.
 pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
-    if let Some(Err(exit)) = args
-        .junit
-        .as_deref()
-        .map(|file| overwrite::check(file, Kind::Junit, output))
+    if let Some(file) = &args.junit
+        && let Err(exit) = overwrite::check(file, Kind::Junit, output)
     {
         return exit;
     }
@@ -173,7 +171,7 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
     }
     if let Some(service) = experiment.service_mut() {
         service.folder = PathBuf::new();
-        if let Err(exit) = with_contents(service, output) {
+        if let Err(exit) = fingerprint_files(service, output) {
             return exit;
         }
     }
@@ -200,7 +198,7 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
 }
 
 /// The experiment file that the flags stand for.
-fn experiment(args: &Load) -> Result<String, Wrong> {
+fn experiment(args: &Load) -> Result<String, ProblemWithHelp> {
     let (host, path) = split_url(&args.url);
     let wrong = |(problem, help)| (format!("`{}`: {problem}", args.url.escape_debug()), help);
     let url = Url::parse(&host).map_err(wrong)?;
@@ -213,12 +211,14 @@ fn experiment(args: &Load) -> Result<String, Wrong> {
     });
 
     // Latency covers successful requests only, so a bound on it alone would pass a service that fails most.
-    let has_own = args
+    let bounds_errors = args
         .expect
         .iter()
         .any(|that| that.contains("success_rate") || that.contains("error_rate"));
-    let usual = (!has_own).then(|| USUAL.to_owned());
-    let expected = args.expect.iter().cloned().chain(usual);
+    let mut expected = args.expect.clone();
+    if !bounds_errors {
+        expected.push(DEFAULT_EXPECTATION.to_owned());
+    }
 
     let mut keys = vec![
         ("version", Value::Integer(1)),
@@ -237,7 +237,12 @@ fn experiment(args: &Load) -> Result<String, Wrong> {
         ("check", Value::Array(checks.collect())),
         (
             "expect",
-            Value::Array(expected.map(|that| table([("that", text(&that))])).collect()),
+            Value::Array(
+                expected
+                    .into_iter()
+                    .map(|that| table([("that", text(&that))]))
+                    .collect(),
+            ),
         ),
     ];
 
@@ -267,7 +272,7 @@ fn program(args: &Load) -> Option<Value> {
     (!args.command.is_empty()).then(|| table([("name", text("service")), ("command", command)]))
 }
 
-fn target(args: &Load, url: &Url) -> Result<Value, Wrong> {
+fn target(args: &Load, url: &Url) -> Result<Value, ProblemWithHelp> {
     let mut target = Table::new();
     let mut put = |key: &str, value: Value| drop(target.insert(key.to_owned(), value));
     put("url", text(url.to_string().trim_end_matches('/')));
@@ -287,7 +292,7 @@ fn target(args: &Load, url: &Url) -> Result<Value, Wrong> {
         put("insecure", Value::Boolean(true));
     }
     if args.location {
-        put("redirects", Value::Integer(MOST_REDIRECTS));
+        put("redirects", Value::Integer(MAX_REDIRECTS));
     }
     if let Some(place) = &args.connect_to {
         put("connect_to", text(&connect_to(place)?));
@@ -301,7 +306,7 @@ fn target(args: &Load, url: &Url) -> Result<Value, Wrong> {
 }
 
 /// Whether a gRPC method is called: the URL says so, or `--proto` is given.
-fn is_call(args: &Load) -> bool {
+fn is_grpc_call(args: &Load) -> bool {
     let scheme = args.url.split("://").next().unwrap_or_default();
     args.proto.is_some()
         || ["grpc", "grpcs"]
@@ -309,7 +314,7 @@ fn is_call(args: &Load) -> bool {
             .any(|known| scheme.eq_ignore_ascii_case(known))
 }
 
-fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
+fn load(args: &Load, path: &str) -> Result<Value, ProblemWithHelp> {
     let mut load = Table::new();
     let mut put = |key: &str, value: Value| drop(load.insert(key.to_owned(), value));
     put("name", text("load"));
@@ -324,8 +329,8 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
     }
 
     let body = args.body.as_deref().map(read_body).transpose()?;
-    let is_call = is_call(args);
-    if let (true, Some(method)) = (is_call, &args.method) {
+    let is_grpc_call = is_grpc_call(args);
+    if is_grpc_call && let Some(method) = &args.method {
         let what = format!("a gRPC call is always a POST, not `{}`", method.escape_debug());
         return Err((
             what,
@@ -334,12 +339,12 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
     }
 
     let method = match args.method.as_deref() {
-        _ if is_call => "GRPC",
+        _ if is_grpc_call => "GRPC",
         Some(method) => method,
         None if body.is_some() => "POST",
         None => "GET",
     };
-    let path = if is_call {
+    let path = if is_grpc_call {
         path.trim_start_matches('/')
     } else {
         path
@@ -351,7 +356,7 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
         .keys()
         .any(|name| name.eq_ignore_ascii_case("content-type"));
     if let Some(body) = body {
-        if !has_type && !is_call {
+        if !has_type && !is_grpc_call {
             headers.insert("Content-Type".to_owned(), text(body.content_type));
         }
         put(body.key, body.value);
@@ -361,7 +366,9 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
     }
 
     if let Some(data) = &args.data {
-        if !data.exists() && (args.save.is_none() || data.to_string_lossy().contains(['{', '[', '=', '@'])) {
+        // With `--out` nothing runs yet, so the table need not exist.
+        let looks_like_body = data.to_string_lossy().contains(['{', '[', '=', '@']);
+        if !data.exists() && (args.save.is_none() || looks_like_body) {
             let shown: String = data.to_string_lossy().chars().take(200).collect();
             return Err((
                 format!(
@@ -377,7 +384,7 @@ fn load(args: &Load, path: &str) -> Result<Value, Wrong> {
 }
 
 /// The headers of `-H`. As in curl, a name may be repeated, `Name;` sends an empty value, and `Name:` sends no such header.
-fn headers(flags: &[String]) -> Result<Table, Wrong> {
+fn headers(flags: &[String]) -> Result<Table, ProblemWithHelp> {
     let mut headers = Table::new();
     for flag in flags {
         let (name, value) = match (flag.split_once(':'), flag.trim_end().strip_suffix(';')) {
@@ -415,7 +422,7 @@ struct Body {
 }
 
 /// Reads `-d TEXT`, `-d @FILE` or `-d @-`.
-fn read_body(flag: &str) -> Result<Body, Wrong> {
+fn read_body(flag: &str) -> Result<Body, ProblemWithHelp> {
     let file = flag.strip_prefix('@');
     let file = file.map(|file| Path::new(if file == "-" { "/dev/stdin" } else { file }));
     let bytes = match file {
@@ -450,7 +457,7 @@ fn read_body(flag: &str) -> Result<Body, Wrong> {
 }
 
 /// The absolute path of a file, since the experiment is stored elsewhere.
-fn absolute_path(file: &Path) -> Result<Value, Wrong> {
+fn absolute_path(file: &Path) -> Result<Value, ProblemWithHelp> {
     let whole = std::path::absolute(file).unwrap_or_else(|_| file.to_path_buf());
     match whole.to_str() {
         Some(name) => Ok(text(name)),
@@ -467,7 +474,7 @@ mod tests {
 
     use super::*;
 
-    fn written(words: &[&str]) -> Result<String, Wrong> {
+    fn written(words: &[&str]) -> Result<String, ProblemWithHelp> {
         let command = Load::augment_args(clap::Command::new("load"));
         let matches = command
             .try_get_matches_from(["load"].iter().chain(words))
@@ -535,7 +542,7 @@ mod tests {
             ("error_rate < 50%", false),
         ] {
             let text = written(&["http://127.0.0.1:8080/", "--expect", that]).unwrap();
-            assert_eq!(text.contains(USUAL), usual, "{text}");
+            assert_eq!(text.contains(DEFAULT_EXPECTATION), usual, "{text}");
         }
     }
 
@@ -573,7 +580,10 @@ mod tests {
         assert!(written(&["http://127.0.0.1:1", "-H", "nothing"]).is_err());
         assert!(written(&["http://127.0.0.1:1", "-d", "@no/such/file"]).is_err());
         let usual = written(&["127.0.0.1:1"]).unwrap();
-        assert!(usual.contains(USUAL) && usual.contains("GET /"), "{usual}");
+        assert!(
+            usual.contains(DEFAULT_EXPECTATION) && usual.contains("GET /"),
+            "{usual}"
+        );
         let with_values = written(&["http://127.0.0.1:1/u/{{ id }}"]).unwrap();
         assert!(with_values.contains("GET /u/{{ id }}"), "{with_values}");
     }

@@ -47,10 +47,8 @@ pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
         );
         return Exit::BadInput;
     }
-    if let Some(Err(exit)) = args
-        .html
-        .as_deref()
-        .map(|file| overwrite::check(file, Kind::Page, output))
+    if let Some(file) = &args.html
+        && let Err(exit) = overwrite::check(file, Kind::Page, output)
     {
         return exit;
     }

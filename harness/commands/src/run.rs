@@ -14,7 +14,7 @@ use crate::global::Global;
 use crate::launcher::Services;
 use crate::overwrite::{self, Kind};
 use crate::summary::{Entry, table, write_junit};
-use crate::validate::{load, with_files};
+use crate::validate::{load, validate_files};
 use tally_agents::{AGENTS_MAX, Agents};
 use tally_output::{Exit, Output};
 use tally_runner::comparison::{Arm, ArmError, ComparisonPlan};
@@ -129,10 +129,8 @@ pub trait RunPlugin {
 
 /// Runs every experiment, in order.
 pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: &Output) -> Exit {
-    if let Some(Err(exit)) = args
-        .junit
-        .as_deref()
-        .map(|file| overwrite::check(file, Kind::Junit, output))
+    if let Some(file) = &args.junit
+        && let Err(exit) = overwrite::check(file, Kind::Junit, output)
     {
         return exit;
     }
@@ -177,7 +175,7 @@ pub fn run(args: &Run, plugin: Option<&dyn RunPlugin>, global: &Global, output: 
         };
     }
     match &experiments[..] {
-        [one] if args.once => return once::run(one, &settings, output),
+        [experiment] if args.once => return once::run(experiment, &settings, output),
         [(source, experiment)] if args.find_rate => {
             return crate::find_rate::run(source, experiment, &overrides, &settings, output);
         }
@@ -232,7 +230,7 @@ fn read_experiments(
         // A run begins with this check, so a single one need not read its files twice.
         let loaded = load(file, overrides, output).and_then(|loaded| {
             if args.dry_run || args.files.len() > 1 {
-                with_files(file, loaded, output)
+                validate_files(file, loaded, output)
             } else {
                 Ok(loaded)
             }
@@ -293,7 +291,7 @@ fn refuse_agents(agents: Agents, experiments: &[(String, Experiment)]) -> Option
     }
     experiments
         .iter()
-        .find_map(|(_, one)| tally_load::refuse_agents(one, agents))
+        .find_map(|(_, experiment)| tally_load::refuse_agents(experiment, agents))
 }
 
 /// Whether to compare arms, by a flag or because the files ask for it.
@@ -301,8 +299,10 @@ fn wants_comparison(
     args: &Run,
     experiments: &[(String, Experiment)],
 ) -> Result<bool, (&'static str, &'static str)> {
-    let arms = experiments.iter().filter(|(_, one)| one.compare.is_some());
-    match arms.count() {
+    let with_arms = experiments
+        .iter()
+        .filter(|(_, experiment)| experiment.compare.is_some());
+    match with_arms.count() {
         _ if (args.once || args.find_rate) && args.files.len() > 1 => Err((
             "--once and --find-rate take one experiment",
             "run them one by one",
@@ -315,7 +315,7 @@ fn wants_comparison(
         )),
         0 => Ok(false),
         _ if args.no_compare => Ok(false),
-        some if some < experiments.len() => Err((
+        count if count < experiments.len() => Err((
             "some of these files have arms in [compare], and others have none",
             "run those with [compare] by themselves, or run none of their arms with --no-compare",
         )),

@@ -25,8 +25,8 @@ pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
     let mut names = Vec::new();
     for file in &args.files {
         let loaded = load(file, &[], output);
-        let whole = loaded.and_then(|loaded| with_arms(file, loaded, output));
-        match whole.and_then(|loaded| with_files(file, loaded, output)) {
+        let whole = loaded.and_then(|loaded| validate_arms(file, loaded, output));
+        match whole.and_then(|loaded| validate_files(file, loaded, output)) {
             Ok((_, experiment)) => {
                 output.line(&format!("ok     {}  ({})", file.display(), experiment.title));
                 let spare = experiment.service().into_iter().flat_map(Service::spare_ports);
@@ -55,7 +55,7 @@ pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
 }
 
 /// The experiment, if the files that it names can be used, too.
-pub(crate) fn with_files(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
+pub(crate) fn validate_files(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
     let experiment = &loaded.1;
     if experiment.service().is_none() {
         if let Some(check) = tally_runner::registry().check_files
@@ -88,11 +88,11 @@ pub(crate) fn with_files(file: &Path, loaded: (String, Experiment), output: &Out
 }
 
 /// The experiment, if it can also be run with the changes of each arm in its [compare].
-fn with_arms(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
+fn validate_arms(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
     if let Some(compare) = &loaded.1.compare {
         for (arm, changes) in compare.arms.iter().zip(&compare.changes) {
             load(file, changes, output)
-                .and_then(|arm| with_files(file, arm, output))
+                .and_then(|arm| validate_files(file, arm, output))
                 .inspect_err(|_| output.note(&format!("that was arm `{arm}`")))?;
         }
     }
@@ -100,7 +100,7 @@ fn with_arms(file: &Path, loaded: (String, Experiment), output: &Output) -> Load
 }
 
 /// Adds the contents of the loads' files to the fingerprint; prints why a file is refused.
-pub(super) fn with_contents(service: &mut Service, output: &Output) -> Result<(), Exit> {
+pub(super) fn fingerprint_files(service: &mut Service, output: &Output) -> Result<(), Exit> {
     tally_load::fingerprint_files(service).map_err(|problem| {
         match problem {
             tally_load::TrialError::Input { what, help } => output.error(&what, Some(&help)),
@@ -160,7 +160,7 @@ fn load_variant(
             crate::habits::warn_of_placeholders(&experiment, output);
             if let Some(service) = experiment.service_mut() {
                 service.folder = folder_of(file);
-                with_contents(service, output)?;
+                fingerprint_files(service, output)?;
                 if let Some(line) = &service.outside_base_path {
                     output.note_once(&format!(
                         "a request repeats the path of `url`, so all paths are sent as written, also `{line}`"

@@ -12,8 +12,8 @@ use crate::validate::load;
 
 /// Reads an experiment, which must test a workload, as it stands and with the changes of each arm.
 fn read(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
-    let (_, own) = load(file, &[], output)?;
-    if own
+    let (_, experiment) = load(file, &[], output)?;
+    if experiment
         .service()
         .is_none_or(|service| service.kind().environment != tally_config::Environment::Kubernetes)
     {
@@ -24,15 +24,15 @@ fn read(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
         );
         return Err(Exit::BadInput);
     }
-    let mut all = vec![own.clone()];
-    for changes in own.compare.iter().flat_map(|compare| &compare.changes) {
+    let mut all = vec![experiment.clone()];
+    for changes in experiment.compare.iter().flat_map(|compare| &compare.changes) {
         all.push(load(file, changes, output)?.1);
     }
     Ok(all)
 }
 
 /// The permissions that an experiment and its arms need, each once.
-fn of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Permission>, Exit> {
+fn permissions_of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Permission>, Exit> {
     let mut all = Vec::new();
     for arm in read(file, output)? {
         let Some(service) = arm.service() else { continue };
@@ -52,7 +52,7 @@ fn of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Per
 
 /// Prints for everything that the experiment does on its cluster whether the user is permitted to do it.
 pub(super) fn permissions(file: &Path, in_cluster: bool, output: &Output) -> Exit {
-    match of_all_arms(file, in_cluster, output) {
+    match permissions_of_all_arms(file, in_cluster, output) {
         Ok(permissions) => print(&permissions, &format!("tally run {}", file.display()), output),
         Err(exit) => exit,
     }

@@ -50,12 +50,12 @@ pub(crate) struct HistoryFlags {
     #[arg(long)]
     failed_cas_is_mismatch: bool,
     /// Also write a page with a picture of each violation.
-    #[arg(long = "out", alias = "html", value_name = "FILE.html", requires = "model", value_parser = page)]
+    #[arg(long = "out", alias = "html", value_name = "FILE.html", requires = "model", value_parser = html_path)]
     html: Option<PathBuf>,
 }
 
 /// Keeps `--out *.edn` from overwriting a history.
-fn page(text: &str) -> Result<PathBuf, &'static str> {
+fn html_path(text: &str) -> Result<PathBuf, &'static str> {
     let path = PathBuf::from(text);
     path.extension()
         .is_some_and(|extension| extension.eq_ignore_ascii_case("html"))
@@ -137,10 +137,8 @@ pub(super) fn run(
     options: &Options,
     output: &Output,
 ) -> Exit {
-    if let Some(Err(exit)) = flags
-        .html
-        .as_deref()
-        .map(|file| overwrite::check(file, Kind::Page, output))
+    if let Some(file) = &flags.html
+        && let Err(exit) = overwrite::check(file, Kind::Page, output)
     {
         return exit;
     }
@@ -217,8 +215,8 @@ fn check(file: &str, imported: &Imported, options: &Options, output: &Output) ->
     let start = Instant::now();
     let progress = RefCell::new((0, None));
     let found = check_history(history, options, &|| {
-        let ((last_shown_second, display), seconds) =
-            (&mut *progress.borrow_mut(), start.elapsed().as_secs());
+        let (last_shown_second, display) = &mut *progress.borrow_mut();
+        let seconds = start.elapsed().as_secs();
         if std::mem::replace(last_shown_second, seconds) < seconds {
             let status = format!(
                 "{file}: searching, {seconds} s of at most {} s",

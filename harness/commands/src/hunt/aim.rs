@@ -14,7 +14,7 @@ use super::strikes;
 /// The load before the first fault, so that there is something to lose.
 const LOAD_BEFORE_FAULT: u64 = 400;
 /// How long a lone victim stays down; its disk does not change meanwhile.
-pub(super) const DOWN: u64 = 20;
+pub(super) const BRIEF_DOWNTIME: u64 = 20;
 /// How long a fault is in place before the one that it waits for begins.
 const HEAD_START: u64 = 50;
 /// How long a repeated run waits between a disk error and the restart. Some stores, such as Redis, retry only once a second.
@@ -292,11 +292,11 @@ impl Aim<'_> {
     }
 }
 
-/// Schedules `fault` for the time `at`. Unless it is a disk error or has `pick` or `role`, it is shortened to [`DOWN`].
+/// Schedules `fault` for the time `at`. Unless it is a disk error or has `pick` or `role`, it is shortened to [`BRIEF_DOWNTIME`].
 fn placed(mut fault: Occurrence, at: u64) -> Occurrence {
     fault.at = at;
     if !fault.is_disk_error() && fault.get("pick").is_none() && fault.get("role").is_none() {
-        fault.length = fault.length.min(DOWN);
+        fault.length = fault.length.min(BRIEF_DOWNTIME);
     }
     fault
 }

@@ -31,11 +31,11 @@ impl Allowed {
                 let nodes: Vec<String> = group.iter().map(|node| node.name.clone()).collect();
                 let faults = experiment.faults.iter().filter_map(|fault| {
                     let occurrence = original.faults.iter().find(|one| one.origin() == fault.name)?;
-                    let is_open = STORAGE.contains(&occurrence.kind())
+                    let can_be_aimed = STORAGE.contains(&occurrence.kind())
                         && !fault.kind.is_one_way()
                         && !occurrence.has_trigger();
                     let can_hit = fault.selector.among.iter().any(|node| nodes.contains(node));
-                    (is_open && can_hit).then(|| (occurrence.clone(), fault.selector.clone()))
+                    (can_be_aimed && can_hit).then(|| (occurrence.clone(), fault.selector.clone()))
                 });
 
                 Self {

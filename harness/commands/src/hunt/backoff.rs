@@ -92,7 +92,9 @@ impl Backoff {
                 state = next;
             }
         }
-        if let (true, Some(first)) = (faults.is_empty(), episodes.first()) {
+        if faults.is_empty()
+            && let Some(first) = episodes.first()
+        {
             faults.extend_from_slice(first);
         }
 

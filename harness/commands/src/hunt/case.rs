@@ -6,7 +6,7 @@ use tally_config::{Experiment, Plan, parse_duration};
 use tally_history::FaultRecord;
 use toml::{Table, Value};
 
-use crate::experiment_file::{self, Wrong};
+use crate::experiment_file::{self, ProblemWithHelp};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Case {
@@ -200,7 +200,7 @@ impl Case {
     }
 
     /// Its experiment file.
-    pub(super) fn text(&self) -> Result<String, Wrong> {
+    pub(super) fn text(&self) -> Result<String, ProblemWithHelp> {
         let mut file = self.file.clone();
         file.retain(|key, _| !["expect", "compare", "trials"].contains(&key));
         file.insert("seed".into(), (self.seed as i64).into());
@@ -217,6 +217,7 @@ impl Case {
             .iter()
             .map(|(key, value)| (key.as_str(), value.clone()))
             .collect();
+        // In TOML, plain values must come before the first table.
         keys.sort_by_key(|(_, value)| {
             value.is_table()
                 || value
@@ -265,11 +266,11 @@ pub(super) fn end(faults: &[Occurrence]) -> u64 {
 
 /// An episode that begins at `at`.
 pub(super) fn moved(episode: &[Occurrence], at: u64) -> Vec<Occurrence> {
-    let one = |fault: &Occurrence| Occurrence {
+    let shift = |fault: &Occurrence| Occurrence {
         at: fault.at - episode[0].at + at,
         ..fault.clone()
     };
-    episode.iter().map(one).collect()
+    episode.iter().map(shift).collect()
 }
 
 impl fmt::Display for Case {

@@ -15,9 +15,8 @@ type Counts = BTreeMap<String, u64>;
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Coverage {
-    /// How many seeds were used.
     #[serde(skip)]
-    pub(super) drawn: u32,
+    pub(super) seeds_used: u32,
     pub(super) runs: u64,
     /// The runs that could have shown a violation.
     pub(super) checked: u64,

@@ -39,7 +39,7 @@ pub(super) fn explain(faults: &[FaultRecord], suspects: &[String]) -> Vec<String
     lines
 }
 
-/// The last errors that began `until` then. Their damage may be much older than the last calls before a crash.
+/// The last disk errors that were planned no later than `until`. Their damage may be much older than the last calls before a crash.
 fn disk_errors(faults: &[FaultRecord], until: u64) -> Vec<String> {
     let mut lines = Vec::new();
     for fault in faults.iter().filter(|fault| fault.planned <= until) {

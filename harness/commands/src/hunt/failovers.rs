@@ -4,7 +4,7 @@ use tally_config::Experiment;
 use tally_core::Pick;
 use tally_history::{ClusterSummary, FaultRecord};
 
-use super::aim::DOWN;
+use super::aim::BRIEF_DOWNTIME;
 use super::allowed::{KILL, POWER_LOSS, STOP};
 use super::case::{Case, Occurrence, end};
 
@@ -42,9 +42,9 @@ impl<'a> Failovers<'a> {
             let selector = &planned.selector;
             let has_choice =
                 selector.among.len() > 1 && selector.pick != Pick::All && !fault.keys.contains_key("sets");
-            let is_open = has_choice && !fault.has_trigger() && !planned.kind.is_one_way();
+            let can_be_aimed = has_choice && !fault.has_trigger() && !planned.kind.is_one_way();
 
-            (is_open && (fault.is_stall() || OUTAGES.contains(&fault.kind()))).then(|| Candidate {
+            (can_be_aimed && (fault.is_stall() || OUTAGES.contains(&fault.kind()))).then(|| Candidate {
                 fault: fault.clone(),
                 among: selector.among.clone(),
                 role: None,
@@ -96,7 +96,7 @@ impl<'a> Failovers<'a> {
             (true, false) => failover,
             (false, true) => first.length,
             // The old leader is back before the election ends, so nothing delays the strike.
-            (false, false) => first.length.min(DOWN),
+            (false, false) => first.length.min(BRIEF_DOWNTIME),
         };
         first.length = length.min(self.max_fault);
 

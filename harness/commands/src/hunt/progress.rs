@@ -19,7 +19,7 @@ pub(super) struct Progress {
     pub(super) is_routine: bool,
 }
 
-/// The site with the lowest is next.
+/// The site with the lowest rank is struck next. Fields are compared in the order of their declaration.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
     pub(super) turn: usize,

@@ -15,7 +15,7 @@ use super::backoff::Backoff;
 use super::case::Case;
 use super::explain::explain;
 use crate::launcher::Services;
-use crate::validate::{format_in, with_contents};
+use crate::validate::{fingerprint_files, format_in};
 
 /// How many runs that could not be checked are kept. Each has its data.
 const MAX_KEPT: usize = 3;
@@ -73,7 +73,7 @@ pub(super) struct Runner<'a> {
     /// Shown beside the current run.
     pub(super) status: String,
     /// How many runs failed under more simultaneous faults than the file has.
-    pub(super) set_aside: u32,
+    pub(super) failures_with_overlap: u32,
     /// The runs that could not be checked, and may hide a violation.
     pub(super) kept: Vec<(PathBuf, String)>,
     /// Whether the directories of inconclusive runs are kept. False for a run that will be repeated if it is inconclusive, and
@@ -97,7 +97,7 @@ impl<'a> Runner<'a> {
     pub(super) fn new(folder: &'a Path, runs_dir: &Path, backoff: Backoff, output: &Output) -> Self {
         Self {
             status: String::new(),
-            set_aside: 0,
+            failures_with_overlap: 0,
             kept_untested_runs: 0,
             kept: Vec::new(),
             keeps_doubts: true,
@@ -130,7 +130,7 @@ impl<'a> Runner<'a> {
         experiment.expectations.clear();
         if let Some(service) = experiment.service_mut() {
             service.folder = self.folder.to_owned();
-            with_contents(service, &self.output)?;
+            fingerprint_files(service, &self.output)?;
             // Sites are recorded from the load on, and some are reached only by the first write. The steps of a scenario cannot
             // be judged without a rehearsal, though.
             for load in &mut service.loads {
@@ -186,7 +186,7 @@ impl<'a> Runner<'a> {
         let (finding, doubt) = match shown {
             Shown::Finding(finding) => {
                 if let Some([first, second]) = case.unplanned_overlap(&trial.faults) {
-                    self.set_aside += 1;
+                    self.failures_with_overlap += 1;
                     let doubt = format!(
                         "it failed ({}), but `{second}` began before `{first}` had healed on another node; see {}",
                         finding.kinds.join(", "),

@@ -34,16 +34,21 @@ pub(super) fn search(
         .faults
         .iter()
         .all(|fault| STORAGE.contains(&fault.kind()));
-    let weight = if is_storage_only { 3 } else { 1 };
-    let mut credit: i64 = 0;
+    let sweep_weight = if is_storage_only { 3 } else { 1 };
+    // The milliseconds left for the sweep. Other runs earn them, and its urgent runs cost none.
+    let mut sweep_budget: i64 = 0;
     let mut variations = 0;
     let mut is_failover_due = false;
 
-    while coverage.drawn == 0 || (started.elapsed() < limit && invalid < MAX_INVALID) {
-        let seed = tally_runner::run::seed(original.seed, coverage.drawn);
+    while coverage.seeds_used == 0 || (started.elapsed() < limit && invalid < MAX_INVALID) {
+        let seed = tally_runner::run::seed(original.seed, coverage.seeds_used);
         let is_urgent = sweep.is_urgent();
-        let may_aim = coverage.drawn > 0 && (credit > 0 || is_urgent);
-        let (aimed, attempt) = may_aim.then(|| sweep.next(seed)).flatten().unzip();
+        let may_aim = coverage.seeds_used > 0 && (sweep_budget > 0 || is_urgent);
+        let (aimed, attempt) = if may_aim {
+            sweep.next(seed).unzip()
+        } else {
+            (None, None)
+        };
         let case = aimed.unwrap_or_else(|| {
             // Failovers take turns with the random runs.
             if std::mem::take(&mut is_failover_due)
@@ -59,13 +64,13 @@ pub(super) fn search(
             }
         });
         let case = runner.backoff.thinned(case);
-        credit += (case.warmup + case.measure) as i64
+        sweep_budget += (case.warmup + case.measure) as i64
             * match attempt {
                 Some(_) if is_urgent => 0,
                 Some(_) => -1,
-                None => weight,
+                None => sweep_weight,
             };
-        coverage.drawn += 1;
+        coverage.seeds_used += 1;
 
         let label = format!("run {} (seed {})", coverage.runs + 1, case.seed);
         let left = limit.saturating_sub(started.elapsed()).as_secs();

@@ -69,11 +69,13 @@ pub(super) fn shrink(mut case: Case, suspects: &[String], test: Test<'_>) -> Cas
             tried.push(candidate.clone());
             let first_run_failed = test(&candidate);
             // A second run is needed if the first failed and both must fail, or if the first passed and one failure is enough.
-            match if first_run_failed == Some(required == RequiredFailures::Both) {
+            let needs_second_run = first_run_failed == Some(required == RequiredFailures::Both);
+            let still_fails = if needs_second_run {
                 test(&candidate)
             } else {
                 first_run_failed
-            } {
+            };
+            match still_fails {
                 Some(true) => case = candidate,
                 Some(false) => {}
                 None => return case,

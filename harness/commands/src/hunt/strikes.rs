@@ -43,7 +43,8 @@ pub(super) fn at(site: &Site, stats: &SiteStats, allowed: &Allowed) -> Vec<Occur
         strikes.insert(2, LoseNames(ALL_NAMES));
     }
 
-    // The drawn state makes way for the numbered ones, which alternate with the other strikes. It comes last, for its mixtures.
+    // Crashes with a numbered `tear` alternate with the other strikes. The crash without one, whose damage is random, moves
+    // behind them.
     if let Crash(state) = strikes[0]
         && stats.tears > 1
     {

@@ -28,7 +28,8 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
         groups = vec![groups.swap_remove((seed / 2 % groups.len() as u64) as usize)];
     }
     let (mut faults, mut undrawn) = (startup.concat(), Vec::new());
-    for _ in 0..if episodes.is_empty() { 0 } else { MAX_EPISODES } {
+    let max_draws = if episodes.is_empty() { 0 } else { MAX_EPISODES };
+    for _ in 0..max_draws {
         let at = end(&faults) + pause / 2 + random.below(pause + 1);
         if undrawn.is_empty() {
             undrawn.extend(&groups);
@@ -36,6 +37,7 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
         let group: &Vec<_> = undrawn.swap_remove(random.below(undrawn.len() as u64) as usize);
         let mut episode = moved(choose(group, &mut random), at);
         if let [alone] = &mut episode[..] {
+            // Half of the time, the fault is shortened by up to three quarters.
             alone.length -= random.below(2) * random.below(alone.length * 3 / 4 + 1);
         }
         if end(&episode) > original.measure {
@@ -52,7 +54,7 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
         }
     }
     if let Some(lease) = original.lease() {
-        outlast(lease, &mut faults, &mut random);
+        stall_past_lease(lease, &mut faults, &mut random);
     }
 
     let mut case = original.clone();
@@ -79,7 +81,7 @@ fn follow_up(original: &Case, faults: &[Occurrence], pause: u64) -> Option<Occur
 }
 
 /// Holds one stall that overlaps no other fault for one to three leases, and delays the later faults.
-fn outlast(lease: u64, faults: &mut [Occurrence], random: &mut Stream) {
+fn stall_past_lease(lease: u64, faults: &mut [Occurrence], random: &mut Stream) {
     let stalls = (0..faults.len()).filter(|&index| {
         let fault = &faults[index];
         let is_alone = end(&faults[..index]) < fault.at

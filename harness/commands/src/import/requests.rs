@@ -215,10 +215,10 @@ fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Re
     })?;
     let (mut requests, other_servers) = requests_to_server(&imported.requests, args.host.as_deref())?;
     // A later request may need a value from the headers of a static file.
-    let is_static = |one: &Recorded| one.is_static && one.captures.is_empty();
-    let static_files = requests.iter().filter(|one| is_static(one)).count();
+    let is_static = |recorded: &Recorded| recorded.is_static && recorded.captures.is_empty();
+    let static_files = requests.iter().filter(|recorded| is_static(recorded)).count();
     if args.no_static && static_files > 0 {
-        requests.retain(|one| !is_static(one));
+        requests.retain(|recorded| !is_static(recorded));
         imported.left_out.insert("for static files", static_files as u32);
     }
     if requests.is_empty() {
@@ -239,10 +239,13 @@ fn convert_source(args: &Import, Source { text: source, is_har }: &Source) -> Re
     }
     let text = written::experiment(args, &imported.connection, &requests, *is_har)
         .map_err(|(problem, help)| TableError::new(problem, help))?;
-    let stale_tokens = requests.iter().flat_map(|one| one.stale_tokens.clone()).collect();
+    let stale_tokens = requests
+        .iter()
+        .flat_map(|recorded| recorded.stale_tokens.clone())
+        .collect();
     let names = requests
         .iter()
-        .flat_map(|one| one.request.templates())
+        .flat_map(|recorded| recorded.request.templates())
         .flat_map(Template::names);
     let used: BTreeSet<&String> = names
         .filter_map(|name| match name {
@@ -276,14 +279,14 @@ fn requests_to_server<'a>(
     all: &'a [Recorded],
     wanted: Option<&str>,
 ) -> Result<(Vec<&'a Recorded>, BTreeMap<String, usize>), TableError> {
-    let host = |one: &Recorded| one.origin.split("://").nth(1).unwrap_or_default().to_owned();
-    let fits = |one: &&Recorded| {
-        let host = host(one);
+    let host = |recorded: &Recorded| recorded.origin.split("://").nth(1).unwrap_or_default().to_owned();
+    let is_to_wanted_server = |recorded: &&Recorded| {
+        let host = host(recorded);
         let name = host.rsplit_once(':').map_or(host.as_str(), |(name, _)| name);
-        let names = [one.origin.as_str(), &host, name];
+        let names = [recorded.origin.as_str(), &host, name];
         wanted.is_none_or(|wanted| names.iter().any(|known| known.eq_ignore_ascii_case(wanted)))
     };
-    let Some(first) = all.iter().find(fits) else {
+    let Some(first) = all.iter().find(is_to_wanted_server) else {
         let hosts: BTreeSet<String> = all.iter().map(host).collect();
         let message = format!(
             "there is no request to `{}`",
@@ -296,11 +299,11 @@ fn requests_to_server<'a>(
     };
     let mut other_servers = BTreeMap::new();
     let mut requests = Vec::new();
-    for one in all {
-        if one.origin == first.origin {
-            requests.push(one);
+    for recorded in all {
+        if recorded.origin == first.origin {
+            requests.push(recorded);
         } else {
-            *other_servers.entry(one.origin.clone()).or_default() += 1;
+            *other_servers.entry(recorded.origin.clone()).or_default() += 1;
         }
     }
     Ok((requests, other_servers))

@@ -9,10 +9,12 @@ use toml::{Table, Value};
 
 use crate::experiment_file::text;
 
-/// A shorter gap between two requests, in milliseconds, is the browser's own; a longer one than the second is cut to that.
-const PAUSES: (i64, i64) = (1_000, 30_000);
+/// A shorter gap between two requests, in milliseconds, is the browser's own, and not think time.
+const MIN_THINK_TIME: i64 = 1_000;
+/// A longer gap is cut to this many milliseconds.
+const MAX_THINK_TIME: i64 = 30_000;
 
-/// The steps for `requests`, whose own keys `keys` gives, and the sum of their think times.
+/// The steps for `requests`, and the sum of their think times. `keys` returns the keys that describe one request.
 pub(super) fn steps(requests: &[&Recorded], keys: impl Fn(&&Recorded) -> Table) -> (Vec<Value>, Duration) {
     let (mut steps, mut names, mut thinking) = (Vec::new(), BTreeSet::new(), Duration::ZERO);
     for (index, recorded) in requests.iter().enumerate() {
@@ -29,8 +31,8 @@ pub(super) fn steps(requests: &[&Recorded], keys: impl Fn(&&Recorded) -> Table) 
             .span
             .zip(requests.get(index + 1).and_then(|next| next.span));
         let gap = spans.map_or(0, |((_, end), (start, _))| start.saturating_sub(end));
-        if gap >= PAUSES.0 {
-            let think = Duration::from_millis(gap.min(PAUSES.1) as u64 / 100 * 100);
+        if gap >= MIN_THINK_TIME {
+            let think = Duration::from_millis(gap.min(MAX_THINK_TIME) as u64 / 100 * 100);
             step.insert("think".to_owned(), text(&format!("{}s", think.as_secs_f32())));
             thinking += think;
         }

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use tally_config::{MAX_FILE_BYTES, Url};
+use tally_config::{DEFAULT_EXPECTATION, MAX_FILE_BYTES, Url};
 use tally_request::Template;
 use tally_request::import::{ConnectionOptions, Recorded};
 use toml::{Table, Value};
 
 use super::{Import, steps};
-use crate::experiment_file::{USUAL, Wrong, connect_to, file, table, text};
-use crate::load::MOST_REDIRECTS;
+use crate::experiment_file::{ProblemWithHelp, connect_to, file, table, text};
+use crate::load::MAX_REDIRECTS;
 
 /// The name and the value of a header.
 type Header = (String, Template);
@@ -20,10 +20,10 @@ pub(super) fn experiment(
     connection: &ConnectionOptions,
     requests: &[&Recorded],
     is_session: bool,
-) -> Result<String, Wrong> {
+) -> Result<String, ProblemWithHelp> {
     let common = common_headers(requests)?;
 
-    let one = |recorded: &&Recorded| {
+    let request_table = |recorded: &&Recorded| {
         let request = &recorded.request;
         let mut table = Table::from_iter([("request".to_owned(), text(&request.line()))]);
         if let Some(body) = &request.body {
@@ -54,12 +54,12 @@ pub(super) fn experiment(
     let mut checks = Vec::new();
     match requests {
         [single] => {
-            load.extend(one(single));
+            load.extend(request_table(single));
             let check = |that| table([("name", text("recorded-status")), ("that", that)]);
             checks.extend(steps::status_check(single).map(check));
         }
         several if is_session => {
-            let (all, thinking) = steps::steps(several, one);
+            let (all, thinking) = steps::steps(several, request_table);
             load.insert(
                 "rate".to_owned(),
                 text(&steps::iteration_rate(&args.rate, all.len())),
@@ -77,12 +77,14 @@ pub(super) fn experiment(
             ]);
         }
         several => {
-            let all = several.iter().map(|recorded| Value::Table(one(recorded)));
+            let all = several
+                .iter()
+                .map(|recorded| Value::Table(request_table(recorded)));
             load.insert("requests".to_owned(), Value::Array(all.collect()));
         }
     }
 
-    let origin = requests.first().map_or("", |one| one.origin.as_str());
+    let origin = requests.first().map_or("", |recorded| recorded.origin.as_str());
     let file_text = file([
         ("version", Value::Integer(1)),
         ("name", text(&name(&args.file))),
@@ -90,7 +92,10 @@ pub(super) fn experiment(
         ("target", target(origin, &common, connection)?),
         ("load", Value::Array(vec![Value::Table(load)])),
         ("check", Value::Array(checks)),
-        ("expect", Value::Array(vec![table([("that", text(USUAL))])])),
+        (
+            "expect",
+            Value::Array(vec![table([("that", text(DEFAULT_EXPECTATION))])]),
+        ),
     ])?;
 
     if file_text.len() > MAX_FILE_BYTES {
@@ -100,11 +105,15 @@ pub(super) fn experiment(
 }
 
 /// The headers that all of several requests have, which are written once.
-fn common_headers<'a>(requests: &[&'a Recorded]) -> Result<Vec<&'a Header>, Wrong> {
+fn common_headers<'a>(requests: &[&'a Recorded]) -> Result<Vec<&'a Header>, ProblemWithHelp> {
     let &[first, _, ..] = requests else {
         return Ok(Vec::new());
     };
-    let is_common = |pair: &&Header| requests.iter().all(|one| one.request.headers.contains(pair));
+    let is_common = |pair: &&Header| {
+        requests
+            .iter()
+            .all(|recorded| recorded.request.headers.contains(pair))
+    };
     let common: Vec<&Header> = first.request.headers.iter().filter(is_common).collect();
     let size = |recorded: &&Recorded| {
         let request = &recorded.request;
@@ -119,14 +128,18 @@ fn common_headers<'a>(requests: &[&'a Recorded]) -> Result<Vec<&'a Header>, Wron
     Ok(common)
 }
 
-fn too_large() -> Wrong {
+fn too_large() -> ProblemWithHelp {
     (
         format!("the experiment would be larger than {} MiB", MAX_FILE_BYTES >> 20),
         "import fewer requests, for example with --no-static or without large bodies".to_owned(),
     )
 }
 
-fn target(origin: &str, common: &[&Header], connection: &ConnectionOptions) -> Result<Value, Wrong> {
+fn target(
+    origin: &str,
+    common: &[&Header],
+    connection: &ConnectionOptions,
+) -> Result<Value, ProblemWithHelp> {
     let url = Url::parse(origin).map_err(|(problem, help)| (format!("`{origin}`: {problem}"), help))?;
     let mut target = Table::new();
     let mut put = |key: &str, value: Value| drop(target.insert(key.to_owned(), value));
@@ -141,7 +154,7 @@ fn target(origin: &str, common: &[&Header], connection: &ConnectionOptions) -> R
         put("http", text("2"));
     }
     if connection.location {
-        put("redirects", Value::Integer(MOST_REDIRECTS));
+        put("redirects", Value::Integer(MAX_REDIRECTS));
     }
     if let Some(time) = connection.patience {
         put("timeout", text(&format!("{}ms", time.as_millis().max(1))));

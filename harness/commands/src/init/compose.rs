@@ -7,11 +7,11 @@ use std::path::Path;
 
 use tally_output::Output;
 
-use crate::experiment_file::{Wrong, text};
+use crate::experiment_file::{ProblemWithHelp, text};
 use service::Service;
 
 /// The text of an experiment in the directory `place`. Prints what the Compose file does not show.
-pub(super) fn experiment(file: &Path, place: &Path, output: &Output) -> Result<String, Wrong> {
+pub(super) fn experiment(file: &Path, place: &Path, output: &Output) -> Result<String, ProblemWithHelp> {
     // With a directory, Compose merges the files as it does for `docker compose up`.
     let overrides = tally_container_target::compose_overrides(file);
     let source = match &overrides {

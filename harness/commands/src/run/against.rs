@@ -31,10 +31,14 @@ pub(super) fn run(plans: &[ComparisonPlan], settings: &Settings, args: &Run, out
         } else {
             ""
         };
-        let one = compare(plan, &gates, settings, args.fail_fast, interrupt, output);
-        output.line(&format!("{}  exit {}{remark}", one.exit.word(), one.exit.code()));
-        exit = exit.worse(one.exit);
-        compared.push(one);
+        let result = compare(plan, &gates, settings, args.fail_fast, interrupt, output);
+        output.line(&format!(
+            "{}  exit {}{remark}",
+            result.exit.word(),
+            result.exit.code()
+        ));
+        exit = exit.worse(result.exit);
+        compared.push(result);
         if interrupt.is_set() || (args.fail_fast && exit != Exit::Pass) {
             break;
         }
@@ -127,17 +131,17 @@ pub(super) fn plan(
     plugin: Option<&dyn RunPlugin>,
     output: &Output,
 ) -> Result<ComparisonPlan, Exit> {
-    let (mut source, mut own) = load(file, overrides, output)?;
-    crate::compare::check_gates(&args.fail_if, &own.load_names(), output)?;
+    let (mut source, mut original) = load(file, overrides, output)?;
+    crate::compare::check_gates(&args.fail_if, &original.load_names(), output)?;
 
-    let of_file = own.compare.as_ref().map(|compare| compare.arms.as_slice());
+    let of_file = original.compare.as_ref().map(|compare| compare.arms.as_slice());
     // `--against` replaces the arms of the file.
     let arms_from_file = if args.against.is_empty() { of_file } else { None };
     let is_complete = arms_from_file.is_some_and(|arms| arms.len() > 1);
     let names = arms_from_file.unwrap_or(&args.against);
     let arms = match plugin {
-        Some(plugin) if own.service().is_none() => plugin.arms(names, is_complete, &own, output),
-        _ => Arm::parse_all(names, &own, &|text| Arm::of_service(text, &own)).map(|mut arms| {
+        Some(plugin) if original.service().is_none() => plugin.arms(names, is_complete, &original, output),
+        _ => Arm::parse_all(names, &original, &|text| Arm::of_service(text, &original)).map(|mut arms| {
             // Two named programs are compared with each other; a single one with the program of the file.
             if arms.len() < 2 {
                 arms.push(Arm::own("file".to_owned()));
@@ -154,9 +158,9 @@ pub(super) fn plan(
 
     let load = if is_live { load_live } else { load };
     if is_live {
-        let without_live_table = own;
-        (source, own) = load(file, overrides, output)?;
-        if own != without_live_table {
+        let without_live_table = original;
+        (source, original) = load(file, overrides, output)?;
+        if original != without_live_table {
             let file = file.display();
             output.note(&format!(
                 "an arm is a live HorizontalPodAutoscaler, so [live] of {file} applies to every arm"
@@ -167,13 +171,13 @@ pub(super) fn plan(
     let mut experiments = Vec::new();
     for arm in &arms {
         let mut pairs = Vec::new();
-        for pair in 0..own.trials.max(1) {
+        for pair in 0..original.trials.max(1) {
             let mut changed = overrides.to_vec();
             changed.extend(arm.changes.iter().cloned());
-            changed.push(("seed".to_owned(), seed(own.seed, pair).to_string()));
+            changed.push(("seed".to_owned(), seed(original.seed, pair).to_string()));
             changed.push(("trials".to_owned(), "1".to_owned()));
             let loaded = load(file, &changed, output).and_then(|loaded| match pair {
-                0 => crate::validate::with_files(file, loaded, output),
+                0 => crate::validate::validate_files(file, loaded, output),
                 _ => Ok(loaded),
             });
             let (_, experiment) = loaded.inspect_err(|_| {

@@ -6,52 +6,57 @@ type Services<'a> = Vec<&'a Service<'a>>;
 
 /// The service that gets the load, with its peers. The error has the candidates if the file does not show which it is.
 pub(super) fn application<'a>(all: &'a [Service<'a>]) -> Result<Services<'a>, Services<'a>> {
-    let applications: Services<'_> = all.iter().filter(|one| one.role == Role::Application).collect();
+    let applications: Services<'_> = all
+        .iter()
+        .filter(|service| service.role == Role::Application)
+        .collect();
     let mut candidates = applications.clone();
     if candidates.is_empty() {
         candidates.extend(all);
         prefer(&mut candidates, Service::is_backing);
-        prefer(&mut candidates, |one| one.usual_port != Some(26379));
+        // Redis Sentinel, on port 26379, only monitors the servers that hold the data.
+        prefer(&mut candidates, |service| service.usual_port != Some(26379));
     } else {
         // An API uses the database for its requests, which a front end may not.
-        prefer(&mut candidates, |one| !one.ports().is_empty());
-        prefer(&mut candidates, |one| {
-            dependencies(one, all).iter().any(|other| other.is_backing())
+        prefer(&mut candidates, |service| !service.ports().is_empty());
+        prefer(&mut candidates, |service| {
+            dependencies(service, all).iter().any(|other| other.is_backing())
         });
-        prefer(&mut candidates, |one| {
-            all.iter().any(|other| other.is_backing() && one.uses(other))
+        prefer(&mut candidates, |service| {
+            all.iter().any(|other| other.is_backing() && service.uses(other))
         });
-        prefer(&mut candidates, |one| !dependencies(one, all).is_empty());
+        prefer(&mut candidates, |service| !dependencies(service, all).is_empty());
     }
     prefer(&mut candidates, Service::is_published);
 
     let Some(&first) = candidates.first() else {
         return Err(candidates);
     };
-    if !candidates.iter().all(|one| one.is_peer_of(first)) {
+    if !candidates.iter().all(|service| service.is_peer_of(first)) {
         return Err(candidates);
     }
 
     // One that only serves others may be a store that Tally does not know.
-    let is_only_used = dependencies(first, all).is_empty() && applications.iter().any(|one| one.uses(first));
+    let is_only_used =
+        dependencies(first, all).is_empty() && applications.iter().any(|service| service.uses(first));
     if is_only_used {
         return Err(applications);
     }
-    Ok(all.iter().filter(|one| one.is_peer_of(first)).collect())
+    Ok(all.iter().filter(|service| service.is_peer_of(first)).collect())
 }
 
 /// The dependency to break: a database if there is one, and the nearest of its kind.
 pub(super) fn victim<'a>(loaded: &'a Service<'a>, all: &'a [Service<'a>]) -> Option<&'a Service<'a>> {
     let others = dependencies(loaded, all)
         .into_iter()
-        .filter(|one| !one.is_peer_of(loaded));
-    others.min_by_key(|one| one.role)
+        .filter(|service| !service.is_peer_of(loaded));
+    others.min_by_key(|service| service.role)
 }
 
 /// Keeps those that are better, if any is.
 fn prefer<'a>(candidates: &mut Services<'a>, is_better: impl Fn(&'a Service<'a>) -> bool) {
-    if candidates.iter().any(|one| is_better(one)) {
-        candidates.retain(|one| is_better(one));
+    if candidates.iter().any(|service| is_better(service)) {
+        candidates.retain(|service| is_better(service));
     }
 }
 
