@@ -3,10 +3,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use serde::Deserialize;
 use serde_json::{Value, json};
 use tally_expression::{Call, quote};
 use tally_local::{Options, Platform};
-use tally_model::{Outcome, PlatformConfig};
+use tally_model::{CertifiedTask, Instant, Job, Outcome, PlatformConfig};
 
 use crate::args::Calc;
 use crate::gateway::Refusal;
@@ -21,6 +22,33 @@ const START_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_LONG_POLL: Duration = Duration::from_secs(20);
 /// The pause between two polls, which fail at once while the gateway is down.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The gateway's response to a submission that it accepted.
+#[derive(Deserialize)]
+struct Accepted {
+    id: String,
+}
+
+/// The part of a poll's response that tells whether it is the answer.
+#[derive(Deserialize)]
+struct Poll {
+    status: String,
+}
+
+/// The parts of an answer that are printed as text.
+#[derive(Deserialize)]
+struct Answer {
+    outcome: String,
+    value: Option<String>,
+    error: Option<AnswerError>,
+    #[serde(default)]
+    tasks: Vec<CertifiedTask>,
+}
+
+#[derive(Deserialize)]
+struct AnswerError {
+    message: Option<String>,
+}
 
 /// Computes the expression on the running platform, or on one started for it.
 pub(crate) fn run(args: &Calc, output: &Output) -> Exit {
@@ -134,10 +162,9 @@ fn compute(address: SocketAddr, expression: &str, timeout: Duration) -> Result<V
     }
 
     let body: Value = serde_json::from_slice(&accepted.body).unwrap_or(Value::Null);
-    let id = body["id"]
-        .as_str()
-        .ok_or_else(|| (Exit::Fail, format!("not accepted ({}): {body}", accepted.status)))?;
-    await_answer(address, id, timeout).map_err(|problem| (Exit::Fail, problem))
+    let Accepted { id } = Accepted::deserialize(&body)
+        .map_err(|_| (Exit::Fail, format!("not accepted ({}): {body}", accepted.status)))?;
+    await_answer(address, &id, timeout).map_err(|problem| (Exit::Fail, problem))
 }
 
 fn await_answer(address: SocketAddr, id: &str, timeout: Duration) -> Result<Value, String> {
@@ -154,7 +181,9 @@ fn await_answer(address: SocketAddr, id: &str, timeout: Duration) -> Result<Valu
         let last = match reply {
             Ok(reply) if reply.status == 404 => return Err(format!("the platform no longer knows {id}")),
             Ok(reply) => match serde_json::from_slice::<Value>(&reply.body) {
-                Ok(answer) if answer["status"] == "done" => return Ok(answer),
+                Ok(answer) if Poll::deserialize(&answer).is_ok_and(|poll| poll.status == "done") => {
+                    return Ok(answer);
+                }
                 _ => format!("status {}", reply.status),
             },
             Err(error) => error.to_string(),
@@ -168,17 +197,26 @@ fn await_answer(address: SocketAddr, id: &str, timeout: Duration) -> Result<Valu
     }
 }
 
-fn print_answer(answer: &Value, args: &Calc, output: &Output) -> Exit {
-    let text = answer["outcome"].as_str().unwrap_or_default();
-    output.line(answer["value"].as_str().unwrap_or(text));
-    if let Some(detail) = answer["error"]["message"].as_str() {
-        output.note(detail);
+/// `--json` passes on the whole `document`, with whatever keys the release of the running platform has.
+fn print_answer(document: &Value, args: &Calc, output: &Output) -> Exit {
+    let answer = match Answer::deserialize(document) {
+        Ok(answer) => answer,
+        Err(error) => {
+            output.document(document);
+            output.error(&format!("the gateway's answer cannot be read: {error}"), None);
+            return Exit::Bug;
+        }
+    };
+
+    output.line(answer.value.as_deref().unwrap_or(&answer.outcome));
+    if let Some(detail) = answer.error.and_then(|error| error.message) {
+        output.note(&detail);
     }
     if args.trace {
-        print_trace(answer, output);
+        print_trace(&answer.tasks, output);
     }
-    output.document(answer);
-    match Outcome::try_from(text.to_owned()) {
+    output.document(document);
+    match Outcome::try_from(answer.outcome) {
         Ok(outcome) => exit_of(&outcome),
         Err(problem) => {
             output.error(&problem, None);
@@ -195,23 +233,16 @@ fn exit_of(outcome: &Outcome) -> Exit {
     }
 }
 
-fn print_trace(answer: &Value, output: &Output) {
-    for task in answer["tasks"].as_array().into_iter().flatten() {
-        let job = &task["job"];
-        let text = |value: &Value| value.as_str().unwrap_or("?").to_owned();
-        let index = job["task"]
-            .as_str()
-            .and_then(|task| task.rsplit_once('.'))
-            .map_or("?", |(_, index)| index);
-        let millis = |from: &Value, to: &Value| {
-            (to.as_u64()
-                .unwrap_or(0)
-                .saturating_sub(from.as_u64().unwrap_or(0))) as f64
-                / 1e6
-        };
+fn print_trace(tasks: &[CertifiedTask], output: &Output) {
+    for task in tasks {
+        let index = task.job.task.index;
+        // The `Display` of an outcome or a set ignores the width.
+        let outcome = task.outcome.to_string();
+        let set = task.set.to_string();
 
-        let votes = task["certificate"]
-            .as_str()
+        let votes = task
+            .certificate
+            .as_deref()
             .and_then(decode_hex)
             .and_then(|bytes| tally_consensus::Certificate::decode(&bytes).ok())
             .map_or("not replicated".to_owned(), |certificate| {
@@ -228,33 +259,28 @@ fn print_trace(answer: &Value, output: &Output) {
             });
 
         output.line(&format!(
-            "  task {index}  {} = {:<12} {:<8} queue {:.2} ms, compute and vote {:.2} ms, {votes}",
-            describe_job(job),
-            text(&task["outcome"]),
-            text(&task["set"]),
-            millis(&task["ready"], &task["dispatched"]),
-            millis(&task["dispatched"], &task["done"]),
+            "  task {index}  {} = {outcome:<12} {set:<8} queue {:.2} ms, compute and vote {:.2} ms, {votes}",
+            describe_job(&task.job),
+            millis_between(task.ready, task.dispatched),
+            millis_between(task.dispatched, task.done),
         ));
     }
 }
 
+fn millis_between(from: Instant, to: Instant) -> f64 {
+    to.as_nanos().saturating_sub(from.as_nanos()) as f64 / 1e6
+}
+
 /// What a job computed: two operands, or the expression where it was not split.
-fn describe_job(job: &Value) -> String {
-    let text = |name: &str| job[name].as_str().unwrap_or("?");
-    if let Some(call) = serde_json::from_value(job.clone())
-        .ok()
-        .as_ref()
-        .and_then(Call::of)
-    {
+fn describe_job(job: &Job) -> String {
+    if let Some(call) = Call::of(job) {
         let arguments: Vec<String> = call.arguments.iter().map(|argument| quote(argument)).collect();
         return format!("{}({})", call.name, arguments.join(", "));
     }
 
-    let symbol = tally_model::Operation::from_name(text("operation"));
-    let symbol = symbol.map_or('?', tally_model::Operation::symbol);
-    match job["expression"].as_str() {
-        Some(expression) => expression.to_owned(),
-        None => format!("{} {symbol} {}", text("left"), text("right")),
+    match &job.expression {
+        Some(expression) => expression.clone(),
+        None => format!("{} {} {}", job.left, job.operation.symbol(), job.right),
     }
 }
 
@@ -288,9 +314,8 @@ mod tests {
             left: "8".into(),
             right: "-2".into(),
         };
-        let shown = |job: &Job| describe_job(&serde_json::to_value(job).unwrap_or_default());
-        assert_eq!(shown(&job), "8 * -2");
+        assert_eq!(describe_job(&job), "8 * -2");
         job.expression = Some("(3+5)*-2".into());
-        assert_eq!(shown(&job), "(3+5)*-2");
+        assert_eq!(describe_job(&job), "(3+5)*-2");
     }
 }
