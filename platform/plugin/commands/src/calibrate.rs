@@ -73,21 +73,21 @@ pub(crate) fn run(args: &Sim, cpus: u32, global: &Global, output: &Output) -> Re
     };
     let path = calibration.store(&global.runs_dir).map_err(failed)?;
 
-    for one in &calibration.predictions {
+    for prediction in &calibration.predictions {
         output.line(&format!(
             "{} {}: simulated {}, measured {}, ratio {:.2}",
-            one.experiment,
-            one.percentile,
-            unit::nanos(one.simulated as u64),
-            unit::nanos(one.measured as u64),
-            one.ratio()
+            prediction.experiment,
+            prediction.percentile,
+            unit::nanos(prediction.simulated as u64),
+            unit::nanos(prediction.measured as u64),
+            prediction.ratio()
         ));
     }
 
     let is_close = calibration
         .predictions
         .iter()
-        .all(|one| (one.ratio() - 1.0).abs() <= TOLERANCE);
+        .all(|prediction| (prediction.ratio() - 1.0).abs() <= TOLERANCE);
     let (exit, which) = if is_close {
         (Exit::Pass, "all")
     } else {
@@ -138,9 +138,9 @@ fn read_experiments(
             return Err(Exit::BadInput);
         }
         let trial = |index| {
-            let own = [("seed", experiment.seed.wrapping_add(index)), ("trials", 1)]
+            let single_trial = [("seed", experiment.seed.wrapping_add(index)), ("trials", 1)]
                 .map(|(key, value)| (key.to_owned(), value.to_string()));
-            load(file, &[set, &own].concat(), output)
+            load(file, &[set, &single_trial].concat(), output)
         };
         (0..seeds * 2).map(trial).collect()
     };
@@ -154,7 +154,8 @@ fn measure(
     interrupt: Interrupt,
     output: &Output,
 ) -> Result<[Vec<Measured>; 2], Exit> {
-    let mut halves = [Vec::new(), Vec::new()];
+    let mut training: Vec<Measured> = Vec::new();
+    let mut held_out: Vec<Measured> = Vec::new();
     for (number, (source, experiment)) in (1..).zip(trials) {
         output.note(&format!(
             "{}: local run {number} of {}",
@@ -171,8 +172,12 @@ fn measure(
             .as_ref()
             .and_then(|report| Some(report.valid_trials().first()?.summary.window("")?.latency));
         if let Some(latency) = latency.filter(|latency| latency.count > 0) {
-            let half = usize::from(halves[0].len() > halves[1].len());
-            halves[half].push(Measured {
+            let half = if training.len() > held_out.len() {
+                &mut held_out
+            } else {
+                &mut training
+            };
+            half.push(Measured {
                 experiment: experiment.name.clone(),
                 plan: Arc::new(Plan::expand(experiment, tally_platform_config::format())),
                 platform: experiment.platform().clone(),
@@ -181,12 +186,12 @@ fn measure(
             });
         }
     }
-    if halves[1].is_empty() {
+    if held_out.is_empty() {
         output.error(
             "fewer than two local runs were valid, so nothing was calibrated",
             Some("run it on an idle machine, or with more --seeds"),
         );
         return Err(Exit::Inconclusive);
     }
-    Ok(halves)
+    Ok([training, held_out])
 }

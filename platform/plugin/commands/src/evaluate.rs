@@ -27,7 +27,9 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
         .iter()
         .filter(is_selected)
         .partition(|topic| topic.arms(venue(target)).is_some());
-    if let Some(topic) = impossible.first().filter(|_| !args.only.is_empty()) {
+    if let Some(topic) = impossible.first()
+        && !args.only.is_empty()
+    {
         output.error(
             &format!("the topic `{}` needs a cluster", topic.name),
             Some("add --target kind"),
@@ -103,7 +105,7 @@ pub(crate) fn run(bundle: Bundle, args: &Evaluate, global: &Global, output: &Out
     };
     let evaluation = Evaluation {
         venue: venue(target),
-        command: command(args),
+        command: reproduction_command(args),
         sections,
     };
     write_report(&evaluation, into, exit, output)
@@ -157,7 +159,7 @@ fn write_report(evaluation: &Evaluation, into: &std::path::Path, exit: Exit, out
 }
 
 /// The command that repeats this report.
-fn command(args: &Evaluate) -> String {
+fn reproduction_command(args: &Evaluate) -> String {
     let mut command = "tally evaluate".to_owned();
     if args.target != Location::Sim.name() {
         command.push_str(&format!(" --target {}", args.target));

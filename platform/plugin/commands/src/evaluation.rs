@@ -157,6 +157,7 @@ impl Schedule {
             match self.section(topic, &directory, into) {
                 Ok(section) => {
                     exit = if result.exit == Exit::Unsafe && topic.is_recovery() {
+                        // The exit codes of a recovery do not count the wrong answers of a lying worker without replicas.
                         let exits = Exit::ALL.into_iter().filter(|exit| {
                             section
                                 .recoveries
@@ -186,8 +187,12 @@ impl Schedule {
             comparison.numbers.push(metric);
         }
 
-        let recovering = arms.iter().skip(1).filter(|_| topic.is_recovery());
-        let recoveries = recovering.map(|arm| Recovery::read(&arms[0], arm));
+        let recovering = if topic.is_recovery() {
+            arms.get(1..).unwrap_or_default()
+        } else {
+            &[]
+        };
+        let recoveries = recovering.iter().map(|arm| Recovery::read(&arms[0], arm));
         let has_summary = self.plans.iter().any(|(topic, _)| topic.summarized > 0);
         Ok(EvaluationSection {
             name: topic.name,
@@ -203,7 +208,11 @@ impl Schedule {
             recoveries: recoveries.collect::<Result<_, _>>()?,
             comparison,
             arms,
-            page: link(into, &directory.join(PAGE)).filter(|_| into == self.root),
+            page: if into == self.root {
+                link(into, &directory.join(PAGE))
+            } else {
+                None
+            },
         })
     }
 }
@@ -251,7 +260,7 @@ pub(crate) fn check_output_dir(
 
     // A forgotten `--target` must not replace hours of measurements with a simulation.
     let earlier = std::fs::read_to_string(into.join("README.md")).unwrap_or_default();
-    if earlier.is_empty() || merge::is_of(venue, &earlier) {
+    if earlier.is_empty() || merge::has_title_of(venue, &earlier) {
         return Ok(());
     }
     output.error(

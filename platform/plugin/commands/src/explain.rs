@@ -45,7 +45,13 @@ pub(crate) fn run(text: &str, output: &Output) -> Exit {
         ));
     }
 
-    let answer = expression.calls().next().is_none().then(|| expression.evaluate());
+    // Only a running platform can compute the result of a call.
+    let has_calls = expression.calls().next().is_some();
+    let answer = if has_calls {
+        None
+    } else {
+        Some(expression.evaluate())
+    };
     let value = answer
         .as_ref()
         .map(|answer| format!(" = {answer}"))

@@ -60,10 +60,12 @@ impl Launcher for Platform {
             return Err(crate::unsupported::NO_SIMULATED_FUNCTIONS.to_owned());
         }
 
-        match self.attach.then(|| attached(experiment.platform())) {
-            Some(Err(TrialError::Refused(problem))) => Err(problem),
-            _ => Ok(()),
+        if self.attach
+            && let Err(TrialError::Refused(problem)) = attached(experiment.platform())
+        {
+            return Err(problem);
         }
+        Ok(())
     }
 
     fn touches(&self, experiment: &Experiment) -> Vec<Touch> {

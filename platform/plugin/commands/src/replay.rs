@@ -65,6 +65,7 @@ pub(crate) fn run(args: &Replay, global: &Global, output: &Output) -> Exit {
     exit
 }
 
+/// The exit code, the problem, and its remedy.
 type ReplayError = (Exit, String, Option<&'static str>);
 
 fn replay_trial(run: &str, number: u32, global: &Global, output: &Output) -> Result<Replayed, ReplayError> {
@@ -179,14 +180,14 @@ fn rerun(
 fn replay_seed(seed: u64, args: &Replay, output: &Output) -> Result<Replayed, ReplayError> {
     let protocols =
         protocols(&args.protocols).map_err(|problem| (Exit::BadInput, problem, Some(PROTOCOLS_HELP)))?;
-    let draw = SwarmCase::new(seed, &protocols);
-    let report = swarm::run(&draw, tally_platform_history::reference::evaluate, true);
+    let case = SwarmCase::new(seed, &protocols);
+    let report = swarm::run(&case, tally_platform_history::reference::evaluate, true);
     for line in &report.lines {
         output.line(line);
     }
     let expected = match &args.expect {
         Some(expected) => expected.clone(),
-        None => swarm::run(&draw, tally_platform_history::reference::evaluate, false).trace,
+        None => swarm::run(&case, tally_platform_history::reference::evaluate, false).trace,
     };
     Ok(Replayed {
         label: format!("seed {seed}"),

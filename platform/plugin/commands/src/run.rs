@@ -158,7 +158,9 @@ impl RunPlugin for PlatformRun<'_> {
             platform.cluster = Some((self.cluster.get_or_init(|| installed).clone(), deploy::Arm::Own));
         }
         settings.changes.extend(cluster.flags());
-        settings.changes.extend(attach.then(|| "--attach".to_owned()));
+        if *attach {
+            settings.changes.push("--attach".to_owned());
+        }
         settings.plugin = Some(Arc::new(platform));
         Ok(())
     }

@@ -113,13 +113,13 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
     }
 
     // All files are read before the first is run, so that an error in the last is reported at once.
-    let mut read = Vec::new();
+    let mut loaded_by_point = Vec::new();
     let mut exit = Exit::Pass;
     for file in &args.files {
         for point in requested.points() {
             let changes: Vec<_> = set.iter().chain(point).cloned().collect();
             match load_once_per_seed(file, &changes, args, output) {
-                Ok(loaded) => read.push((point, loaded)),
+                Ok(loaded) => loaded_by_point.push((point, loaded)),
                 Err(worse) => exit = exit.worse(worse),
             }
         }
@@ -128,14 +128,14 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         return exit;
     }
 
-    let all = read.iter().flat_map(|(_, loaded)| loaded);
-    if let Err(exit) = unsupported::check_for_simulation(all.map(|(_, one)| one), output) {
+    let all = loaded_by_point.iter().flat_map(|(_, loaded)| loaded);
+    if let Err(exit) = unsupported::check_for_simulation(all.map(|(_, experiment)| experiment), output) {
         return exit;
     }
 
     let experiments_of =
-        |loaded: &[(String, Experiment)]| loaded.iter().map(|(_, one)| one.clone()).collect();
-    let cases: Vec<_> = read
+        |loaded: &[(String, Experiment)]| loaded.iter().map(|(_, experiment)| experiment.clone()).collect();
+    let cases: Vec<_> = loaded_by_point
         .iter()
         .map(|(point, loaded)| (*point, experiments_of(loaded)))
         .collect();
@@ -153,7 +153,10 @@ fn simulate_experiments(args: &Sim, global: &Global, output: &Output) -> Exit {
         Ok(None) => {}
     }
 
-    let experiments: Vec<_> = read.into_iter().flat_map(|(_, loaded)| loaded).collect();
+    let experiments: Vec<_> = loaded_by_point
+        .into_iter()
+        .flat_map(|(_, loaded)| loaded)
+        .collect();
     let settings = Settings {
         changes: sets(&set),
         ..Platform {

@@ -55,7 +55,9 @@ impl PolicyChoice {
                     .to_owned(),
             ));
         }
-        policies.extend(programs.first().map(|_| Scaler::Program));
+        if !programs.is_empty() {
+            policies.push(Scaler::Program);
+        }
         let grid = grid(&args.sweep).unwrap_or_else(|found| {
             problems.extend(found);
             Vec::new()
@@ -91,17 +93,15 @@ impl PolicyChoice {
         let mut policies = self.policies.clone();
         let experiments = || read.iter().filter_map(|(_, seeds)| seeds.first());
         if policies.is_empty() {
-            let from_files: Vec<Scaler> = experiments()
+            let mut from_files: Vec<Scaler> = experiments()
                 .flat_map(|experiment| experiment.policies())
                 .copied()
                 .collect();
-            let own = experiments().map(|experiment| experiment.platform().scaler);
-            let own: Vec<Scaler> = if from_files.is_empty() && self.sweeps {
-                own.collect()
-            } else {
-                Vec::new()
-            };
-            for policy in from_files.into_iter().chain(own) {
+            // A sweep is always a comparison, so without any list of policies it uses the scaler of each file.
+            if from_files.is_empty() && self.sweeps {
+                from_files.extend(experiments().map(|experiment| experiment.platform().scaler));
+            }
+            for policy in from_files {
                 if !policies.contains(&policy) {
                     policies.push(policy);
                 }
@@ -112,14 +112,14 @@ impl PolicyChoice {
         }
 
         let mut refused = false;
-        let own = PlatformConfig {
+        let with_program = PlatformConfig {
             scaling: Scaling {
                 program: self.program.clone(),
                 ..Scaling::default()
             },
             ..PlatformConfig::default()
         };
-        if let Err(problem) = own_policy::program(&own) {
+        if let Err(problem) = own_policy::program(&with_program) {
             refused = true;
             output.error(
                 &problem,

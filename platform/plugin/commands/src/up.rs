@@ -166,8 +166,10 @@ fn start(options: &Options, file: &StateFile, progress: &mut Progress) -> Result
 /// The remedies if the files belong to a platform with other settings.
 fn settings_mismatch_help(made: Option<MadeWith>) -> String {
     let restart_hint = made.map(|made| {
-        let replicas = Some(made.replicas).filter(|&replicas| replicas > 0);
-        let replicas = replicas.map_or_else(String::new, |replicas| format!(" --replicas {replicas}"));
+        let replicas = match made.replicas {
+            0 => String::new(),
+            replicas => format!(" --replicas {replicas}"),
+        };
         format!(
             "`tally up --protocol {} --suite {}{replicas}` brings it back with what it accepted; ",
             made.protocol, made.suite

@@ -122,8 +122,8 @@ pub(crate) fn member_keys() -> Vec<tally_config::Key> {
         words: ROLES.words(),
         tables: &[],
         schema: |_| {
-            let own = json!({ "enum": ROLES.words().iter().map(|(name, _)| name).collect::<Vec<_>>() });
-            json!({ "oneOf": [own, { "type": "string", "not": own }] })
+            let built_in = json!({ "enum": ROLES.words().iter().map(|(name, _)| name).collect::<Vec<_>>() });
+            json!({ "oneOf": [built_in, { "type": "string", "not": built_in }] })
         },
     });
     let mut keys = MemberKeys::SECTION.keys.to_vec();
@@ -177,7 +177,9 @@ impl FaultTarget for Members {
         }
 
         let keys = MemberKeys::read(table, diagnostics)?;
-        let member = keys.member.and_then(|name| member(&name, table, diagnostics));
+        let member = keys
+            .member
+            .and_then(|name| read_member(&name, table, diagnostics));
         let roles = [
             FaultType::Worker,
             FaultType::Leader,
@@ -264,7 +266,7 @@ impl FaultTarget for Members {
 }
 
 /// Reads the value of `member`.
-fn member(name: &str, table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeId> {
+fn read_member(name: &str, table: &Reader, diagnostics: &mut Diagnostics) -> Option<NodeId> {
     table.refuse(
         &["role", "pick", "operation"],
         "`member` says who is hit: remove it",
@@ -358,26 +360,29 @@ pub(crate) fn validate(
         .layer_of(operation.unwrap_or(Operation::Add));
     let platform = experiment.platform().of_layer(layer);
 
-    let (wait, key) = match role {
+    let (redelivery_timeout, key) = match role {
         FaultType::ControlPlane => (platform.timing.visibility, "visibility"),
         FaultType::Worker | FaultType::Leader | FaultType::Follower => {
             (platform.timing.task_timeout, "task_timeout")
         }
     };
-    let left = experiment
+    let time_left = experiment
         .phases
         .measure
         .checked_sub(fault.at.saturating_add(fault.length));
-    let left = left.map(|left| left.saturating_add(experiment.phases.drain));
-    if let Some(left) = left.filter(|left| *left < wait && !fault.kind.only_delays()) {
+    let time_left = time_left.map(|time_left| time_left.saturating_add(experiment.phases.drain));
+    if let Some(time_left) = time_left
+        && time_left < redelivery_timeout
+        && !fault.kind.only_delays()
+    {
         let message = format!(
             "{} after `{}` the trial is over",
-            format_duration(left),
+            format_duration(time_left),
             fault.name
         );
         phases.invalid("drain", "F0603", message, diagnostics).label("too short").help(format!(
             "what was in flight comes back only after `{key}` ({}) and would count as lost: drain longer, end the fault earlier, or lower `{key}`",
-            format_duration(wait)
+            format_duration(redelivery_timeout)
         ));
     }
     if !platform.protocol.has_worker() && role == FaultType::Worker {

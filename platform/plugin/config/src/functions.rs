@@ -25,7 +25,7 @@ pub struct CallingExpression {
 
 /// The expressions of all loads that call functions.
 pub fn calling_expressions(experiment: &Experiment) -> Vec<CallingExpression> {
-    experiment.loads.iter().flat_map(of_load).collect()
+    experiment.loads.iter().flat_map(calling_expressions_of).collect()
 }
 
 /// Whether a load calls a function that has a module, as all but the synthetic ones do.
@@ -80,7 +80,7 @@ fn is_declared(experiment: &Experiment, name: &str) -> bool {
         || experiment.platform().functions.contains_key(name)
 }
 
-fn of_load(load: &Load) -> Vec<CallingExpression> {
+fn calling_expressions_of(load: &Load) -> Vec<CallingExpression> {
     let Shape::Fixed { list } = shape_of(&load.extension) else {
         return Vec::new();
     };
@@ -89,7 +89,7 @@ fn of_load(load: &Load) -> Vec<CallingExpression> {
     for FixedExpression { text, answer } in list {
         // The gateway refuses an unknown function as a syntax error, and a file may test that.
         if answer != Some(Outcome::Error(Failure::Syntax))
-            && let Some(expression) = with_calls(&text)
+            && let Some(expression) = parse_if_calling(&text)
         {
             calling.push(CallingExpression {
                 text,
@@ -102,7 +102,7 @@ fn of_load(load: &Load) -> Vec<CallingExpression> {
 }
 
 /// The expression, if it is valid and calls a function.
-fn with_calls(text: &str) -> Option<Expression> {
+fn parse_if_calling(text: &str) -> Option<Expression> {
     let expression = tally_expression::parse_with_calls(text).ok()?;
     let has_calls = expression.calls().next().is_some();
     has_calls.then_some(expression)
@@ -110,7 +110,7 @@ fn with_calls(text: &str) -> Option<Expression> {
 
 /// Reports the first function that a load calls and the file does not declare.
 pub(crate) fn validate(experiment: &Experiment, load: &Load, table: &Reader, diagnostics: &mut Diagnostics) {
-    let calling = of_load(load);
+    let calling = calling_expressions_of(load);
     let mut calls = calling.iter().flat_map(|one| one.expression.calls());
 
     if let Some((name, _)) = calls.find(|(name, _)| !is_declared(experiment, name)) {

@@ -46,6 +46,7 @@ macro_rules! settings {
     };
 }
 
+/// A duration from `min` milliseconds to an hour.
 const fn wait(min: u64) -> Kind {
     Kind::duration(min, HOUR)
 }

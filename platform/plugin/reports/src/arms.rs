@@ -20,9 +20,11 @@ pub fn scaler_name(value: &Value) -> String {
 /// The Kubernetes baseline that the label of an arm names, such as `hpa-queue`. The platform's own scaler is idle then, and its
 /// setting (`fixed-1`) says nothing about the arm.
 fn live_baseline(arm: &Arm) -> Option<&str> {
+    if arm.is_simulated() || arm.runs.iter().any(|run| !run.settings["service"].is_null()) {
+        return None;
+    }
     let mut parts = arm.label.split(['+', ' ']);
-    let named = parts.find(|part| matches!(*part, "hpa-cpu" | "hpa-queue" | "kubelet"));
-    named.filter(|_| !arm.is_simulated() && arm.runs.iter().all(|run| run.settings["service"].is_null()))
+    parts.find(|part| matches!(*part, "hpa-cpu" | "hpa-queue" | "kubelet"))
 }
 
 /// The value to show for `platform.scaler`.
@@ -43,6 +45,7 @@ pub(crate) fn add_tolerated_faults(settings: &mut Value) {
     let platform = &mut settings["platform"];
     let protocol = platform["protocol"].as_str().and_then(Protocol::from_name);
 
+    // To mask f faults, `vote` and `direct` need 2f+1 replicas, and the other protocols 3f+1.
     let per_fault = if matches!(protocol, Some(Protocol::Vote | Protocol::Direct)) {
         2
     } else {
@@ -58,11 +61,14 @@ pub(crate) fn add_tolerated_faults(settings: &mut Value) {
 pub(crate) fn describe(comparison: &mut Comparison, arms: &[ArmTrials<'_>]) {
     let (mut labels, mut has_models) = (Vec::new(), false);
     for (result, ArmTrials { arm, .. }) in comparison.arms.iter_mut().zip(arms) {
-        let own = arm
+        let configured = arm
             .runs
             .first()
             .map(|run| scaler_name(&run.settings["platform"]["scaler"]));
-        let scaler = live_baseline(arm).map(str::to_owned).or(own).unwrap_or_default();
+        let scaler = live_baseline(arm)
+            .map(str::to_owned)
+            .or(configured)
+            .unwrap_or_default();
         result.extra.set("scaler", &scaler);
         let mark = match Scaler::from_name(&scaler).and_then(|scaler| scaler.model_of()) {
             Some(what) => {

@@ -171,7 +171,7 @@ fn sets_chart(
         .then(|| format!("Each row covers {samples_per_row} samples, with the maximum of starting sets."));
     let chart = Chart::new(
         "Worker sets per layer",
-        describe(&layers, samples, events),
+        describe_sets(&layers, samples, events),
         panels,
         legend,
     );
@@ -185,7 +185,7 @@ fn decisions(events: &[Observation]) -> impl Iterator<Item = &Observation> {
 }
 
 fn marks(layer: Layer, samples: &[LayerSample], events: &[Observation]) -> Vec<Mark> {
-    let of = |step: Step| {
+    let events_of = |step: Step| {
         events
             .iter()
             .filter(move |event| event.step == step && event.operation == Some(layer))
@@ -196,7 +196,7 @@ fn marks(layer: Layer, samples: &[LayerSample], events: &[Observation]) -> Vec<M
         let every = per_row(marks.len(), MAX_MARKS);
         marks.into_iter().step_by(every)
     };
-    let decided = thinned(of(Step::Decision)).map(|(at, value)| Mark {
+    let decided = thinned(events_of(Step::Decision)).map(|(at, value)| Mark {
         style: Style::Decision,
         at: at as f64 / 1e9,
         value: value.unwrap_or(0.0),
@@ -208,7 +208,7 @@ fn marks(layer: Layer, samples: &[LayerSample], events: &[Observation]) -> Vec<M
             .min(samples.len().saturating_sub(1));
         samples.get(next).map_or(0, |sample| sample.ready[layer.index()])
     };
-    let ready = thinned(of(Step::SetReady)).map(|(at, _)| Mark {
+    let ready = thinned(events_of(Step::SetReady)).map(|(at, _)| Mark {
         style: Style::Ready,
         at: at as f64 / 1e9,
         value: f64::from(ready_at(at)),
@@ -216,7 +216,7 @@ fn marks(layer: Layer, samples: &[LayerSample], events: &[Observation]) -> Vec<M
     decided.chain(ready).collect()
 }
 
-fn range(low: u32, high: u32) -> String {
+fn format_range(low: u32, high: u32) -> String {
     if low == high {
         low.to_string()
     } else {
@@ -224,12 +224,12 @@ fn range(low: u32, high: u32) -> String {
     }
 }
 
-fn describe(layers: &[Layer], samples: &[LayerSample], events: &[Observation]) -> String {
+fn describe_sets(layers: &[Layer], samples: &[LayerSample], events: &[Observation]) -> String {
     let part = |layer: &Layer| {
-        let of = || samples.iter().map(|sample| sample.ready[layer.index()]);
+        let ready = || samples.iter().map(|sample| sample.ready[layer.index()]);
         format!(
             "{layer} {}",
-            range(of().min().unwrap_or(0), of().max().unwrap_or(0))
+            format_range(ready().min().unwrap_or(0), ready().max().unwrap_or(0))
         )
     };
     let parts: Vec<String> = layers.iter().map(part).collect();
@@ -251,7 +251,7 @@ fn sets_table(layers: &[Layer], samples: &[LayerSample], samples_per_row: usize)
         for layer in layers {
             let ready = || group.iter().map(|sample| sample.ready[layer.index()]);
             let (low, high) = (ready().min().unwrap_or(0), ready().max().unwrap_or(0));
-            cells.push(range(low, high));
+            cells.push(format_range(low, high));
             let starting = group.iter().map(|sample| sample.starting[layer.index()]).max();
             cells.push(starting.unwrap_or(0).to_string());
         }

@@ -69,10 +69,11 @@ fn time_with_backlog(trial: &TrialReport) -> Option<f64> {
     let scaling = scaling(trial);
     let mut overloads: Vec<(u64, u64)> = scale_ups_of(&trial.summary)
         .iter()
-        .flat_map(|one| scaling.backlogs_of(one, window.to))
+        .flat_map(|scale_up| scaling.backlogs_of(scale_up, window.to))
         .map(|period| (period.from, period.to))
         .collect();
     overloads.sort_unstable();
+    // Backlogs of several layers can overlap, and that time counts once.
     let (mut total, mut counted_until) = (0, window.from);
     for (from, to) in overloads {
         let to = to.min(window.to);

@@ -130,7 +130,7 @@ impl Reaction {
         }
         let episodes: Vec<&ScaleUp> = all.iter().collect();
         let answered = episodes.iter().filter(|episode| episode.is_answered()).count();
-        let timed = timed(&episodes);
+        let timed = most_complete_scale_ups(&episodes);
         let reached =
             |stage: Stage| Reached::of(timed.iter().filter_map(|episode| episode.since_onset(stage)));
         let part = |part: Part| Reached::of(timed.iter().filter_map(|episode| part.of(episode)));
@@ -193,10 +193,11 @@ const CAUSAL_STAGES: [Stage; 7] = [
 
 /// The scale-ups with the most complete set of stages. If each stage had its median over whichever scale-ups reached it, an earlier
 /// stage could show a later time.
-fn timed<'a>(episodes: &[&'a ScaleUp]) -> Vec<&'a ScaleUp> {
+fn most_complete_scale_ups<'a>(episodes: &[&'a ScaleUp]) -> Vec<&'a ScaleUp> {
     let seen = |episode: &ScaleUp| CAUSAL_STAGES.map(|stage| episode.at(stage).is_some());
     let scale_ups = episodes.iter().copied().filter(|episode| episode.is_answered());
     let all = scale_ups.clone().map(seen);
+    // An observed onset ranks first, because all times count from it; then the number of stages; then the earlier stages.
     match all.max_by_key(|seen| (seen[0], seen.iter().filter(|is_seen| **is_seen).count(), *seen)) {
         Some(most_complete) => scale_ups
             .filter(|episode| seen(episode) == most_complete)
@@ -222,13 +223,13 @@ pub(crate) fn trial_section(doc: &mut Document, trial: &TrialReport) {
         let head = ["layer", "sets", "onset at"]
             .into_iter()
             .chain(stages_after_onset().map(Stage::label));
-        doc.table(Table::new(head, all.iter().take(shown).map(scale_up)));
+        doc.table(Table::new(head, all.iter().take(shown).map(scale_up_row)));
         doc.omitted(all.len().saturating_sub(shown), "results.json");
         doc.note("Times count from the onset, the first task of the busy period, and follow the set that answered first; \u{201c}-\u{201d} was not observed.");
     }
 }
 
-fn scale_up(scale_up: &ScaleUp) -> Vec<String> {
+fn scale_up_row(scale_up: &ScaleUp) -> Vec<String> {
     let sets = match (scale_up.from, scale_up.to) {
         (Some(from), Some(to)) => format!("{from} to {to}"),
         _ => "no reaction".into(),

@@ -66,23 +66,24 @@ fn paired(key: &'static str, name: &'static str, unit: Unit, values: [Vec<Option
 /// Compares two windows, each given by the trials of an arm and its index.
 fn compare((key, name, value): Measure, sides: [(&[Trial], usize); 2]) -> MetricResult {
     let values = sides.map(|(trials, index)| {
-        let of = |trial: &Trial| {
-            value(&trial.windows[index])
-                .filter(|_| trial.is_valid)
-                .map(|nanos| nanos as f64)
+        let valid_value = |trial: &Trial| {
+            if !trial.is_valid {
+                return None;
+            }
+            value(&trial.windows[index]).map(|nanos| nanos as f64)
         };
-        trials.iter().map(of).collect()
+        trials.iter().map(valid_value).collect()
     });
     paired(key, name, Unit::Nanoseconds, values)
 }
 
-fn row(prefix: &str, metric: &MetricResult) -> Option<Vec<Text>> {
+fn metric_row(prefix: &str, metric: &MetricResult) -> Option<Vec<Text>> {
     let mut row = Comparison::difference_row(metric, 1)?;
     row[0] = format!("{prefix}: {}", metric.name).into();
     Some(row)
 }
 
-fn total(prefix: &str, name: &str, [baseline, own]: [String; 2]) -> Vec<Text> {
+fn total_row(prefix: &str, name: &str, [baseline, own]: [String; 2]) -> Vec<Text> {
     named_row(
         format!("{prefix}: {name}"),
         [baseline, own, String::new(), String::new()],
@@ -119,10 +120,10 @@ impl ComparedWindow {
         let prefix = &self.name;
         let times = self.times().into_iter().skip(usize::from(is_summarized));
 
-        let mut rows: Vec<_> = times.filter_map(|metric| row(prefix, metric)).collect();
+        let mut rows: Vec<_> = times.filter_map(|metric| metric_row(prefix, metric)).collect();
         if self.replaced != self.victims {
             let shares = [0, 1].map(|arm| format!("{} of {}", self.replaced[arm], self.victims[arm]));
-            rows.push(total(prefix, "victims replaced", shares));
+            rows.push(total_row(prefix, "victims replaced", shares));
         }
         if !is_summarized {
             rows.extend(self.wrong_answers(prefix));
@@ -132,7 +133,7 @@ impl ComparedWindow {
 
     fn wrong_answers(&self, prefix: &str) -> Option<Vec<Text>> {
         (self.has_liar || self.wrong != [0; 2])
-            .then(|| total(prefix, "wrong answers", self.wrong.map(unit::count)))
+            .then(|| total_row(prefix, "wrong answers", self.wrong.map(unit::count)))
     }
 }
 
@@ -195,10 +196,10 @@ impl Recovery {
     pub(crate) fn summary(&self, title: &str) -> Vec<Vec<Text>> {
         let faults = self.windows.iter().skip(1);
         let mut rows: Vec<_> = faults
-            .filter_map(|window| row(&format!("{title}, {}", window.name), &window.outage))
+            .filter_map(|window| metric_row(&format!("{title}, {}", window.name), &window.outage))
             .collect();
 
-        rows.push(total(title, "wrong answers", self.wrong_answers()));
+        rows.push(total_row(title, "wrong answers", self.wrong_answers()));
         rows
     }
 
@@ -244,7 +245,7 @@ impl Recovery {
         let rows = self.windows.iter().skip(1).flat_map(|window| {
             window.against_control[arm]
                 .iter()
-                .filter_map(|metric| row(&window.name, metric))
+                .filter_map(|metric| metric_row(&window.name, metric))
         });
         Comparison::differences_table("no fault", "with the fault", rows)
     }

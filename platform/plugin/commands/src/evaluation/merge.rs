@@ -8,7 +8,7 @@ use super::TOPICS;
 const ORIGIN: &str = "Written by `";
 
 /// Whether a report has the title of `venue`.
-pub(super) fn is_of(venue: Venue, report: &str) -> bool {
+pub(super) fn has_title_of(venue: Venue, report: &str) -> bool {
     let heading = report.lines().next().unwrap_or_default();
     heading.trim_end().ends_with(venue.title())
 }

@@ -18,8 +18,8 @@ const TARGET: &str = "platform.hpa.target";
 const DOWN_WINDOW: &str = "platform.hpa.down_window";
 
 /// Beside a live autoscaler, the platform's own policy is idle.
-const LIVE: (&str, &str) = (SCALER, "fixed-1");
-const MODEL: (&str, &str) = (SCALER, "hpa");
+const LIVE_HPA: (&str, &str) = (SCALER, "fixed-1");
+const HPA_MODEL: (&str, &str) = (SCALER, "hpa");
 const SHARED: (&str, &str) = (POOLS, "shared");
 const PER_FUNCTION: (&str, &str) = (POOLS, "per-function");
 const QUICK_SYNC: (&str, &str) = ("platform.hpa.period", "1s");
@@ -31,7 +31,7 @@ const EAGER: (&str, &str) = (TARGET, "1");
 // The results of tests/benchmarks/tune.py.
 const EACH_MAX: (&str, &str) = (MAX, "2");
 const EACH_THRESHOLD: (&str, &str) = (THRESHOLD_KEY, "1");
-const ZERO: ArmSpec = (
+const KPA_FOR_EACH: ArmSpec = (
     "kpa+per-function",
     &[
         (SCALER, "kpa"),
@@ -66,7 +66,7 @@ const SLOTS_KALMAN: ArmSpec = ("kalman", &[(SCALER, "kalman"), (MAX, "1")]);
 
 const HPA_FOR_EACH: ArmSpec = (
     "hpa+per-function",
-    &[MODEL, PER_FUNCTION, EACH_MAX, EACH_THRESHOLD],
+    &[HPA_MODEL, PER_FUNCTION, EACH_MAX, EACH_THRESHOLD],
 );
 const KALMAN: ArmSpec = ("kalman", &[(SCALER, "kalman")]);
 const THRESHOLD: ArmSpec = ("threshold", &[(SCALER, "threshold")]);
@@ -150,16 +150,16 @@ pub(crate) const TOPICS: &[Topic] = &[
             all: &[
                 (
                     "hpa-queue+per-function",
-                    &[LIVE, PER_FUNCTION, EACH_MAX, EACH_THRESHOLD],
+                    &[LIVE_HPA, PER_FUNCTION, EACH_MAX, EACH_THRESHOLD],
                 ),
                 POOL_OF_TWENTY,
-                ZERO,
+                KPA_FOR_EACH,
             ],
             description: "The first baseline has a Deployment and a live HorizontalPodAutoscaler for each function. The \
                 pods of the second are created and probed by the platform, which is quicker than a Deployment.",
         }),
         modelled: Some(Arms {
-            all: &[HPA_FOR_EACH, POOL_OF_TWENTY, ZERO],
+            all: &[HPA_FOR_EACH, POOL_OF_TWENTY, KPA_FOR_EACH],
             description: "The first baseline has a model of a HorizontalPodAutoscaler for each function.",
         }),
         trials: TRIALS,
@@ -179,7 +179,7 @@ pub(crate) const TOPICS: &[Topic] = &[
             one. The pool may grow five times as large.",
         on_cluster: None,
         modelled: Some(Arms {
-            all: &[HPA_FOR_EACH, POOL_OF_HUNDRED, ZERO],
+            all: &[HPA_FOR_EACH, POOL_OF_HUNDRED, KPA_FOR_EACH],
             description: "This topic runs in virtual time on every target, against models of both autoscalers.",
         }),
         trials: TRIALS,
@@ -203,7 +203,7 @@ pub(crate) const TOPICS: &[Topic] = &[
             all: &[
                 (
                     "hpa-queue+tuned",
-                    &[LIVE, BURST_POOLS, BURST_MAX, BURST_TARGET, BURST_WINDOW],
+                    &[LIVE_HPA, BURST_POOLS, BURST_MAX, BURST_TARGET, BURST_WINDOW],
                 ),
                 BURST_KALMAN,
                 BURST_FIXED,
@@ -214,14 +214,14 @@ pub(crate) const TOPICS: &[Topic] = &[
             all: &[
                 (
                     "hpa+tuned",
-                    &[MODEL, BURST_POOLS, BURST_MAX, BURST_TARGET, BURST_WINDOW],
+                    &[HPA_MODEL, BURST_POOLS, BURST_MAX, BURST_TARGET, BURST_WINDOW],
                 ),
                 BURST_KALMAN,
                 BURST_FIXED,
                 (
                     "hpa+tuned+1s",
                     &[
-                        MODEL,
+                        HPA_MODEL,
                         BURST_POOLS,
                         BURST_MAX,
                         BURST_TARGET,
@@ -250,13 +250,13 @@ pub(crate) const TOPICS: &[Topic] = &[
             so one pod can carry it, and tuning left the platform a maximum of one. Tasks that compute would gain nothing from slots.",
         on_cluster: Some(Arms {
             all: &[
-                ("hpa-queue+tuned", &[LIVE, SLOTS_MAX, SLOTS_TARGET]),
+                ("hpa-queue+tuned", &[LIVE_HPA, SLOTS_MAX, SLOTS_TARGET]),
                 SLOTS_KALMAN,
             ],
             description: "The baseline is one Deployment under a live HorizontalPodAutoscaler on queue depth.",
         }),
         modelled: Some(Arms {
-            all: &[("hpa+tuned", &[MODEL, SLOTS_MAX, SLOTS_TARGET]), SLOTS_KALMAN],
+            all: &[("hpa+tuned", &[HPA_MODEL, SLOTS_MAX, SLOTS_TARGET]), SLOTS_KALMAN],
             description: "The baseline is one pool under a model of a HorizontalPodAutoscaler on queue depth.",
         }),
         trials: TRIALS,
@@ -293,15 +293,15 @@ pub(crate) const TOPICS: &[Topic] = &[
             the surge to the first answer of a new worker. The baseline is tuned for it: one waiting task is enough \
             to scale up. Its sync period of 15 s accounts for most of its delay, and the pairs are spread over it.",
         on_cluster: Some(Arms {
-            all: &[("hpa-queue+eager", &[LIVE, EAGER]), THRESHOLD],
+            all: &[("hpa-queue+eager", &[LIVE_HPA, EAGER]), THRESHOLD],
             description: "It is a live HorizontalPodAutoscaler on queue depth. The period is a flag of the whole cluster, \
                 which Tally leaves alone; the simulated report has an arm with 1 s.",
         }),
         modelled: Some(Arms {
             all: &[
-                ("hpa+eager", &[MODEL, EAGER]),
+                ("hpa+eager", &[HPA_MODEL, EAGER]),
                 THRESHOLD,
-                ("hpa+eager+1s", &[MODEL, EAGER, QUICK_SYNC]),
+                ("hpa+eager+1s", &[HPA_MODEL, EAGER, QUICK_SYNC]),
             ],
             description: "It is a model of a HorizontalPodAutoscaler on queue depth. The last arm shows what an operator \
                 gains who can shorten the period.",
@@ -360,9 +360,9 @@ pub(crate) const TOPICS: &[Topic] = &[
         on_cluster: None,
         modelled: Some(Arms {
             all: &[
-                ("hpa+tuned", &[MODEL, TUNED_TARGET, TUNED_WINDOW]),
+                ("hpa+tuned", &[HPA_MODEL, TUNED_TARGET, TUNED_WINDOW]),
                 KALMAN,
-                ("hpa", &[MODEL]),
+                ("hpa", &[HPA_MODEL]),
                 FIXED,
             ],
             description: "This topic runs in virtual time on every target, against models of a HorizontalPodAutoscaler.",

@@ -94,11 +94,21 @@ pub(crate) fn predict(trials: &[Measured], costs: MachineCosts) -> Result<Vec<Pr
     let experiments = pairs.chunk_by(|(one, _), (other, _)| one.experiment == other.experiment);
     Ok(experiments
         .flat_map(|pairs| {
-            PERCENTILES.map(|(name, of)| Prediction {
+            PERCENTILES.map(|(name, percentile_of)| Prediction {
                 experiment: pairs[0].0.experiment.clone(),
                 percentile: name.to_owned(),
-                measured: median(pairs.iter().map(|(trial, _)| of(&trial.latency) as f64).collect()),
-                simulated: median(pairs.iter().map(|(_, latency)| of(latency) as f64).collect()),
+                measured: median(
+                    pairs
+                        .iter()
+                        .map(|(trial, _)| percentile_of(&trial.latency) as f64)
+                        .collect(),
+                ),
+                simulated: median(
+                    pairs
+                        .iter()
+                        .map(|(_, latency)| percentile_of(latency) as f64)
+                        .collect(),
+                ),
             })
         })
         .collect())
@@ -115,8 +125,14 @@ pub(crate) fn fit(
         |costs| &mut costs.hop_micros,
         |costs| &mut costs.start_micros,
     ];
-    let mut error_of =
-        |costs| predict(costs).map(|all| all.iter().map(|one| one.ratio().ln().powi(2)).sum::<f64>());
+    let mut error_of = |costs| {
+        predict(costs).map(|predictions| {
+            predictions
+                .iter()
+                .map(|prediction| prediction.ratio().ln().powi(2))
+                .sum::<f64>()
+        })
+    };
 
     let mut best = MachineCosts {
         cpus,
@@ -125,7 +141,7 @@ pub(crate) fn fit(
         hop_micros: 150,
         start_micros: 10_000,
     };
-    let mut least = error_of(best)?;
+    let mut least_error = error_of(best)?;
 
     for step in SEARCH_FACTORS {
         for _ in 0..MAX_PASSES {
@@ -136,9 +152,9 @@ pub(crate) fn fit(
                     let cost = field(&mut candidate);
                     *cost = (f64::from(*cost) * factor).ceil() as u32;
                     let error = error_of(candidate)?;
-                    if error < least * MIN_GAIN {
+                    if error < least_error * MIN_GAIN {
                         best = candidate;
-                        least = error;
+                        least_error = error;
                         break;
                     }
                 }

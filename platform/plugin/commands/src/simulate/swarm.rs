@@ -89,9 +89,9 @@ pub(crate) fn swarm(swarm: &Swarm, output: &Output) -> (Exit, Value) {
         swarm.jobs,
         swarm.seeds,
         |index| {
-            let draw = SwarmCase::new(swarm.first.wrapping_add(index), &swarm.protocols);
+            let case = SwarmCase::new(swarm.first.wrapping_add(index), &swarm.protocols);
             let before = thread_cpu();
-            let report = run(&draw, tally_platform_history::reference::evaluate, swarm.trace);
+            let report = run(&case, tally_platform_history::reference::evaluate, swarm.trace);
             (report, thread_cpu().saturating_sub(before))
         },
         |_, (report, cpu)| {
@@ -204,18 +204,18 @@ fn print_failure(swarm: &Swarm, report: &Report, output: &Output) {
     let protocols: Vec<&str> = swarm.protocols.iter().map(|protocol| protocol.name()).collect();
     let flags = format!("--seed {} --protocols {}", report.seed, protocols.join(","));
     output.line(&repro_commands(&flags, &report.trace));
-    let mut draw = SwarmCase::new(report.seed, &swarm.protocols);
+    let mut case = SwarmCase::new(report.seed, &swarm.protocols);
     if swarm.shrink {
-        draw = shrink(&draw, tally_platform_history::reference::evaluate, |_| {});
+        case = shrink(&case, tally_platform_history::reference::evaluate, |_| {});
     }
     output.line(&format!(
         "  {}, n = {}, {} request(s), {} fault(s):",
-        draw.config.protocol,
-        draw.config.replicas_per_set(),
-        draw.requests,
-        draw.faults.len()
+        case.config.protocol,
+        case.config.replicas_per_set(),
+        case.requests,
+        case.faults.len()
     ));
-    for fault in &draw.faults {
+    for fault in &case.faults {
         output.line(&format!("    {fault}"));
     }
 }

@@ -62,6 +62,7 @@ impl Simulated<'_> {
             calibration: calibration.as_ref(),
             trace: None,
         };
+        // `with_progress` takes an `FnMut`, which can move `setup` and `writer` only out of options.
         let mut simulated = Err(TrialError::Panicked("the simulation"));
         let mut writer = Some(writer);
         let mut setup = Some(setup);

@@ -108,8 +108,9 @@ pub(crate) fn execute(
         observations: Vec::new(),
         reread: Reservoir::default(),
         drain_end: None,
-        keys: 0,
-        counts: [0; 2],
+        written_set_records: 0,
+        accepted: 0,
+        answered: 0,
         next_check: POLL_INTERVAL,
     };
     runner.run(progress)?;
@@ -131,10 +132,9 @@ struct SimulatedRunner<'a> {
     reread: Reservoir,
     /// Why the wait for missing answers ended, if it has.
     drain_end: Option<DrainEnd>,
-    /// Set records written so far.
-    keys: usize,
-    /// Accepted and answered.
-    counts: [u64; 2],
+    written_set_records: usize,
+    accepted: u64,
+    answered: u64,
     /// When the expectations that can stop the trial are checked next.
     next_check: u64,
 }
@@ -155,14 +155,14 @@ impl SimulatedRunner<'_> {
                 self.sample()?;
                 self.collect()?;
                 next_sample_at = now + period;
-                let [accepted, answered] = self.counts;
+                let (accepted, answered) = (self.accepted, self.answered);
                 progress.tick(&format!(
                     "{:.0} s of virtual time  accepted {accepted}  answered {answered}",
                     now as f64 / 1e9
                 ));
             }
 
-            self.watch(now)?;
+            self.stop_if_demanded(now)?;
             Fault::advance_all(&mut self.faults, &mut self.world, self.trial_start);
             if self.is_over(now, &mut deadline) {
                 break;
@@ -212,34 +212,33 @@ impl SimulatedRunner<'_> {
             return true;
         }
 
-        let [_, answered] = self.counts;
         self.drain_end = deadline
             .get_or_insert_with(|| {
                 DrainDeadline::new(self.world.now(), plan.phases.drain, &self.setup.platform.timing)
             })
-            .check(self.world.now(), answered);
+            .check(self.world.now(), self.answered);
         self.drain_end.is_some()
     }
 
     /// Stops the trial if an expectation demands it: no further requests or faults, and current faults end.
-    fn watch(&mut self, now: u64) -> tally_history::Result<()> {
+    fn stop_if_demanded(&mut self, now: u64) -> tally_history::Result<()> {
         let watch = self.setup.watch;
         if watch.stop().is_some() {
             return Ok(());
         }
         let no_fault_started = self.faults.iter().all(Fault::is_waiting);
-        let first = watch
+        let is_first_fault_due = watch
             .first_fault()
             .is_some_and(|first| now >= first && no_fault_started);
-        let due = watch.may_abort() && now >= self.next_check && now < self.setup.plan.measure_end();
-        if first || due {
+        let is_check_due = watch.may_abort() && now >= self.next_check && now < self.setup.plan.measure_end();
+        if is_first_fault_due || is_check_due {
             self.collect()?;
             self.writer.flush()?;
         }
-        if first {
+        if is_first_fault_due {
             watch.before_faults(now)?;
         }
-        if due {
+        if is_check_due {
             let ended = self.faults.iter().filter_map(Fault::finished);
             ended.for_each(|record| watch.fault_ended(record));
             watch.check(now)?;
@@ -267,8 +266,8 @@ impl SimulatedRunner<'_> {
         }
         self.writer.sample(&sample.with_cpu_time(self.world.cpu_time()))?;
         let history = self.world.set_history();
-        if history.len() > self.keys {
-            self.keys = history.len();
+        if history.len() > self.written_set_records {
+            self.written_set_records = history.len();
             self.writer.keys(&self.trial_keys())?;
         }
         Ok(())
@@ -324,8 +323,8 @@ impl SimulatedRunner<'_> {
     }
 
     fn track(&mut self, operation: &Operation) {
-        self.counts[0] += u64::from(operation.accepted);
-        self.counts[1] += u64::from(operation.done.is_some());
+        self.accepted += u64::from(operation.accepted);
+        self.answered += u64::from(operation.done.is_some());
         if let (Some(id), Some(_)) = (operation.id, operation.done) {
             self.reread.offer((operation.n, id));
         }

@@ -39,7 +39,7 @@ impl Iterator for ExpressionStream {
 fn draw(shape: &Shape, stream: &mut Stream, out: &mut String) -> Option<Outcome> {
     match shape {
         Shape::Flat { terms } => {
-            tree(
+            write_tree(
                 terms,
                 Level {
                     depth: 1,
@@ -61,9 +61,9 @@ fn draw(shape: &Shape, stream: &mut Stream, out: &mut String) -> Option<Outcome>
                 fanout: *fanout,
                 dependent: *dependent,
             };
-            tree(terms, level, stream, out);
+            write_tree(terms, level, stream, out);
         }
-        Shape::Chained { length, terms } => chain(terms, *length, stream, out),
+        Shape::Chained { length, terms } => write_chain(terms, *length, stream, out),
         Shape::Mixed { parts } => {
             let mut ticket = stream.below(parts.iter().map(|part| u64::from(part.weight)).sum());
             for part in parts {
@@ -94,13 +94,14 @@ struct Level {
 }
 
 /// One parenthesized group with one kind of operation, so that it reads the same with every precedence: `(a-b-c)`.
-fn tree(terms: &Terms, level: Level, stream: &mut Stream, out: &mut String) -> Residue {
+fn write_tree(terms: &Terms, level: Level, stream: &mut Stream, out: &mut String) -> Residue {
     let operation = terms.operations.draw(stream);
     let below = Level {
         depth: level.depth.saturating_sub(1),
         ..level
     };
     let fanout = level.fanout.clamp(2, MAX_FANOUT) as usize;
+    // This operand is always nested, so that the tree reaches its depth.
     let chosen = if below.depth > 0 {
         stream.below(fanout as u64) as usize
     } else {
@@ -117,9 +118,9 @@ fn tree(terms: &Terms, level: Level, stream: &mut Stream, out: &mut String) -> R
         }
         let nested = below.depth > 0 && (index == chosen || stream.chance(level.dependent));
         values[index] = if nested {
-            tree(terms, below, stream, out)
+            write_tree(terms, below, stream, out)
         } else if index > 0 && operation == Operation::Div {
-            divisor(terms, stream, out)
+            write_divisor(terms, stream, out)
         } else {
             operand(terms.values, terms.decimals, stream, out)
         };
@@ -145,7 +146,7 @@ fn fold(operation: Operation, values: &[Residue]) -> Residue {
 }
 
 /// `((a+b)*c)`: the parentheses are counted first, because every one of them opens at the left.
-fn chain(terms: &Terms, length: u32, stream: &mut Stream, out: &mut String) {
+fn write_chain(terms: &Terms, length: u32, stream: &mut Stream, out: &mut String) {
     for _ in 0..length {
         out.push('(');
     }
@@ -154,7 +155,7 @@ fn chain(terms: &Terms, length: u32, stream: &mut Stream, out: &mut String) {
         let operation = terms.operations.draw(stream);
         out.push(operation.symbol());
         if operation == Operation::Div {
-            divisor(terms, stream, out);
+            write_divisor(terms, stream, out);
         } else {
             operand(terms.values, terms.decimals, stream, out);
         }
@@ -164,7 +165,7 @@ fn chain(terms: &Terms, length: u32, stream: &mut Stream, out: &mut String) {
 
 /// An operand that is not 0; a drawn 0 is replaced by a digit from 1 to 9. A load divides by zero only if its file asks
 /// for that.
-fn divisor(terms: &Terms, stream: &mut Stream, out: &mut String) -> Residue {
+fn write_divisor(terms: &Terms, stream: &mut Stream, out: &mut String) -> Residue {
     let start = out.len();
     let value = operand(terms.values, terms.decimals, stream, out);
     if !value.is_zero() {

@@ -92,7 +92,7 @@ impl FromValue for Expressions {
         let shape = match &field.node.value {
             Value::Table(_) => {
                 let Table { keys, reader } = Table::<ShapeKeys>::from_value(field, diagnostics)?;
-                shape(keys.kind?, &keys.parameters.0, &keys.parts, &reader, diagnostics)?
+                read_shape(keys.kind?, &keys.parameters.0, &keys.parts, &reader, diagnostics)?
             }
             Value::Array(items) if (1..=MAX_LIST).contains(&items.len()) => {
                 let list = items
@@ -119,7 +119,7 @@ impl FromValue for Expressions {
     }
 }
 
-fn shape(
+fn read_shape(
     kind: ShapeKind,
     keys: &Parameters,
     parts: &[Table<PartKeys>],
@@ -128,12 +128,12 @@ fn shape(
 ) -> Option<Shape> {
     let context = format!("for `kind = \"{}\"`", kind.name());
     // The first key of each is required.
-    let own_keys: [(ShapeKind, &[&str], &str); 3] = [
+    let keys_by_shape: [(ShapeKind, &[&str], &str); 3] = [
         (ShapeKind::Tree, &["depth", "fanout", "dependent"], "3"),
         (ShapeKind::Chained, &["length"], "3"),
         (ShapeKind::Mixed, &["parts"], "[{ kind = \"flat\" }]"),
     ];
-    for (owner, names, example) in own_keys {
+    for (owner, names, example) in keys_by_shape {
         if owner != kind {
             let help = format!("remove it, or write `kind = \"{}\"`", owner.name());
             table.no_effect(names, &context, &help, diagnostics);
@@ -192,7 +192,7 @@ fn read_mixed_shape(
         diagnostics,
     );
     let parts = parts.iter().filter_map(|Table { keys, reader }| {
-        let shape = shape(keys.kind?, &keys.parameters.0, &[], reader, diagnostics)?;
+        let shape = read_shape(keys.kind?, &keys.parameters.0, &[], reader, diagnostics)?;
         Some(MixedPart {
             weight: keys.weight,
             shape,
@@ -246,20 +246,22 @@ impl FromValue for OperationWeights {
     });
 
     fn from_value(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<Self> {
-        let (mut weights, before) = ([None; 4], diagnostics.count());
+        let (mut weights, earlier_diagnostics) = ([None; 4], diagnostics.count());
         match &field.node.value {
             Value::Array(items) => {
                 for item in items {
                     let help = "an operation is one of \"+\", \"-\", \"*\", \"/\"";
                     let text = item.text().or_else(|| item.wrong_type(help, diagnostics));
-                    if let Some(operation) = text.and_then(|text| operation(text, &item.place, diagnostics)) {
+                    if let Some(operation) =
+                        text.and_then(|text| read_operation(text, &item.place, diagnostics))
+                    {
                         weights[operation.index()] = Some(1);
                     }
                 }
             }
             Value::Table(entries) => {
                 for entry in entries {
-                    let Some(operation) = operation(&entry.key, &entry.key_place, diagnostics) else {
+                    let Some(operation) = read_operation(&entry.key, &entry.key_place, diagnostics) else {
                         continue;
                     };
                     let weight = Field {
@@ -288,17 +290,21 @@ impl FromValue for OperationWeights {
         }
 
         let weights = weights.map(Option::unwrap_or_default);
-        if diagnostics.count() == before && weights == [0; 4] {
+        if diagnostics.count() == earlier_diagnostics && weights == [0; 4] {
             diagnostics
                 .at(&field.node.place, "F0205", "there is no operation to draw")
                 .label("empty")
                 .help("write at least one, `ops = [\"+\"]`");
         }
-        (diagnostics.count() == before).then_some(Self(weights))
+        (diagnostics.count() == earlier_diagnostics).then_some(Self(weights))
     }
 }
 
-fn operation(text: &str, place: &tally_config::Place, diagnostics: &mut Diagnostics) -> Option<Operation> {
+fn read_operation(
+    text: &str,
+    place: &tally_config::Place,
+    diagnostics: &mut Diagnostics,
+) -> Option<Operation> {
     Operation::from_text(text).or_else(|| {
         diagnostics
             .at(
@@ -316,7 +322,7 @@ fn operation(text: &str, place: &tally_config::Place, diagnostics: &mut Diagnost
 fn read_listed_expression(field: &Field<'_>, diagnostics: &mut Diagnostics) -> Option<FixedExpression> {
     let node = field.node;
     if let Some(text) = node.text() {
-        check(node, text, None, diagnostics);
+        check_expression(node, text, None, diagnostics);
         return Some(FixedExpression {
             text: text.to_owned(),
             answer: None,
@@ -334,7 +340,7 @@ fn read_listed_expression(field: &Field<'_>, diagnostics: &mut Diagnostics) -> O
         None => None,
     };
     let (text, node) = keys.text?;
-    let actual = check(&node, &text, answer.as_ref(), diagnostics);
+    let actual = check_expression(&node, &text, answer.as_ref(), diagnostics);
     if let Some(actual) = actual.filter(|actual| answer.as_ref().is_some_and(|answer| answer != actual)) {
         reader
             .invalid(
@@ -382,7 +388,7 @@ fn read_answer(text: &str, reader: &Reader, diagnostics: &mut Diagnostics) -> Op
 }
 
 /// Reports an error in an expression, unless it is the expected answer. Returns the answer, unless a function decides it.
-fn check(
+fn check_expression(
     node: &Node,
     text: &str,
     answer: Option<&Outcome>,

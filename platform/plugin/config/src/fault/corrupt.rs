@@ -48,6 +48,7 @@ keys! {
     }
 }
 
+/// The serialized form of [`Corrupt`]: `"corrupt"` for wrong results, and `{"lie": "mute"}` and so on for other lies.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Stored {

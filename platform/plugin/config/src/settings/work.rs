@@ -81,15 +81,15 @@ pub(super) fn read(table: &Table<WorkKeys>, diagnostics: &mut Diagnostics) -> [O
     } = &table.keys;
     let tables = [add, sub, mul, div];
     let (mut work, mut any_delays) = ([None; 4], false);
-    for (operation, own) in Operation::ALL.into_iter().zip(tables) {
-        let keys = own.as_ref().map_or(all, |own| &own.keys);
+    for (operation, overrides) in Operation::ALL.into_iter().zip(tables) {
+        let keys = overrides.as_ref().map_or(all, |overrides| &overrides.keys);
         let kind = keys.kind_or(all);
         work[operation.index()] = keys.work_or(all);
         any_delays |= kind == WorkKind::Delay;
-        let Some(own) = own else { continue };
-        check(keys, own, kind == WorkKind::Delay, diagnostics);
-        if all.mean.is_none() && !own.has("mean") {
-            own.lacks(
+        let Some(overrides) = overrides else { continue };
+        check(keys, overrides, kind == WorkKind::Delay, diagnostics);
+        if all.mean.is_none() && !overrides.has("mean") {
+            overrides.lacks(
                 format!("`mean` is missing in `work.{operation}`"),
                 "add `mean = \"20ms\"` here or in `work`",
                 diagnostics,
@@ -97,7 +97,7 @@ pub(super) fn read(table: &Table<WorkKeys>, diagnostics: &mut Diagnostics) -> [O
         }
     }
     check(all, table, any_delays, diagnostics);
-    if !table.has("mean") && tables.iter().all(|own| own.is_none()) {
+    if !table.has("mean") && tables.iter().all(|overrides| overrides.is_none()) {
         table.lacks(
             "`mean` is missing in `work`",
             "add `mean = \"20ms\"`: the mean service time",

@@ -12,7 +12,7 @@ use crate::sections::Platform;
 
 pub(super) const PLUGINS: Plugins<'static> = &[&Platform];
 /// The index of the arm that the summary compares with the baseline.
-const OWN: usize = 1;
+const PLATFORM_ARM: usize = 1;
 /// The index of the arm that is the second baseline, if there is one.
 const SECOND_BASELINE: usize = 2;
 const POD_SECONDS: &str = "pod_seconds";
@@ -74,7 +74,7 @@ impl EvaluationSection {
     /// Its rows in the summary, which the section does not repeat.
     pub(super) fn summary(&self) -> Vec<Vec<Text>> {
         let mut rows = self.rows(
-            OWN,
+            PLATFORM_ARM,
             &self.numbers[..self.summarized],
             &format!("{}: ", self.title),
         );
@@ -97,7 +97,7 @@ impl EvaluationSection {
     fn against_second_baseline(&self) -> Vec<MetricResult> {
         let keys = self.second_baseline.map_or(&[][..], |second| second.numbers);
         let paired = |metric: &MetricResult| {
-            let values = [SECOND_BASELINE, OWN].map(|arm| metric.arms[arm].values.clone());
+            let values = [SECOND_BASELINE, PLATFORM_ARM].map(|arm| metric.arms[arm].values.clone());
             MetricResult {
                 key: metric.key.clone(),
                 name: metric.name.clone(),
@@ -158,7 +158,7 @@ impl EvaluationSection {
 
         let mut files = vec![
             (format!("{}.svg", self.name), to_svg(&title, &overview)?),
-            (format!("{}.csv", self.name), self.figures()),
+            (format!("{}.csv", self.name), self.figures_csv()),
         ];
         if let Some(chart) = self.cost_chart()? {
             files.push((format!("{}-cost.svg", self.name), to_svg(&title, &chart)?));
@@ -167,7 +167,7 @@ impl EvaluationSection {
     }
 
     /// Every trial's value of every metric, as CSV. No label or key contains a comma.
-    fn figures(&self) -> String {
+    fn figures_csv(&self) -> String {
         let mut csv = "metric,arm,pair,seed,value\n".to_owned();
         for metric in &self.comparison.numbers {
             for (arm, estimate) in self.arms.iter().zip(&metric.arms) {
@@ -175,10 +175,10 @@ impl EvaluationSection {
             }
         }
 
-        for (index, recovery) in (OWN..).zip(&self.recoveries) {
+        for (index, recovery) in (PLATFORM_ARM..).zip(&self.recoveries) {
             for (window, metric) in recovery.times() {
                 let key = format!("{}.{}", window.replace(' ', "_"), metric.key);
-                if index == OWN {
+                if index == PLATFORM_ARM {
                     csv.extend(csv_lines(&key, &self.arms[0], &metric.arms[0]));
                 }
                 csv.extend(csv_lines(&key, &self.arms[index], &metric.arms[1]));
@@ -234,8 +234,8 @@ impl EvaluationSection {
 
         let mut better = Vec::new();
         for (arm, label) in labels.iter().enumerate() {
-            let is_faster = is_lower(latency.median(arm)?, latency.median(OWN)?);
-            let is_cheaper = is_lower(cost.median(arm)?, cost.median(OWN)?);
+            let is_faster = is_lower(latency.median(arm)?, latency.median(PLATFORM_ARM)?);
+            let is_cheaper = is_lower(cost.median(arm)?, cost.median(PLATFORM_ARM)?);
             if is_faster && is_cheaper {
                 better.push(*label);
             }
@@ -248,7 +248,7 @@ impl EvaluationSection {
         };
         Some(format!(
             "Arms with both a lower median p99 and fewer pod-seconds than {}: {names}.",
-            labels[OWN]
+            labels[PLATFORM_ARM]
         ))
     }
 
@@ -281,16 +281,16 @@ impl EvaluationSection {
             doc.paragraph(sentence);
         }
 
-        for (index, arm) in self.arms.iter().enumerate().skip(OWN) {
-            let shown = if index == OWN { self.summarized } else { 0 };
+        for (index, arm) in self.arms.iter().enumerate().skip(PLATFORM_ARM) {
+            let shown = if index == PLATFORM_ARM { self.summarized } else { 0 };
             let rows = self.rows(index, &self.numbers[shown..], "");
             doc.table(Comparison::differences_table(
                 &self.arms[0].label,
                 &arm.label,
                 rows,
             ));
-            if let Some(recovery) = self.recoveries.get(index - OWN) {
-                recovery.write(doc, index == OWN);
+            if let Some(recovery) = self.recoveries.get(index - PLATFORM_ARM) {
+                recovery.write(doc, index == PLATFORM_ARM);
             }
         }
 
@@ -301,7 +301,7 @@ impl EvaluationSection {
                 .filter_map(|metric| Comparison::difference_row(metric, 1));
             doc.table(Comparison::differences_table(
                 &self.arms[SECOND_BASELINE].label,
-                &self.arms[OWN].label,
+                &self.arms[PLATFORM_ARM].label,
                 rows,
             ));
         }

@@ -19,7 +19,7 @@ use recording::{Object, RecordedReconcile, Recording, Status};
 /// Compares every autoscaler of a record with the model.
 pub fn against_model(lines: &[HpaLine]) -> Vec<LiveAutoscaler> {
     let recording = Recording::of(lines);
-    let one = |object: &Object<'_>| {
+    let replay_autoscaler = |object: &Object<'_>| {
         let decided = replay_object(&recording, object);
         LiveAutoscaler {
             name: object.name.to_owned(),
@@ -29,7 +29,7 @@ pub fn against_model(lines: &[HpaLine]) -> Vec<LiveAutoscaler> {
             reconciles: decided.unwrap_or_default(),
         }
     };
-    recording.objects.iter().map(one).collect()
+    recording.objects.iter().map(replay_autoscaler).collect()
 }
 
 fn replay_object(recording: &Recording<'_>, object: &Object<'_>) -> Result<Vec<LiveReconcile>, String> {
@@ -76,11 +76,11 @@ fn model_input(recorded: &RecordedReconcile<'_>, external: &ExternalObject, star
             target: external.wanted,
             reading,
         }],
-        live: recorded.status.map(live),
+        live: recorded.status.map(live_decision),
     }
 }
 
-fn live(status: &Status<'_>) -> Live {
+fn live_decision(status: &Status<'_>) -> Live {
     let average = |metric: &serde_json::Value| {
         let average = metric["external"]["current"]["averageValue"].as_str();
         average.and_then(|text| milli(text).ok())

@@ -92,6 +92,7 @@ impl Trial {
             .collect();
 
         let is_valid = report.validity().counts();
+        // Without replicas, the wrong answers of a lying worker are expected, so the trial is judged on everything else.
         let exit_code = if protocol != Protocol::None || !only_lies_got_through(report, &windows) {
             run.report.exit_code
         } else if run

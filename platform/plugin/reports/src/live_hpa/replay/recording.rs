@@ -52,6 +52,7 @@ pub(super) struct Status<'a> {
 struct Size<'a> {
     at: i64,
     name: &'a str,
+    /// The desired, current and ready replicas of a Deployment.
     counts: [i32; 3],
 }
 
