@@ -10,7 +10,7 @@ use tally_process::Error;
 use crate::operator::{LOAD, Operator, SYSTEM, platform_selector};
 
 /// The config map with their pod template (deploy/base/load/pod.json).
-const POD: &str = "agent-pod";
+const POD_CONFIG_MAP: &str = "agent-pod";
 /// How long their pods may take to start.
 const START_TIMEOUT: Duration = Duration::from_mins(2);
 /// How long their pods may take to be deleted.
@@ -32,15 +32,16 @@ impl Agents {
     /// # Errors
     /// If the objects of deploy/ are missing, or a pod does not start.
     pub fn start(operator: &Arc<Operator>, agents: u32, active_deadline: Duration) -> Result<Self, Error> {
-        clear(operator)?;
+        remove_agents(operator)?;
         let (pod, image, gateway) = operator.call(async |api| {
             Ok((
-                api.setting(LOAD, POD, "pod.json").await?,
+                api.setting(LOAD, POD_CONFIG_MAP, "pod.json").await?,
                 api.image(SYSTEM, "gateway").await?,
                 api.service(SYSTEM, "gateway", "http").await?,
             ))
         })?;
-        let pod = pod.ok_or_else(|| Error::Start(format!("config map {LOAD}/{POD} has no pod.json")))?;
+        let pod =
+            pod.ok_or_else(|| Error::Start(format!("config map {LOAD}/{POD_CONFIG_MAP} has no pod.json")))?;
         let gateway = gateway
             .ok_or_else(|| Error::Start(format!("service {SYSTEM}/gateway has no address for pods")))?;
         let template =
@@ -78,14 +79,14 @@ impl Agents {
     /// If their pods are not deleted in time.
     pub fn stop(mut self) -> Result<(), Error> {
         self.needs_cleanup = false;
-        clear(&self.operator)
+        remove_agents(&self.operator)
     }
 }
 
 impl Drop for Agents {
     fn drop(&mut self) {
         if self.needs_cleanup
-            && let Err(error) = clear(&self.operator)
+            && let Err(error) = remove_agents(&self.operator)
         {
             tracing::error!(%error, "load agents were not removed");
         }
@@ -98,19 +99,22 @@ fn running_pods(pods: &[PodSummary], agents: u32) -> Option<Result<Vec<String>, 
     for index in 0..agents {
         // A Job's pods are named after it, with a suffix of five characters.
         let prefix = format!("agent-{index}-");
-        let mut own = pods
+        let mut agent_pods = pods
             .iter()
             .filter(|pod| pod.namespace == LOAD && pod.name.starts_with(&prefix));
-        let pod = own.next()?;
+        let pod = agent_pods.next()?;
         if pod.gone {
             return Some(Err(format!("agent {index} ({}): {}", pod.name, pod.ended)));
         }
-        running.push(pod.running.then(|| pod.name.clone())?);
+        if !pod.running {
+            return None;
+        }
+        running.push(pod.name.clone());
     }
     Some(Ok(running))
 }
 
-fn clear(operator: &Operator) -> Result<(), Error> {
+fn remove_agents(operator: &Operator) -> Result<(), Error> {
     let labels = format!("{},{COMPONENT}=agent", platform_selector());
     operator.call(async |api| {
         api.delete_jobs(LOAD, &labels).await?;

@@ -31,14 +31,15 @@ const LOG_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Tries to read a log; a container that starts has none yet.
 const LOG_ATTEMPTS: u32 = 10;
 
-/// Identifies a pod that currently exists.
-type Key = (String, String);
+/// The namespace and name of a pod.
+type PodKey = (String, String);
 /// One run of a container: its pod's uid and its number of restarts.
 type ContainerRun = (String, u32);
 
 #[derive(Debug, Default)]
 pub(crate) struct View {
-    pods: BTreeMap<Key, PodSummary>,
+    pods: BTreeMap<PodKey, PodSummary>,
+    /// Whether the first list of pods has arrived.
     listed: bool,
     followed: BTreeSet<ContainerRun>,
     pub(crate) observations: Vec<Observation>,
@@ -93,8 +94,8 @@ impl Shared {
         self.changed.notify_all();
     }
 
-    /// The containers whose logs are not followed yet.
-    fn unfollowed(&self) -> Vec<PodSummary> {
+    /// Returns the running containers whose logs are not followed yet, and marks them as followed.
+    fn claim_unfollowed(&self) -> Vec<PodSummary> {
         self.with(|view| {
             let fresh = view.pods.values().filter(|pod| pod.running);
             let fresh: Vec<PodSummary> = fresh
@@ -142,9 +143,9 @@ impl Operator {
             .build()
             .map_err(Error::system("cannot start a runtime"))?;
         let access = Access::Context(context.to_owned());
-        let client = runtime.block_on(connect(&access)).map_err(failed)?;
+        let client = runtime.block_on(connect(&access)).map_err(start_error)?;
         let autoscalers = Autoscalers::discover(client.clone(), WORKERS);
-        let autoscalers = runtime.block_on(autoscalers).map_err(failed)?;
+        let autoscalers = runtime.block_on(autoscalers).map_err(start_error)?;
         let operator = Self {
             context: context.to_owned(),
             runtime,
@@ -153,7 +154,7 @@ impl Operator {
             shared: Arc::default(),
         };
         let (api, shared) = (operator.api.clone(), Arc::clone(&operator.shared));
-        operator.runtime.spawn(watch(api, shared));
+        operator.runtime.spawn(watch_pods(api, shared));
         let (autoscalers, shared) = (operator.autoscalers.clone(), Arc::clone(&operator.shared));
         operator.runtime.spawn(watch_autoscalers(autoscalers, shared));
         let (api, shared) = (operator.api.clone(), Arc::clone(&operator.shared));
@@ -231,7 +232,7 @@ impl Operator {
     /// # Errors
     /// If the API call fails.
     pub fn version(&self) -> Result<String, Error> {
-        self.runtime.block_on(self.api.version()).map_err(failed)
+        self.runtime.block_on(self.api.version()).map_err(start_error)
     }
 
     /// The nodes of the cluster.
@@ -239,7 +240,7 @@ impl Operator {
     /// # Errors
     /// If the API call fails.
     pub fn nodes(&self) -> Result<Vec<NodeInfo>, Error> {
-        self.runtime.block_on(self.api.nodes()).map_err(failed)
+        self.runtime.block_on(self.api.nodes()).map_err(start_error)
     }
 
     /// Deletes a pod; see [`ApiClient::delete_pod`].
@@ -248,7 +249,7 @@ impl Operator {
     /// If the API call fails.
     pub fn delete(&self, pod: &PodSummary, grace: Option<u32>) -> Result<(), Error> {
         let work = self.api.delete_pod(&pod.namespace, &pod.name, grace);
-        self.runtime.block_on(work).map_err(failed)
+        self.runtime.block_on(work).map_err(start_error)
     }
 
     /// Blocks on calls to the autoscaler API.
@@ -256,7 +257,9 @@ impl Operator {
         &self,
         work: impl AsyncFnOnce(&Autoscalers) -> Result<T, tally_kubernetes::Error>,
     ) -> Result<T, Error> {
-        self.runtime.block_on(work(&self.autoscalers)).map_err(failed)
+        self.runtime
+            .block_on(work(&self.autoscalers))
+            .map_err(start_error)
     }
 
     /// Blocks on calls to the Kubernetes API.
@@ -264,11 +267,11 @@ impl Operator {
         &self,
         work: impl AsyncFnOnce(&ApiClient) -> Result<T, tally_kubernetes::Error>,
     ) -> Result<T, Error> {
-        self.runtime.block_on(work(&self.api)).map_err(failed)
+        self.runtime.block_on(work(&self.api)).map_err(start_error)
     }
 }
 
-fn failed(error: tally_kubernetes::Error) -> Error {
+fn start_error(error: tally_kubernetes::Error) -> Error {
     Error::Start(error.to_string())
 }
 
@@ -277,18 +280,18 @@ pub(crate) fn platform_selector() -> String {
     format!("{PART_OF}={PLATFORM}")
 }
 
-async fn watch(api: ApiClient, shared: Arc<Shared>) {
+async fn watch_pods(api: ApiClient, shared: Arc<Shared>) {
     let mut pods = api.watch_pods(&platform_selector());
     while let Some(changes) = pods.next().await {
         shared.apply(changes);
-        for pod in shared.unfollowed() {
-            tokio::spawn(follow(api.clone(), Arc::clone(&shared), pod));
+        for pod in shared.claim_unfollowed() {
+            tokio::spawn(follow_log(api.clone(), Arc::clone(&shared), pod));
         }
     }
 }
 
 /// Reads a container's log to its end. Only the start is retried; a log that broke in the middle would be read twice.
-async fn follow(api: ApiClient, shared: Arc<Shared>, pod: PodSummary) {
+async fn follow_log(api: ApiClient, shared: Arc<Shared>, pod: PodSummary) {
     for _ in 0..LOG_ATTEMPTS {
         let mut lines = 0_u64;
         let read = api.follow_log(&pod.namespace, &pod.name, |line| {
@@ -337,15 +340,15 @@ mod tests {
             ..pod("b", 0)
         };
         shared.apply(vec![Change::Applied(pod("a", 0)), Change::Applied(idle)]);
-        assert_eq!(names(shared.unfollowed()), [("a".to_owned(), 0)]);
-        assert!(shared.unfollowed().is_empty());
+        assert_eq!(names(shared.claim_unfollowed()), [("a".to_owned(), 0)]);
+        assert!(shared.claim_unfollowed().is_empty());
         shared.apply(vec![Change::Applied(pod("a", 1)), Change::Applied(pod("b", 0))]);
         assert_eq!(
-            names(shared.unfollowed()),
+            names(shared.claim_unfollowed()),
             [("a".to_owned(), 1), ("b".to_owned(), 0)]
         );
         shared.apply(vec![Change::Deleted(pod("a", 1))]);
-        assert!(shared.unfollowed().is_empty());
+        assert!(shared.claim_unfollowed().is_empty());
     }
 
     /// Log lines that are not observations are ignored.

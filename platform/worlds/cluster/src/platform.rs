@@ -79,7 +79,7 @@ impl Platform {
         let operator = Operator::connect(&options.context)?;
         let http = match options.http {
             Some(address) => address,
-            None => gateway(&operator.nodes()?)?,
+            None => gateway_address(&operator.nodes()?)?,
         };
         halt(&operator)?;
 
@@ -87,7 +87,7 @@ impl Platform {
         configure(&operator, &options.platform, &cluster)?;
         let deploy_token = store_deploy_token(&operator)?;
 
-        let roles = scale(&operator, 1)?;
+        let roles = scale_roles(&operator, 1)?;
         deploy(&operator, options, &cluster)?;
         if roles.is_empty() {
             return Err(Error::Start(format!(
@@ -149,7 +149,7 @@ impl Platform {
     }
 }
 
-fn scale(operator: &Operator, pods: u32) -> Result<Vec<String>, Error> {
+fn scale_roles(operator: &Operator, pods: u32) -> Result<Vec<String>, Error> {
     let roles = format!("{},{COMPONENT} in ({ROLES})", platform_selector());
     operator.call(async |api| api.scale(SYSTEM, &roles, pods).await)
 }
@@ -159,7 +159,7 @@ fn halt(operator: &Operator) -> Result<(), Error> {
         format!("{},{COMPONENT} in ({ROLES})", platform_selector()),
         format!("{},{COMPONENT} in (worker,replica,spare)", platform_selector()),
     );
-    scale(operator, 0)?;
+    scale_roles(operator, 0)?;
     operator.call(async |api| api.scale(WORKERS, &platform_selector(), 0).await)?;
     let has_stopped = |pods: &[PodSummary]| (!pods.iter().any(is_active_role)).then_some(());
     let what = "the end of an earlier control plane";
@@ -206,14 +206,14 @@ enum Remaining {
 
 /// None while the only remaining pods are `deleted` ones that are still terminating.
 fn remaining(pods: &[PodSummary], deleted: &BTreeSet<String>) -> Option<Remaining> {
-    let mut none = true;
+    let mut all_gone = true;
     for pod in member_pods(pods) {
         if !deleted.contains(&pod.uid) {
             return Some(Remaining::CreatedSince);
         }
-        none = false;
+        all_gone = false;
     }
-    none.then_some(Remaining::Nothing)
+    all_gone.then_some(Remaining::Nothing)
 }
 
 fn member_pods(pods: &[PodSummary]) -> impl Iterator<Item = &PodSummary> {
@@ -242,7 +242,7 @@ fn store_deploy_token(operator: &Operator) -> Result<String, Error> {
 
 /// The address of the gateway's port on a node of the cluster, if possible on one that runs Kubernetes' control plane,
 /// because no experiment breaks that one.
-fn gateway(nodes: &[NodeInfo]) -> Result<SocketAddr, Error> {
+fn gateway_address(nodes: &[NodeInfo]) -> Result<SocketAddr, Error> {
     let control_plane = nodes.iter().find(|node| node.name.contains("control-plane"));
     let chosen = control_plane.or_else(|| nodes.iter().find(|node| node.ready));
     let address = chosen.and_then(|node| node.address.as_ref()?.parse::<IpAddr>().ok());
@@ -311,7 +311,7 @@ mod tests {
         let worker = node("tally-worker", Some("172.18.0.3"), true);
         let control_plane = node("tally-control-plane", Some("172.18.0.2"), true);
         let lost = node("other", Some("172.18.0.9"), false);
-        let found = |nodes: &[NodeInfo]| gateway(nodes).map(|address| address.to_string()).ok();
+        let found = |nodes: &[NodeInfo]| gateway_address(nodes).map(|address| address.to_string()).ok();
         assert_eq!(
             found(&[worker.clone(), control_plane]).as_deref(),
             Some("172.18.0.2:30080")

@@ -56,6 +56,7 @@ pub fn timing_for_pods(timing: Timing) -> (Timing, Vec<(&'static str, Duration)>
         TASK_TIMEOUT,
     );
 
+    // The current value stands in for the default, so that even a configured start timeout is raised.
     let start = adjusted.start_timeout;
     set(
         "start_timeout",

@@ -79,7 +79,7 @@ impl World {
             ClientEvent::Reset(call, reached) => self.on_connection_reset(call, reached),
             ClientEvent::Answer(answer) => self.on_answer(answer, true),
             ClientEvent::Reread => self.reread(),
-            ClientEvent::Resolve => self.resolve(),
+            ClientEvent::Resolve => self.start_draining(),
         }
     }
 

@@ -26,6 +26,7 @@ pub(crate) enum RoleCommand {
     Depth(Layer, tally_model::Depth),
     Probe(NodeId, u32, String, Duration),
     Describe(NodeId, u32, String),
+    /// A command that has no effect in a simulation.
     Nothing,
 }
 
@@ -128,6 +129,7 @@ pub(crate) struct Control {
     last_clock_read: Instant,
     /// Events that came while it was paused.
     pub(crate) held: Vec<WorldEvent>,
+    /// The time of each role's scheduled wake-up. Wake-ups in the event queue for other times are stale.
     pub(crate) armed: [Option<Instant>; Role::ALL.len()],
     pub(crate) watches: Vec<StoreWatch>,
     pub(crate) pods_watched: bool,

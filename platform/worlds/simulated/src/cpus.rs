@@ -59,6 +59,7 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
         Self { light, ..self }
     }
 
+    /// The index into `virtual_time` and `ends`: 0 for a normal thread, 1 for a light one.
     fn class(&self, thread: T) -> usize {
         usize::from((self.light)(thread))
     }
@@ -69,15 +70,19 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
         for thread in &self.spinning {
             threads[self.class(*thread)] += 1;
         }
-        let ([heavy, light], count) = (threads, u128::from(self.count));
-        let all = NORMAL_THREAD_WEIGHT * heavy + light;
-        if heavy + light <= count {
+        let [normal, light] = threads;
+        let count = u128::from(self.count);
+        let total_weight = NORMAL_THREAD_WEIGHT * normal + light;
+        if normal + light <= count {
             [(1, 1); 2]
-        } else if count * NORMAL_THREAD_WEIGHT >= all {
-            // No thread can use more than one.
-            [(1, 1), (count - heavy, light)]
+        } else if count * NORMAL_THREAD_WEIGHT >= total_weight {
+            // A normal thread cannot use more than one CPU, so the light ones share the rest.
+            [(1, 1), (count - normal, light)]
         } else {
-            [(count * NORMAL_THREAD_WEIGHT, all), (count, all)]
+            [
+                (count * NORMAL_THREAD_WEIGHT, total_weight),
+                (count, total_weight),
+            ]
         }
     }
 
@@ -147,16 +152,16 @@ impl<T: Copy + Ord, J> Cpus<T, J> {
 
     /// When the next job ends, if no thread starts or stops before.
     pub(crate) fn next(&self) -> Option<Instant> {
-        let each = self
-            .shares()
-            .into_iter()
-            .enumerate()
-            .filter_map(|(class, (part, whole))| {
-                let (end, _) = self.ends[class].first()?;
-                let left = u128::from(end.saturating_sub(self.virtual_time[class])) * whole;
-                Some(left.div_ceil(part * u128::from(UNITS_PER_NANO)))
-            });
-        Some(self.now + Duration::from_nanos(each.min()? as u64))
+        let nanos_left_by_class =
+            self.shares()
+                .into_iter()
+                .enumerate()
+                .filter_map(|(class, (part, whole))| {
+                    let (end, _) = self.ends[class].first()?;
+                    let left = u128::from(end.saturating_sub(self.virtual_time[class])) * whole;
+                    Some(left.div_ceil(part * u128::from(UNITS_PER_NANO)))
+                });
+        Some(self.now + Duration::from_nanos(nanos_left_by_class.min()? as u64))
     }
 
     /// Takes a job that is done, and begins the next of its thread.

@@ -7,27 +7,26 @@ use tally_model::Instant;
 /// The writer of the embedded store.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Disk {
-    /// Start and end of the running or next commit.
-    last: (Instant, Instant),
+    /// Start of the running or next commit.
+    commit_start: Instant,
+    commit_end: Instant,
 }
 
 impl Disk {
     /// Returns when a write issued now becomes durable, if a commit takes `commit`.
     pub(crate) fn write(&mut self, now: Instant, commit: Duration) -> Instant {
-        let (from, to) = self.last;
-        if now < from {
+        if now < self.commit_start {
             // The next commit is waiting for the running one; this write can still join it.
-            return to;
+            return self.commit_end;
         }
-        let from = now.max(to);
-        self.last = (from, from + commit);
-        self.last.1
+        self.commit_start = now.max(self.commit_end);
+        self.commit_end = self.commit_start + commit;
+        self.commit_end
     }
 
     /// The end of the commit that waits for the running one; none if none waits.
     pub(crate) fn waiting(&self, now: Instant) -> Option<Instant> {
-        let (from, to) = self.last;
-        (now < from).then_some(to)
+        (now < self.commit_start).then_some(self.commit_end)
     }
 }
 

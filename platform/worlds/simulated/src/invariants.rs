@@ -64,7 +64,7 @@ fn set_message<'a>(sent: &Sent<'a>) -> Option<&'a Message> {
     }
 }
 
-/// The `pbft` message in this packet, if it has one.
+/// The set, epoch, view and body of the `pbft` message in this packet, if it has one.
 fn pbft_message<'a>(sent: &Sent<'a>) -> Option<(SetId, Epoch, u32, &'a pbft::Body)> {
     let message = set_message(sent)?;
     match &message.body {

@@ -190,9 +190,10 @@ pub(crate) struct PodState {
     pub(crate) paused: bool,
     /// Events that came while it was paused.
     pub(crate) held: Vec<WorldEvent>,
+    /// The time of its scheduled wake-up. Wake-ups in the event queue for other times are stale.
     pub(crate) armed: Option<Instant>,
     /// Until when its CPU is busy with signatures.
-    pub(crate) busy: Instant,
+    pub(crate) busy_until: Instant,
     /// Its creation time, for counting replica-seconds.
     pub(crate) created: Instant,
     /// False once it has terminated.
@@ -242,7 +243,7 @@ impl PodState {
             paused: false,
             held: Vec::new(),
             armed: None,
-            busy: now,
+            busy_until: now,
             created: now,
             alive: true,
             keys: None,
@@ -260,7 +261,7 @@ impl PodState {
 ///
 /// # Errors
 /// [`Unsupported`] if it cannot.
-pub(crate) fn supported(config: &PlatformConfig) -> Result<(), Unsupported> {
+pub(crate) fn check_supported(config: &PlatformConfig) -> Result<(), Unsupported> {
     let set = SetId {
         layer: Layer::Add,
         number: 0,

@@ -118,7 +118,7 @@ impl World {
             }
         }
         if let Some(event) = event {
-            self.send_to_role(crate::ports::wrap(role, event));
+            self.send_to_role(crate::ports::to_role_event(role, event));
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::pods::PodState;
 use crate::world::World;
 use crate::world_event::{Generation, Role, RoleEvent, WorldEvent};
 
-pub(crate) fn wrap(role: Role, event: PortEvent) -> RoleEvent {
+pub(crate) fn to_role_event(role: Role, event: PortEvent) -> RoleEvent {
     match role {
         Role::Gateway => RoleEvent::Gateway(GatewayEvent::Port(event)),
         Role::Scheduler => RoleEvent::Scheduler(scheduler::Event::Port(event)),
@@ -58,7 +58,7 @@ impl World {
             PortCommand::WatchPods => {
                 self.control.pods_watched = true;
                 let pods = self.cluster.list();
-                self.send_to_role(wrap(role, PortEvent::Pods(pods)));
+                self.send_to_role(to_role_event(role, PortEvent::Pods(pods)));
             }
             PortCommand::Send { token, queue, bodies } => {
                 self.send_to_queue(Some((role, token)), queue, bodies);
@@ -66,7 +66,7 @@ impl World {
             PortCommand::PutAndSend { token, entry } => self.put_and_send(Some((role, token)), entry),
             other => {
                 if let Some(event) = self.apply_port_command(other) {
-                    self.send_to_role(wrap(role, event));
+                    self.send_to_role(to_role_event(role, event));
                 }
             }
         }
@@ -74,7 +74,7 @@ impl World {
 
     /// Handles a command of a crashed process: a write may or may not have become durable, and there is no response.
     pub(crate) fn maybe_apply_orphaned(&mut self, command: PortCommand) {
-        let written = matches!(
+        let is_write = matches!(
             command,
             PortCommand::Send { .. }
                 | PortCommand::Put { .. }
@@ -83,7 +83,7 @@ impl World {
                 | PortCommand::CreatePod(_)
                 | PortCommand::DeletePod(_)
         );
-        if written && self.random_u64() & 1 == 0 {
+        if is_write && self.random_u64() & 1 == 0 {
             self.apply_port_command(command);
         }
     }
@@ -230,7 +230,7 @@ impl World {
         watch.notify_scheduled = false;
         let (role, prefix) = (watch.role, watch.prefix.clone());
         if let Some(changes) = self.store.changes(watch.id) {
-            self.send_to_role(wrap(role, PortEvent::Changed(prefix, changes)));
+            self.send_to_role(to_role_event(role, PortEvent::Changed(prefix, changes)));
         }
     }
 
@@ -272,13 +272,14 @@ impl World {
             return;
         }
         self.control.pods_notify_scheduled = false;
-        let news = self.cluster.take_changes();
-        if !news.is_empty() {
+        let changed_pods = self.cluster.take_changes();
+        if !changed_pods.is_empty() {
             debug_assert!(
-                news.iter()
+                changed_pods
+                    .iter()
                     .all(|pod| pod.phase != PodPhase::Running || pod.address.is_some())
             );
-            self.send_to_role(wrap(Role::Fleet, PortEvent::Pods(news)));
+            self.send_to_role(to_role_event(Role::Fleet, PortEvent::Pods(changed_pods)));
         }
     }
 }

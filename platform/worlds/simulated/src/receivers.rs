@@ -6,7 +6,7 @@ use tally_model::QueueName;
 use tally_roles::port::PortEvent;
 
 use crate::coverage::Sometimes;
-use crate::ports::wrap;
+use crate::ports::to_role_event;
 use crate::state::Waiter;
 use crate::world::World;
 use crate::world_event::{Role, WakeTarget, WorldEvent};
@@ -35,10 +35,10 @@ impl World {
         }
         if self.chance(self.port_faults.lost_receive) {
             self.hit(Sometimes::ReceiveLost);
-            self.send_to_role(wrap(role, PortEvent::Received(queue, Ok(Vec::new()))));
+            self.send_to_role(to_role_event(role, PortEvent::Received(queue, Ok(Vec::new()))));
             return;
         }
-        self.send_to_role(wrap(role, PortEvent::Received(queue, Ok(deliveries))));
+        self.send_to_role(to_role_event(role, PortEvent::Received(queue, Ok(deliveries))));
     }
 
     pub(crate) fn schedule_delivery(&mut self, queue: QueueName) {
@@ -76,7 +76,7 @@ impl World {
             let waiters = &mut self.receivers.waiters[queue.index()];
             let expired: Vec<Waiter> = waiters.extract_if(.., |waiter| waiter.until <= now).collect();
             for waiter in expired {
-                let event = wrap(waiter.role, PortEvent::Received(queue, Ok(Vec::new())));
+                let event = to_role_event(waiter.role, PortEvent::Received(queue, Ok(Vec::new())));
                 self.event_queue
                     .push(now, WorldEvent::Role(waiter.generation, event));
             }

@@ -127,7 +127,7 @@ impl World {
     }
 
     /// Repeats requests whose acceptance is unknown, under their own keys. Accepted before or not, each counts once.
-    pub(crate) fn resolve(&mut self) {
+    pub(crate) fn start_draining(&mut self) {
         self.clients.draining = true;
         self.resolve_unknown();
         if !std::mem::replace(&mut self.clients.rereading, true) {

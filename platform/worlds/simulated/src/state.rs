@@ -19,7 +19,9 @@ use crate::world_event::{Generation, Role, RoleEvent, WorldEvent};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CallPurpose {
     Submit,
+    /// Polls for an answer that has not arrived.
     Reread,
+    /// Reads a known answer again, to check that it is unchanged.
     Sample,
 }
 
@@ -33,6 +35,7 @@ pub(crate) struct OpenRequest {
     pub(crate) work_key: u64,
     /// The group of users that it belongs to.
     pub(crate) group: Option<usize>,
+    /// Whether any attempt reached the platform, which may then have accepted the request.
     pub(crate) reached: bool,
 }
 
@@ -53,6 +56,7 @@ pub(crate) struct Clients {
     pub(crate) early: BTreeMap<RequestId, Vec<(Instant, Arc<AnswerMessage>)>>,
     pub(crate) calls: BTreeMap<CallId, (u64, CallPurpose)>,
     pub(crate) next_call: CallId,
+    /// Whether the periodic polling for outstanding answers has begun.
     pub(crate) rereading: bool,
     /// No new requests are sent; only those whose acceptance is unknown are repeated.
     pub(crate) draining: bool,

@@ -44,9 +44,9 @@ impl Trace {
     /// Records an event.
     pub(crate) fn event(&mut self, now: Instant, event: &WorldEvent) {
         self.mix(now.as_nanos());
-        self.mix(kind(event));
+        self.mix(event_code(event));
         if let Some(lines) = self.lines.as_mut().filter(|lines| lines.len() < LINES_MAX) {
-            lines.push(line(now, event));
+            lines.push(format_event(now, event));
         }
     }
 
@@ -81,8 +81,8 @@ impl Trace {
     }
 }
 
-/// A number that distinguishes events in the hash.
-fn kind(event: &WorldEvent) -> u64 {
+/// A number that distinguishes events in the hash: the kind in the lowest byte, and its details above.
+fn event_code(event: &WorldEvent) -> u64 {
     match event {
         WorldEvent::Role(generation, event) => {
             0x01 | u64::from(*generation) << 8 | (event.role() as u64) << 40
@@ -138,7 +138,7 @@ fn format_timestamp(at: Instant) -> String {
 }
 
 /// One line: when, who, what; long contents are cut.
-fn line(now: Instant, event: &WorldEvent) -> String {
+fn format_event(now: Instant, event: &WorldEvent) -> String {
     const LONGEST: usize = 240;
     let who = match event {
         WorldEvent::Role(_, event) => event.role().name().to_owned(),

@@ -72,9 +72,9 @@ impl World {
             );
             return;
         }
-        let own = self.pods[pod.0 as usize].set;
+        let sender_set = self.pods[pod.0 as usize].set;
         let set = if from.set() == to.set() {
-            Some(own)
+            Some(sender_set)
         } else {
             // Only a lying pod talks with members of other sets.
             to.set().and_then(|set| self.set_index.get(&set).copied())
@@ -120,8 +120,8 @@ impl World {
             self.send_over_link(from.0, to.0, departs_at, &arrive, packet);
             return;
         }
-        for late in self.fault_delays(from, to, departs_at) {
-            self.send_over_link(from.0, to.0, departs_at + late, &arrive, packet.clone());
+        for fault_delay in self.fault_delays(from, to, departs_at) {
+            self.send_over_link(from.0, to.0, departs_at + fault_delay, &arrive, packet.clone());
         }
     }
 
@@ -183,9 +183,11 @@ impl World {
     }
 
     fn current_route(&mut self, generation: Generation, node: NodeId, serial: u64) -> Option<&mut Route> {
-        let current = generation == self.control.generation && self.control.up;
+        if generation != self.control.generation || !self.control.up {
+            return None;
+        }
         let route = self.control.routes.get_mut(&node);
-        route.filter(|route| current && route.serial == serial)
+        route.filter(|route| route.serial == serial)
     }
 
     /// The control plane dials a node, and retries until it connects.
@@ -222,7 +224,7 @@ impl World {
     }
 
     /// The stream to a node breaks.
-    pub(crate) fn lost(&mut self, generation: Generation, node: NodeId, serial: u64) {
+    pub(crate) fn on_stream_lost(&mut self, generation: Generation, node: NodeId, serial: u64) {
         let Some(route) = self.current_route(generation, node, serial) else {
             return;
         };
@@ -281,21 +283,22 @@ impl World {
             pod,
             until,
         } = probe;
-        let late = self.round_trip_fault_delay(node, pod);
-        let late = late.filter(|late| late.is_zero() || self.now + *late < until);
+        let fault_delay = self.round_trip_fault_delay(node, pod);
+        let fault_delay =
+            fault_delay.filter(|fault_delay| fault_delay.is_zero() || self.now + *fault_delay < until);
         let pod = pod.and_then(|pod| self.pods.get(pod.0 as usize));
         let is_listening = pod.is_some_and(|pod| pod.machine.is_some());
         let silent = pod.is_some_and(|pod| pod.paused) || !self.connected(node);
-        let answer_delay = if silent { None } else { late };
+        let answer_delay = if silent { None } else { fault_delay };
         let (at, event) = match answer_delay {
             None => (until, admin::Event::Silent { node, incarnation }),
-            Some(late) => {
+            Some(fault_delay) => {
                 let answer = admin::Event::Probed {
                     node,
                     incarnation,
                     ok: is_listening,
                 };
-                (self.now + late + self.costs.hop, answer)
+                (self.now + fault_delay + self.costs.hop, answer)
             }
         };
         self.event_queue
@@ -315,7 +318,7 @@ impl World {
     }
 
     /// An identity query reaches its pod, or fails.
-    pub(crate) fn describe(&mut self, generation: Generation, mut describe: Describe) {
+    pub(crate) fn on_describe(&mut self, generation: Generation, mut describe: Describe) {
         let pod = PodIndex::at(&describe.address).and_then(|pod| self.pods.get(pod.0 as usize));
         let is_listening = pod.is_some_and(|pod| pod.machine.is_some());
         let responds = is_listening && pod.is_some_and(|pod| !pod.paused) && self.connected(describe.node);

@@ -28,9 +28,9 @@ impl World {
         self.commands = commands;
     }
 
-    pub(crate) fn on_wake(&mut self, station: WakeTarget) {
+    pub(crate) fn on_wake(&mut self, target: WakeTarget) {
         let now = self.now;
-        match station {
+        match target {
             WakeTarget::Role(role) => {
                 if self.control.armed[role as usize] != Some(now) {
                     return;
@@ -95,12 +95,12 @@ impl World {
     }
 
     /// Counts and traces a wake-up that takes place.
-    pub(crate) fn record_wake(&mut self, station: WakeTarget) {
+    pub(crate) fn record_wake(&mut self, target: WakeTarget) {
         self.work.events += 1;
-        if matches!(station, WakeTarget::Role(_)) {
+        if matches!(target, WakeTarget::Role(_)) {
             self.work.turns += 1;
         }
-        self.trace.event(self.now, &WorldEvent::Wake(station));
+        self.trace.event(self.now, &WorldEvent::Wake(target));
     }
 
     /// Carries out a role's commands, and schedules its next wake-up.
@@ -145,6 +145,7 @@ impl World {
             .push(self.now, WorldEvent::Role(self.control.generation, event));
     }
 
+    /// Schedules a wake-up at the role's deadline, unless one is due by then already.
     pub(crate) fn arm_role(&mut self, role: Role) {
         let Some(at) = self.control.deadline(role) else {
             return;
@@ -213,13 +214,13 @@ impl World {
 
     /// Steps a Byzantine pod, which may have a twin machine.
     pub(crate) fn step_byzantine_pod(&mut self, pod: PodIndex, event: PodEvent) {
-        let (first, second) = match &event {
+        let (original_receives, twin_receives) = match &event {
             PodEvent::Packet(from, _) => self.twin_recipients(pod, *from),
             PodEvent::SpinDone(_) | PodEvent::PeerLost(_) | PodEvent::Corrupt(_) | PodEvent::Wake => {
                 (true, true)
             }
         };
-        let mut twin_event = second.then(|| event.duplicate());
+        let mut twin_event = twin_receives.then(|| event.duplicate());
         let state = &mut self.pods[pod.0 as usize];
         let (machine, twin) = (
             state.machine.take(),
@@ -232,7 +233,7 @@ impl World {
         if let PodEvent::Packet(_, packet) = &mut event {
             self.tamper(pod, packet);
         }
-        if first {
+        if original_receives {
             self.step_machine(pod, &mut machine, event, false);
         }
         let twin = twin.map(|mut twin| {
@@ -269,8 +270,8 @@ impl World {
             self.sign(pod, spent, commands, from_twin);
             return;
         }
-        state.busy = state.busy.max(now) + spent;
-        let departs_at = state.busy;
+        state.busy_until = state.busy_until.max(now) + spent;
+        let departs_at = state.busy_until;
         self.execute_pod_commands(pod, &mut commands, departs_at, from_twin);
         self.pod_commands = commands;
     }

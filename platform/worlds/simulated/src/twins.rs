@@ -224,11 +224,12 @@ impl Scenario {
         });
     }
 
-    /// Advances time from deadline to deadline; with `certify`, stops as soon as every request is certified.
-    fn advance(&mut self, span: Duration, certify: bool) {
+    /// Advances time from deadline to deadline; with `until_certified`, stops as soon as every request is certified.
+    fn advance(&mut self, span: Duration, until_certified: bool) {
         let end = self.now + span;
         loop {
-            if self.checker.violation.is_some() || (certify && self.certified.len() >= self.submitted) {
+            if self.checker.violation.is_some() || (until_certified && self.certified.len() >= self.submitted)
+            {
                 return;
             }
             let deadlines = self.machines.iter().filter_map(|machine| machine.deadline());
@@ -273,7 +274,8 @@ impl Scenario {
     fn route_replica_output(&mut self, machine: usize, out: Vec<tally_consensus::Outgoing>) {
         let from = node_of(machine);
         for outgoing in out {
-            if !machine.is_multiple_of(TWIN) {
+            let is_honest = machine != 0 && machine != TWIN;
+            if is_honest {
                 let packet = Packet::Set(outgoing.message.clone());
                 let pod = PodIndex(machine as u32);
                 self.checker

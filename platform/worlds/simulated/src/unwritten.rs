@@ -12,7 +12,7 @@ use tally_roles::port::{PortEvent, Token};
 use tally_substrate::MessageId;
 
 use crate::coverage::Sometimes;
-use crate::ports::wrap;
+use crate::ports::to_role_event;
 use crate::state::PendingSend;
 use crate::world::World;
 use crate::world_event::{Role, WorldEvent};
@@ -111,7 +111,7 @@ impl World {
     }
 
     /// A send is durable.
-    pub(crate) fn written(&mut self, serial: u64) {
+    pub(crate) fn on_send_durable(&mut self, serial: u64) {
         let Some(send) = self.pending_writes.sends.remove(&serial) else {
             return;
         };
@@ -125,7 +125,7 @@ impl World {
             None => PortEvent::Sent(token, Ok(())),
             Some(put) => PortEvent::PutDone(token, Ok(put)),
         };
-        self.send_to_role(wrap(role, event));
+        self.send_to_role(to_role_event(role, event));
     }
 
     /// The process dies. Its unfinished writes become durable or are lost, without notification.

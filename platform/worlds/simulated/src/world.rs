@@ -85,7 +85,7 @@ pub struct World {
     pub(crate) external_scalers: ExternalScalers,
     pub(crate) joint: bool,
     pub(crate) rng: ChaCha8Rng,
-    keys: ChaCha8Rng,
+    key_rng: ChaCha8Rng,
     pub(crate) control: Control,
     pub(crate) disk: Disk,
     pub(crate) pending_writes: PendingWrites,
@@ -145,7 +145,7 @@ impl World {
 
         let options_config = config.clone();
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let keys = ChaCha8Rng::seed_from_u64(rng.next_u64());
+        let key_rng = ChaCha8Rng::seed_from_u64(rng.next_u64());
         let mut cluster_id = [0; 16];
         rng.fill_bytes(&mut cluster_id);
 
@@ -153,7 +153,7 @@ impl World {
             visibility: config.timing.visibility,
             receives: config.limits.receives,
         };
-        crate::pods::supported(&config)?;
+        crate::pods::check_supported(&config)?;
 
         let mut world = Self {
             now: Instant::ZERO,
@@ -168,7 +168,7 @@ impl World {
             external_scalers,
             joint,
             rng,
-            keys,
+            key_rng,
             disk: Disk::default(),
             pending_writes: PendingWrites::default(),
             queues: Queues::new(settings),
@@ -252,8 +252,8 @@ impl World {
     }
 
     fn dispatch(&mut self, event: WorldEvent) {
-        if let WorldEvent::Wake(station) = event {
-            self.on_wake(station);
+        if let WorldEvent::Wake(target) = event {
+            self.on_wake(target);
             return;
         }
 
@@ -288,9 +288,9 @@ impl World {
             WorldEvent::PodFeed(generation) => self.notify_pod_watch(generation),
             WorldEvent::PodRuns(pod) => self.on_pod_running(pod),
             WorldEvent::Dial(generation, node, serial) => self.dial(generation, node, serial),
-            WorldEvent::Lost(generation, node, serial) => self.lost(generation, node, serial),
+            WorldEvent::Lost(generation, node, serial) => self.on_stream_lost(generation, node, serial),
             WorldEvent::Probe(generation, probe) => self.on_probe(generation, probe),
-            WorldEvent::Describe(generation, describe) => self.describe(generation, describe),
+            WorldEvent::Describe(generation, describe) => self.on_describe(generation, describe),
             WorldEvent::ControlUp(generation) => self.control_up(generation),
             WorldEvent::Client(event) => self.on_client_event(event),
             WorldEvent::ClientCall(client_call) => self.on_client_call(client_call),
@@ -314,7 +314,7 @@ impl World {
         match event {
             WorldEvent::Role(_, event) => self.send_to_role(event),
             WorldEvent::Port(_, role, command) => self.execute_port_command(role, command),
-            WorldEvent::Written(_, serial) => self.written(serial),
+            WorldEvent::Written(_, serial) => self.on_send_durable(serial),
             WorldEvent::Flush(_, serial) => self.flush(serial),
             WorldEvent::Inward { from, packet } => {
                 self.send_to_role(RoleEvent::Scheduler(tally_roles::scheduler::Event::Packet {
@@ -345,7 +345,7 @@ impl World {
 
     pub(crate) fn key_seed(&mut self) -> [u8; 32] {
         let mut seed = [0; 32];
-        self.keys.fill_bytes(&mut seed);
+        self.key_rng.fill_bytes(&mut seed);
         seed
     }
 }

@@ -38,7 +38,7 @@ impl Observed {
     /// Drops the facts of a deleted autoscaler: it belonged to an earlier platform.
     fn forget(&mut self, name: &str) {
         self.0
-            .retain(|(_, fact)| !matches!(fact, LiveFact::Autoscaler(one) if one.name == name));
+            .retain(|(_, fact)| !matches!(fact, LiveFact::Autoscaler(autoscaler) if autoscaler.name == name));
     }
 
     pub(crate) fn all(&self) -> Vec<(Instant, LiveFact)> {
@@ -74,7 +74,7 @@ pub(crate) async fn watch_autoscalers(autoscalers: Autoscalers, shared: Arc<Shar
                 Change::Applied(fact) => {
                     let mut seen = last_states.update(now, &fact);
                     if let Some(layer) = layer_above_target(&seen) {
-                        seen.extend(sample(&autoscalers, layer, now).await);
+                        seen.extend(observe_sample_age(&autoscalers, layer, now).await);
                     }
                     shared.with(|view| {
                         view.observations.extend(seen);
@@ -94,12 +94,14 @@ pub(crate) async fn watch_autoscalers(autoscalers: Autoscalers, shared: Arc<Shar
 
 /// The layer whose CPU use an autoscaler has just read as above its target.
 fn layer_above_target(seen: &[Observation]) -> Option<Layer> {
-    let visible = seen.iter().find(|one| one.step == Step::MetricVisible)?;
+    let visible = seen
+        .iter()
+        .find(|observation| observation.step == Step::MetricVisible)?;
     visible.operation
 }
 
 /// The age of the sample on which an autoscaler acted at `now`; none if it is unknown.
-async fn sample(autoscalers: &Autoscalers, layer: Layer, now: Instant) -> Option<Observation> {
+async fn observe_sample_age(autoscalers: &Autoscalers, layer: Layer, now: Instant) -> Option<Observation> {
     let taken = autoscalers
         .sampled(layer)
         .await
@@ -120,7 +122,7 @@ fn age(taken: &str, now: Instant) -> Option<f64> {
 #[derive(Debug, Default)]
 struct LastStates {
     wanted: BTreeMap<Layer, u32>,
-    busy: BTreeSet<Layer>,
+    above_target: BTreeSet<Layer>,
 }
 
 impl LastStates {
@@ -136,14 +138,16 @@ impl LastStates {
                 .with_value(value)
         };
         let mut seen = Vec::new();
-        let over = fact.utilization().filter(|percent| Some(*percent) > target(fact));
+        let over = fact
+            .utilization()
+            .filter(|percent| Some(*percent) > cpu_target(fact));
         if let Some(percent) = over {
-            if self.busy.insert(layer) {
+            if self.above_target.insert(layer) {
                 let note = format!("HorizontalPodAutoscaler {} read this percentage", fact.name);
                 seen.push(observe(Step::MetricVisible, percent as f64).with_note(note));
             }
         } else {
-            self.busy.remove(&layer);
+            self.above_target.remove(&layer);
         }
         if fact.desired > 0 && self.wanted.insert(layer, fact.desired) != Some(fact.desired) {
             let note = format!("HorizontalPodAutoscaler {} at {} pod(s)", fact.name, fact.current);
@@ -154,7 +158,7 @@ impl LastStates {
 }
 
 /// The CPU target of an autoscaler, in percent.
-fn target(fact: &AutoscalerSummary) -> Option<i64> {
+fn cpu_target(fact: &AutoscalerSummary) -> Option<i64> {
     let target = |metric: &Value| metric["resource"]["target"]["averageUtilization"].as_i64();
     fact.spec["metrics"].as_array()?.iter().find_map(target)
 }

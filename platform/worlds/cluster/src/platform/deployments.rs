@@ -16,7 +16,7 @@ const SCALING_ACTIVE_TIMEOUT: Duration = Duration::from_mins(3);
 /// The sync period of an autoscaler (`--horizontal-pod-autoscaler-sync-period`).
 const SYNC_PERIOD: Duration = Duration::from_secs(15);
 /// How many hexadecimal digits of the platform's name go into an autoscaler's name.
-const DIGITS: usize = 8;
+const NAME_SUFFIX_DIGITS: usize = 8;
 
 /// Sets the Deployments of workers and their autoscalers to what the experiment asks for.
 pub(crate) fn deploy(operator: &Operator, options: &Options, cluster: &str) -> Result<(), Error> {
@@ -36,7 +36,7 @@ pub(crate) fn deploy(operator: &Operator, options: &Options, cluster: &str) -> R
         let wanted = Autoscaler {
             // For five minutes (its stabilisation window) the controller remembers its recommendations by the object's
             // name, even if the object was deleted. A new name keeps those for an earlier platform from having an effect.
-            name: format!("{name}-{}", cluster.get(..DIGITS).unwrap_or(cluster)),
+            name: format!("{name}-{}", cluster.get(..NAME_SUFFIX_DIGITS).unwrap_or(cluster)),
             operation: layer,
             deployment: name,
             min: bounds.min,
@@ -134,14 +134,15 @@ pub(crate) fn await_autoscalers(operator: &Operator, options: &Options) -> Resul
         .collect();
     let all_active = operator.wait_autoscalers(SCALING_ACTIVE_TIMEOUT, |all| {
         layers.iter().all(|layer| {
-            all.iter()
-                .any(|one| one.operation.as_ref() == Some(layer) && one.active == Some(true))
+            all.iter().any(|autoscaler| {
+                autoscaler.operation.as_ref() == Some(layer) && autoscaler.active == Some(true)
+            })
         })
     });
     all_active.map_err(|all| {
-        let inactive = all.iter().filter(|one| one.active != Some(true));
+        let inactive = all.iter().filter(|autoscaler| autoscaler.active != Some(true));
         let reported: Vec<String> = inactive
-            .map(|one| format!("{} ({})", one.name, one.why))
+            .map(|autoscaler| format!("{} ({})", autoscaler.name, autoscaler.why))
             .collect();
         Error::Start(format!(
             "not every HorizontalPodAutoscaler reads its metric after {SCALING_ACTIVE_TIMEOUT:?}: {}",

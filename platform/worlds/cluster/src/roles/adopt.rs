@@ -213,6 +213,7 @@ impl Reconciler {
             created: observed.created,
             ready: Some(ready),
         };
+        // Only a record that has changed gets a new epoch.
         if self.desired.get(&id).or_else(|| self.stored.get(&id)) == Some(&desired) {
             self.desired.insert(id, desired);
             return;

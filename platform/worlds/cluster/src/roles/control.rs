@@ -134,14 +134,12 @@ impl ControlPlane<'_> {
         let now = Arc::new(move || clock.now());
         let (handle, events) =
             GatewayHandle::new(self.config.platform.limits, now, Arc::clone(&status) as Arc<_>);
-        let (log, seen, observer_status) = (
-            ObservationLog::standard_output(),
-            handle.clone(),
-            Arc::clone(&status),
-        );
+        let log = ObservationLog::standard_output();
+        let observer_handle = handle.clone();
+        let observer_status = Arc::clone(&status);
         let observer: Observer = Arc::new(move |observation| {
             log.record(observation);
-            seen.observe(observation);
+            observer_handle.observe(observation);
             observer_status.observe(observation);
         });
         let context = self.client_context(Role::Gateway, observer)?;
@@ -172,7 +170,7 @@ impl ControlPlane<'_> {
 
     /// The cluster service of a platform whose pods Kubernetes makes.
     async fn adopting_fleet(&self) -> Result<(), Error> {
-        let client = connect(&Access::Pod).await.map_err(failed)?;
+        let client = connect(&Access::Pod).await.map_err(start_error)?;
         let context = self.client_context(Role::Fleet, to_standard_output())?;
         let (namespace, port) = (self.config.fleet.namespace.clone(), self.config.grpc.port());
         adopt::start(&context, ApiClient::new(client), namespace, port);
@@ -191,12 +189,12 @@ impl ControlPlane<'_> {
         let settings = Settings {
             namespace: wanted.namespace.clone(),
             template: Template::parse(&text, wanted.image.as_deref())
-                .map_err(failed)?
+                .map_err(start_error)?
                 .with_min_cpu(self.config.platform.member_requests().cpu_millis),
             owner: Some(OWNER.to_owned()),
             port: self.config.grpc.port(),
         };
-        let client = connect(&Access::Pod).await.map_err(failed)?;
+        let client = connect(&Access::Pod).await.map_err(start_error)?;
         let spares = self.config.platform.scaling.spares.unwrap_or(0);
         let cluster = Kubernetes::new(client, settings).with_spares(spares);
         let context = self.context(Role::Fleet, cluster.clone(), to_standard_output());
@@ -234,7 +232,7 @@ impl ControlPlane<'_> {
     }
 }
 
-fn failed(error: impl std::fmt::Display) -> Error {
+fn start_error(error: impl std::fmt::Display) -> Error {
     Error::Start(error.to_string())
 }
 
@@ -246,15 +244,15 @@ fn to_standard_output() -> Observer {
 /// Collects the set records for auditors.
 async fn collect_history<W: World>(context: RoleContext<W>, status: Arc<Status>) {
     let work = async {
-        let mut seen = 0;
+        let mut newest_version = 0;
         loop {
             if let Ok(mut watch) = context.ports.metadata.watch(HISTORY_PREFIX).await {
                 while let Ok(mut changes) = watch.next().await {
                     changes.sort_by_key(|change| change.value.as_ref().map(|value| value.version));
                     for value in changes.into_iter().filter_map(|change| change.value) {
                         // A watch that is reopened reports everything again.
-                        if value.version > seen {
-                            seen = value.version;
+                        if value.version > newest_version {
+                            newest_version = value.version;
                             status.append_record(&value.value);
                         }
                     }

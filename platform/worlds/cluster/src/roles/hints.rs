@@ -21,7 +21,7 @@ use tokio::sync::{mpsc, watch};
 
 const LAYERS_PREFIX: &str = "layers/";
 const LAYERS_KEY: &str = "layers/scheduler";
-const LOST: &str = "lost/";
+const LOST_PREFIX: &str = "lost/";
 /// Pause after the store failed.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// Minimum interval between two writes of the layers. Each is a durable write, and costs the store as much as
@@ -93,7 +93,7 @@ async fn publish_layers<W: World>(context: RoleContext<W>, mut changes: watch::R
 
 async fn publish_lost<W: World>(context: RoleContext<W>, mut broken: mpsc::Receiver<NodeId>) {
     while let Some(Some(node)) = context.shutdown.run_until_cancelled(broken.recv()).await {
-        let _published = put(&context, &format!("{LOST}{node}"), &()).await;
+        let _published = put(&context, &format!("{LOST_PREFIX}{node}"), &()).await;
     }
 }
 
@@ -186,15 +186,19 @@ pub(crate) fn forward_lost_peers<W: World>(context: &RoleContext<W>, inbox: Inbo
     let read = move |_, changes: Vec<Change>| {
         let reported = changes.into_iter().filter(|change| change.value.is_some());
         let keys: Vec<String> = reported.map(|change| change.key).collect();
-        for node in keys.iter().filter_map(|key| key.strip_prefix(LOST)?.parse().ok()) {
+        for node in keys
+            .iter()
+            .filter_map(|key| key.strip_prefix(LOST_PREFIX)?.parse().ok())
+        {
             let _ = inbox.try_send(admin::Event::PeerLost { node });
         }
         keys
     };
-    context.tasks.spawn(follow(context.clone(), LOST, read));
+    context.tasks.spawn(follow(context.clone(), LOST_PREFIX, read));
 }
 
-/// Calls `read` for every change of keys with the prefix; deletes the keys it returns.
+/// Calls `read` for every change of keys with the prefix; deletes the keys it returns. Its flag is true
+/// only in the first call.
 async fn follow<W: World>(
     context: RoleContext<W>,
     prefix: &'static str,

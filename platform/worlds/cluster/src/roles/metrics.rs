@@ -32,18 +32,18 @@ const RATE: &str = "tally_layer_rate";
 /// The window over which rates are averaged.
 const WINDOW: Duration = Duration::from_secs(10);
 /// Names in the certificate.
-const NAMES: [&str; 2] = ["metrics.tally-system.svc", "metrics"];
+const CERTIFICATE_NAMES: [&str; 2] = ["metrics.tally-system.svc", "metrics"];
 /// Capacity of the channel for enqueue hints.
-const HINTS: usize = 1_024;
+const HINT_CAPACITY: usize = 1_024;
 
 /// Serves the adapter on `address`.
 pub(crate) async fn start<W: World>(
     context: &RoleContext<W>,
     address: std::net::SocketAddr,
 ) -> Result<(), Error> {
-    let certificate = Certificate::generate(&NAMES).map_err(Error::Start)?;
+    let certificate = Certificate::generate(&CERTIFICATE_NAMES).map_err(Error::Start)?;
     let rates = Arc::new(Rates::default());
-    let (sender, mut receiver) = mpsc::channel(HINTS);
+    let (sender, mut receiver) = mpsc::channel(HINT_CAPACITY);
     hints::forward_arrivals(context, sender);
     let (counted, clock) = (Arc::clone(&rates), context.clock);
     context.tasks.spawn(async move {
@@ -84,7 +84,7 @@ impl<W: World> Adapter<W> {
         }
         let (metric, layers) = match parse_request(path, query, &self.context.platform.initial_layers()) {
             Ok(requested) => requested,
-            Err((code, problem)) => return (code, status(code, &problem).to_string()),
+            Err((code, problem)) => return (code, failure_status(code, &problem).to_string()),
         };
         let mut items = Vec::new();
         for layer in layers {
@@ -92,7 +92,7 @@ impl<W: World> Adapter<W> {
             self.observe_response(metric, layer, &value);
             match value {
                 Ok(value) => items.push(item(metric, layer, &value, wall_clock())),
-                Err(problem) => return (503, status(503, &problem).to_string()),
+                Err(problem) => return (503, failure_status(503, &problem).to_string()),
             }
         }
         let list = json!({
@@ -210,7 +210,7 @@ fn resources() -> Value {
     })
 }
 
-fn status(code: u16, message: &str) -> Value {
+fn failure_status(code: u16, message: &str) -> Value {
     json!({ "kind": "Status", "apiVersion": "v1", "status": "Failure", "message": message, "code": code })
 }
 

@@ -17,7 +17,7 @@ use super::recording::Recording;
 /// Pause before a store that is not there yet is tried again: pods start in any order.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// After this long the process exits, so that the kubelet's backoff and events show that something is wrong.
-const TIMEOUT: Duration = Duration::from_mins(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_mins(2);
 /// The timeout of each etcd call.
 const ETCD_TIMEOUT: Duration = Duration::from_secs(5);
 /// The prefix of the keys of all platforms.
@@ -60,8 +60,8 @@ impl Stores {
     ) -> Result<Self, Error> {
         let name = format!("{:032x}", u128::from_be_bytes(cluster));
         let (queue, metadata) = tokio::try_join!(
-            with_retries("queue", || Sqs::connect(sqs(config, platform, &name))),
-            with_retries("etcd", || Etcd::connect(etcd(config, &name))),
+            with_retries("queue", || Sqs::connect(sqs_config(config, platform, &name))),
+            with_retries("etcd", || Etcd::connect(etcd_config(config, &name))),
         )?;
         if prune_old_platforms && let Err(error) = metadata.reclaim(ROOT).await {
             // There may be enough space anyway; if not, the first write fails.
@@ -76,7 +76,7 @@ impl Stores {
 
 /// On `tally serve queue` every platform has queues of its own. On Amazon all use the same queues, whose policy and price
 /// are set once.
-fn sqs(config: &StoreConfig, platform: &PlatformConfig, name: &str) -> SqsConfig {
+fn sqs_config(config: &StoreConfig, platform: &PlatformConfig, name: &str) -> SqsConfig {
     SqsConfig {
         endpoint: config.queue.clone(),
         region: config.region.clone(),
@@ -99,7 +99,7 @@ fn sqs(config: &StoreConfig, platform: &PlatformConfig, name: &str) -> SqsConfig
 }
 
 /// Every platform has keys of its own.
-fn etcd(config: &StoreConfig, name: &str) -> EtcdConfig {
+fn etcd_config(config: &StoreConfig, name: &str) -> EtcdConfig {
     EtcdConfig {
         endpoints: vec![config.etcd.clone()],
         prefix: format!("{ROOT}{name}/"),
@@ -112,7 +112,7 @@ async fn with_retries<T, E: Failure>(
     what: &str,
     mut connect: impl AsyncFnMut() -> Result<T, E>,
 ) -> Result<T, Error> {
-    let poller = Poller::new(TIMEOUT, RETRY_DELAY);
+    let poller = Poller::new(CONNECT_TIMEOUT, RETRY_DELAY);
     loop {
         match connect().await {
             Ok(store) => return Ok(store),

@@ -48,20 +48,20 @@ impl Invariant for Epochs {
                 return Err(format!("occupant {incarnation} of {node} has two keys"));
             }
         }
-        let now = (record.leader, members);
+        let current = (record.leader, members);
         let first = self
             .members
             .entry((record.id, record.epoch))
-            .or_insert_with(|| now.clone());
+            .or_insert_with(|| current.clone());
         // While a set is created or repaired, members may be added within an epoch, but none may be replaced.
-        let grown = first.1.iter().all(|member| now.1.contains(member));
-        if !grown {
+        let keeps_every_member = first.1.iter().all(|member| current.1.contains(member));
+        if !keeps_every_member {
             return Err(format!(
                 "epoch {} of {} has two memberships",
                 record.epoch.0, record.id
             ));
         }
-        *first = now;
+        *first = current;
         Ok(())
     }
 }

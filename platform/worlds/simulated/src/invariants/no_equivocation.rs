@@ -26,6 +26,7 @@ pub(super) struct NoEquivocation {
     statements: BTreeMap<(PodIndex, SetId), BTreeMap<LogPosition, Content>>,
 }
 
+/// What a message states, and for which position. The numbers 0 to 5 only keep the kinds of message apart.
 fn statement(view: u32, epoch: Epoch, body: &Body) -> Option<(LogPosition, Content)> {
     let content = match body {
         Body::Commit(vote) => ((0, epoch, view, vote.sequence), Content::Digest(vote.root)),
@@ -36,7 +37,9 @@ fn statement(view: u32, epoch: Epoch, body: &Body) -> Option<(LogPosition, Conte
         Body::Pbft(body) => match &**body {
             pbft::Body::PrePrepare(order) => {
                 let requests = &order.batch.requests;
-                let names = requests.iter().map(|r| (r.incarnation, r.slot, r.timestamp));
+                let names = requests
+                    .iter()
+                    .map(|request| (request.incarnation, request.slot, request.timestamp));
                 (
                     (2, epoch, view, order.sequence),
                     Content::Requests(names.collect()),
@@ -65,7 +68,7 @@ impl Invariant for NoEquivocation {
     }
 
     fn on_pod_gone(&mut self, pod: PodIndex) {
-        self.statements.retain(|(of, _), _| *of != pod);
+        self.statements.retain(|(sender, _), _| *sender != pod);
     }
 
     fn on_send(&mut self, sent: &Sent<'_>) -> CheckResult {

@@ -37,68 +37,68 @@ impl SwarmCase {
         draw_functions(&mut config, &mut ChaCha8Rng::seed_from_u64(seed ^ FUNCTIONS_SALT));
         let requests = rng.random_range(20..120);
         let every = SAFETY_PHASE / requests as u32;
-        let mut draw = Self {
+        let mut case = Self {
             seed,
             config,
             requests,
             every,
             faults: Vec::new(),
         };
-        draw.schedule(rng);
-        draw.faults.sort_by_key(|fault| fault.at);
-        draw
+        case.draw_faults(rng);
+        case.faults.sort_by_key(|fault| fault.at);
+        case
     }
 
-    fn schedule(&mut self, rng: &mut ChaCha8Rng) {
+    fn draw_faults(&mut self, rng: &mut ChaCha8Rng) {
         // Each kind of fault is used in a run or not. Many faults of few kinds find more bugs than few faults of many
         // kinds.
-        let lies = self.config.faulty() > 0 && self.config.protocol != Protocol::None;
+        let tolerates_lies = self.config.faulty() > 0 && self.config.protocol != Protocol::None;
         if chance(rng, 40) {
             let count = rng.random_range(1..6);
-            self.fault(rng, count, |rng| FaultKind::Kill(rng.random()));
+            self.add_faults(rng, count, |rng| FaultKind::Kill(rng.random()));
         }
         if chance(rng, 30) {
             let count = rng.random_range(1..5);
-            self.fault(rng, count, |rng| FaultKind::Pause(rng.random()));
+            self.add_faults(rng, count, |rng| FaultKind::Pause(rng.random()));
         }
         if chance(rng, 25) {
             let count = rng.random_range(1..3);
-            self.fault(rng, count, |_| FaultKind::KillControl);
+            self.add_faults(rng, count, |_| FaultKind::KillControl);
         }
         if chance(rng, 15) {
-            self.fault(rng, 1, |_| FaultKind::PauseControl);
+            self.add_faults(rng, 1, |_| FaultKind::PauseControl);
         }
 
         if chance(rng, 30) {
             let count = rng.random_range(1..5);
-            self.fault(rng, count, |rng| {
+            self.add_faults(rng, count, |rng| {
                 FaultKind::Cut(rng.random(), rng.random_range(1..4))
             });
         }
         if chance(rng, 50) {
             let count = rng.random_range(1..3);
-            self.fault(rng, count, |rng| FaultKind::Links(draw_link_conditions(rng)));
+            self.add_faults(rng, count, |rng| FaultKind::Links(draw_link_conditions(rng)));
         }
         if chance(rng, 35) {
             let count = rng.random_range(1..3);
-            self.fault(rng, count, |rng| FaultKind::Ports(draw_port_faults(rng)));
+            self.add_faults(rng, count, |rng| FaultKind::Ports(draw_port_faults(rng)));
         }
 
         if chance(rng, 20) {
             let count = rng.random_range(1..4);
-            self.fault(rng, count, |rng| {
+            self.add_faults(rng, count, |rng| {
                 FaultKind::Clock(Clock::Pod(rng.random()), rng.random_range(1..3_000))
             });
         }
-        if lies && chance(rng, 70) {
+        if tolerates_lies && chance(rng, 70) {
             let count = rng.random_range(1..5);
-            self.fault(rng, count, |rng| FaultKind::Lie(rng.random(), draw_lie(rng)));
+            self.add_faults(rng, count, |rng| FaultKind::Lie(rng.random(), draw_lie(rng)));
         }
 
         scenario::add(self, rng);
         self.add_extra_faults(
             &mut ChaCha8Rng::seed_from_u64(self.seed ^ EXTRA_FAULTS_SALT),
-            lies,
+            tolerates_lies,
         );
 
         let wrong = |fault: &Fault| matches!(fault.kind, FaultKind::Lie(_, Lie::Wrong));
@@ -106,25 +106,30 @@ impl SwarmCase {
     }
 
     /// Draws options from a separate random stream, so that they do not change the other draws of a seed.
-    fn add_extra_faults(&mut self, rng: &mut ChaCha8Rng, lies: bool) {
+    fn add_extra_faults(&mut self, rng: &mut ChaCha8Rng, tolerates_lies: bool) {
         if chance(rng, 15) {
             let count = rng.random_range(1..3);
-            self.fault(rng, count, |rng| {
+            self.add_faults(rng, count, |rng| {
                 FaultKind::Clock(Clock::Control, rng.random_range(1..3_000))
             });
         }
         if chance(rng, 20) {
             scenario::set_clock(self, rng);
         }
-        if lies && chance(rng, 15) {
-            self.fault(rng, 1, |rng| FaultKind::Lie(rng.random(), Lie::Giant));
+        if tolerates_lies && chance(rng, 15) {
+            self.add_faults(rng, 1, |rng| FaultKind::Lie(rng.random(), Lie::Giant));
         }
         if chance(rng, 15) {
             scenario::crash_while_accepting(self, rng);
         }
     }
 
-    fn fault(&mut self, rng: &mut ChaCha8Rng, count: usize, kind: impl Fn(&mut ChaCha8Rng) -> FaultKind) {
+    fn add_faults(
+        &mut self,
+        rng: &mut ChaCha8Rng,
+        count: usize,
+        kind: impl Fn(&mut ChaCha8Rng) -> FaultKind,
+    ) {
         for _ in 0..count {
             let at = Duration::from_millis(rng.random_range(0..SAFETY_PHASE.as_millis() as u64 * 8 / 10));
             let duration = Duration::from_millis(rng.random_range(20..2_500));

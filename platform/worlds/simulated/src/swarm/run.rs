@@ -49,27 +49,27 @@ pub struct Report {
     pub lines: Vec<String>,
 }
 
-/// Runs a draw.
-pub fn run(draw: &SwarmCase, oracle: Oracle, lines: bool) -> Report {
+/// Runs a case. With `lines`, the report has one line per event.
+pub fn run(case: &SwarmCase, oracle: Oracle, lines: bool) -> Report {
     let _shared = SharedSignatureCache::begin();
     let options = Options {
         oracle: Some(oracle),
-        joint: draw.joint(),
+        joint: case.joint(),
         wall: WALL_CLOCK_OFFSET,
         lines,
-        ..Options::new(draw.config.clone(), draw.seed)
+        ..Options::new(case.config.clone(), case.seed)
     };
     let mut world = match World::new(options) {
         Ok(world) => world,
-        Err(error) => return setup_failure(draw, error.to_string()),
+        Err(error) => return setup_failure(case, error.to_string()),
     };
     if let Err(error) = world.settle(SETTLE_TIMEOUT) {
-        return setup_failure(draw, error.to_string());
+        return setup_failure(case, error.to_string());
     }
 
     let start = world.now();
-    world.submit_timeline(timeline(draw));
-    run_safety_phase(&mut world, draw, start);
+    world.submit_timeline(timeline(case));
+    run_safety_phase(&mut world, case, start);
     run_liveness_phase(&mut world);
     if world.violation().is_none() {
         world.check_final_state();
@@ -88,7 +88,7 @@ pub fn run(draw: &SwarmCase, oracle: Oracle, lines: bool) -> Report {
         });
 
     Report {
-        seed: draw.seed,
+        seed: case.seed,
         violation,
         coverage: world.coverage().cloned().unwrap_or_default(),
         trace: world.trace_hash(),
@@ -120,9 +120,9 @@ fn internal_violation(at: Instant, detail: &str) -> Violation {
     }
 }
 
-fn setup_failure(draw: &SwarmCase, detail: String) -> Report {
+fn setup_failure(case: &SwarmCase, detail: String) -> Report {
     Report {
-        seed: draw.seed,
+        seed: case.seed,
         violation: Some(internal_violation(Instant::ZERO, &detail)),
         coverage: Coverage::default(),
         trace: String::new(),
@@ -134,10 +134,10 @@ fn setup_failure(draw: &SwarmCase, detail: String) -> Report {
 }
 
 /// Injects and ends each fault at its time; stops at the first violation.
-fn run_safety_phase(world: &mut World, draw: &SwarmCase, start: Instant) {
-    let mut upcoming = draw.faults.iter().peekable();
+fn run_safety_phase(world: &mut World, case: &SwarmCase, start: Instant) {
+    let mut upcoming = case.faults.iter().peekable();
     let mut active_faults: Vec<(Instant, Undo)> = Vec::new();
-    let end = start + draw.every * draw.requests as u32;
+    let end = start + case.every * case.requests as u32;
     loop {
         let now = world.now();
         while let Some(fault) = upcoming.next_if(|fault| start + fault.at <= now) {
@@ -190,12 +190,12 @@ fn run_until_quiescent(world: &mut World, until: Instant) {
     }
 }
 
-/// The requests of a draw.
-fn timeline(draw: &SwarmCase) -> Timeline {
-    let mut rng = ChaCha8Rng::seed_from_u64(draw.seed ^ 0x7a11);
-    let every = draw.every;
-    let functions: Vec<&String> = draw.config.functions.keys().collect();
-    let schedule: Vec<TimelineRequest> = (0..draw.requests)
+/// The requests of a case.
+fn timeline(case: &SwarmCase) -> Timeline {
+    let mut rng = ChaCha8Rng::seed_from_u64(case.seed ^ 0x7a11);
+    let every = case.every;
+    let functions: Vec<&String> = case.config.functions.keys().collect();
+    let schedule: Vec<TimelineRequest> = (0..case.requests)
         .map(|n| TimelineRequest {
             n,
             due: every * n as u32,
@@ -207,8 +207,8 @@ fn timeline(draw: &SwarmCase) -> Timeline {
         schedule: Box::new(schedule.into_iter()),
         users: Vec::new(),
         closed_end: Duration::ZERO,
-        drain: every * draw.requests as u32,
-        tag: format!("seed-{}", draw.seed),
+        drain: every * case.requests as u32,
+        tag: format!("seed-{}", case.seed),
         timeout: Duration::from_mins(1),
     }
 }

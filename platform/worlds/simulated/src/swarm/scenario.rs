@@ -15,25 +15,25 @@ use crate::state::PortFaults;
 const SCENARIO_PERCENT: u32 = 15;
 
 /// Adds some scenarios at random. Each may change the platform's settings so that it can occur.
-pub(super) fn add(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
+pub(super) fn add(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     if chance(rng, SCENARIO_PERCENT) {
-        add_swizzle_clog(draw, rng);
+        add_swizzle_clog(case, rng);
     }
     if chance(rng, SCENARIO_PERCENT) {
-        force_dead_letters(draw, rng);
+        force_dead_letters(case, rng);
     }
     if chance(rng, SCENARIO_PERCENT) {
-        restart_with_busy_workers(draw, rng);
+        restart_with_busy_workers(case, rng);
     }
     if chance(rng, SCENARIO_PERCENT) {
-        false_alarm(draw, rng);
+        false_alarm(case, rng);
     }
-    if matches!(draw.config.protocol, Protocol::Pbft | Protocol::Collect) && chance(rng, 2 * SCENARIO_PERCENT)
+    if matches!(case.config.protocol, Protocol::Pbft | Protocol::Collect) && chance(rng, 2 * SCENARIO_PERCENT)
     {
         for _ in 0..rng.random_range(1..4) {
             let selector = rng.random();
             add_fault(
-                draw,
+                case,
                 random_time(rng),
                 Duration::ZERO,
                 FaultKind::KillLeader(selector),
@@ -51,32 +51,32 @@ fn draw_millis(rng: &mut ChaCha8Rng, from: u64, to: u64) -> Duration {
     Duration::from_millis(rng.random_range(from..to))
 }
 
-fn add_fault(draw: &mut SwarmCase, at: Duration, duration: Duration, kind: FaultKind) {
-    draw.faults.push(Fault { at, duration, kind });
+fn add_fault(case: &mut SwarmCase, at: Duration, duration: Duration, kind: FaultKind) {
+    case.faults.push(Fault { at, duration, kind });
 }
 
 /// Swizzle-clog (FoundationDB): nodes are clogged one by one, and unclogged in a different order.
-fn add_swizzle_clog(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
+fn add_swizzle_clog(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     let start = random_time(rng);
     let (nodes, step) = (rng.random_range(3..8_u32), draw_millis(rng, 10, 200));
-    let all = start + step * nodes;
+    let all_clogged_at = start + step * nodes;
     for node in 0..nodes {
         let at = start + step * node;
-        let until = all + draw_millis(rng, 1, 1_500);
-        add_fault(draw, at, until.saturating_sub(at), FaultKind::Clog(rng.random()));
+        let until = all_clogged_at + draw_millis(rng, 1, 1_500);
+        add_fault(case, at, until.saturating_sub(at), FaultKind::Clog(rng.random()));
     }
 }
 
 /// Receives get lost until messages end in the dead-letter queue.
-fn force_dead_letters(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
-    draw.config.limits.receives = 2;
-    draw.config.timing.visibility = draw_millis(rng, 300, 800);
+fn force_dead_letters(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
+    case.config.limits.receives = 2;
+    case.config.timing.visibility = draw_millis(rng, 300, 800);
     let conditions = PortFaults {
         lost_receive: rng.random_range(300_000..800_000),
         ..PortFaults::default()
     };
     add_fault(
-        draw,
+        case,
         random_time(rng),
         draw_millis(rng, 1_500, 3_000),
         FaultKind::Ports(conditions),
@@ -84,8 +84,8 @@ fn force_dead_letters(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
 }
 
 /// A restarted control plane assigns tasks to workers that are still at capacity.
-fn restart_with_busy_workers(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
-    draw.config.limits.in_flight = rng.random_range(1..3);
+fn restart_with_busy_workers(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
+    case.config.limits.in_flight = rng.random_range(1..3);
     let work = Work {
         kind: WorkKind::Delay,
         mean: draw_millis(rng, 150, 500),
@@ -93,46 +93,47 @@ fn restart_with_busy_workers(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
         replicas: false,
         processor: 0,
     };
-    draw.config.work = [Some(work); 4];
-    draw.requests = draw.requests.min(40);
-    draw.every = SAFETY_PHASE / draw.requests as u32;
+    case.config.work = [Some(work); 4];
+    case.requests = case.requests.min(40);
+    case.every = SAFETY_PHASE / case.requests as u32;
     for _ in 0..rng.random_range(1..4) {
-        add_fault(draw, random_time(rng), Duration::ZERO, FaultKind::KillControl);
+        add_fault(case, random_time(rng), Duration::ZERO, FaultKind::KillControl);
     }
 }
 
 /// The control plane dies while it accepts a request: the message can be received, but is not durable yet. That lasts about a
 /// millisecond, so a kill at a random time hardly ever meets it.
-pub(super) fn crash_while_accepting(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
+pub(super) fn crash_while_accepting(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     let costs = Costs::default();
     // With a store of its own, the request's record is committed before its message is sent.
-    let earlier_commits = u32::from(!draw.joint());
+    let earlier_commits = u32::from(!case.joint());
     let into_commit = costs.client_hop + costs.commit * earlier_commits + costs.commit / 2;
 
     for _ in 0..rng.random_range(2..4) {
-        let due = draw.every * rng.random_range(0..draw.requests as u32 * 2 / 3);
-        add_fault(draw, due + into_commit, Duration::ZERO, FaultKind::KillControl);
+        let due = case.every * rng.random_range(0..case.requests as u32 * 2 / 3);
+        add_fault(case, due + into_commit, Duration::ZERO, FaultKind::KillControl);
     }
 }
 
 /// The wall clock is set back or forward, by a moment or by more than any timeout, and processes are restarted afterwards.
-pub(super) fn set_clock(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
+pub(super) fn set_clock(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     for _ in 0..rng.random_range(1..4) {
+        // Each doubling from 8 ms to about nine minutes is equally likely.
         let power = 1 << rng.random_range(3..19_u32);
         let by = power + rng.random_range(0..power);
         let at = random_time(rng);
         let sign = if chance(rng, 60) { -1 } else { 1 };
-        add_fault(draw, at, Duration::ZERO, FaultKind::Clock(Clock::Wall, sign * by));
+        add_fault(case, at, Duration::ZERO, FaultKind::Clock(Clock::Wall, sign * by));
         let selector = rng.random();
         let (control, pod) = (at + draw_millis(rng, 0, 800), at + draw_millis(rng, 0, 800));
-        add_fault(draw, control, Duration::ZERO, FaultKind::KillControl);
-        add_fault(draw, pod, Duration::ZERO, FaultKind::Kill(selector));
+        add_fault(case, control, Duration::ZERO, FaultKind::KillControl);
+        add_fault(case, pod, Duration::ZERO, FaultKind::Kill(selector));
     }
 }
 
 /// A paused member is suspected, and answers again before it is replaced, because the fault bus is slow.
-fn false_alarm(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
-    let timing = &mut draw.config.timing;
+fn false_alarm(case: &mut SwarmCase, rng: &mut ChaCha8Rng) {
+    let timing = &mut case.config.timing;
     timing.probe_interval = draw_millis(rng, 20, 60);
     timing.probe_timeout = draw_millis(rng, 20, 60);
     timing.probe_misses = 1;
@@ -143,7 +144,7 @@ fn false_alarm(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     };
     let start = random_time(rng);
     add_fault(
-        draw,
+        case,
         start,
         draw_millis(rng, 2_000, 3_000),
         FaultKind::Ports(conditions),
@@ -151,7 +152,7 @@ fn false_alarm(draw: &mut SwarmCase, rng: &mut ChaCha8Rng) {
     for _ in 0..rng.random_range(3..6) {
         let at = start + draw_millis(rng, 0, 1_500);
         add_fault(
-            draw,
+            case,
             at,
             draw_millis(rng, 150, 600),
             FaultKind::Pause(rng.random()),
