@@ -10,6 +10,7 @@ use tonic::{Response, Status};
 
 use crate::api::RangeRequest;
 use crate::api::kv_client::KvClient;
+use crate::group_commit::{GroupCommit, PACING};
 use crate::{Error, EtcdConfig};
 
 /// Interval of keep-alive pings on an idle connection, and their timeout.
@@ -26,6 +27,7 @@ pub(crate) struct Inner {
     pub(crate) channel: Channel,
     pub(crate) config: EtcdConfig,
     calls: Semaphore,
+    pub(crate) group_commit: GroupCommit,
     pub(crate) large_writes: Mutex<LargeWrites>,
 }
 
@@ -63,6 +65,7 @@ impl Etcd {
             channel,
             config,
             calls: Semaphore::new(MAX_CONCURRENT_CALLS),
+            group_commit: GroupCommit::new(PACING),
             large_writes: Mutex::default(),
         }));
         let mut kv = etcd.kv();

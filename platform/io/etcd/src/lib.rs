@@ -1,12 +1,13 @@
 //! Metadata in etcd: transactions, leases, and watches that resume by themselves.
 //!
-//! `Etcd` is `tally_ports::MetadataStore`: a version is a modification revision, so it grows with every write of the store
-//! and is never used twice. Reads are linearizable, which is etcd's default.
+//! `Etcd` is `tally_ports::MetadataStore`: a version is a modification revision, so no key has the same one twice. Keys that
+//! were created concurrently may share one. Reads are linearizable, which is etcd's default.
 
 mod api;
 mod config;
 mod error;
 mod etcd;
+mod group_commit;
 mod large_writes;
 mod lease;
 mod range;

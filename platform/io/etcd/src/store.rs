@@ -9,6 +9,7 @@ use crate::api::response_op::Response;
 use crate::api::{
     Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest,
 };
+use crate::group_commit::{ConditionalWrite, MAX_GROUPED_BYTES};
 use crate::range::versioned;
 use crate::{Error, Etcd, EtcdWatch, Lease};
 
@@ -48,9 +49,16 @@ impl MetadataStore for Etcd {
             }
             Precondition::Absent => Ok(self.get(key).await?.is_none()),
             Precondition::Version(version) => {
+                let write = ConditionalWrite {
+                    condition: self.version_equals(key, version),
+                    operation: operation(Request::RequestDeleteRange(request)),
+                };
+                if self.try_in_group(write.clone()).await?.is_some() {
+                    return Ok(true);
+                }
                 let txn = TxnRequest {
-                    compare: vec![self.version_equals(key, version)],
-                    success: vec![operation(Request::RequestDeleteRange(request))],
+                    compare: vec![write.condition],
+                    success: vec![write.operation],
                     failure: Vec::new(),
                 };
                 Ok(self.call_with_timeout("delete", kv.txn(txn)).await?.succeeded)
@@ -85,6 +93,7 @@ impl Etcd {
         when: Precondition,
         lease: Option<i64>,
     ) -> Result<Put, Error> {
+        let can_be_grouped = when == Precondition::Absent && value.len() <= MAX_GROUPED_BYTES;
         let request = PutRequest {
             key: self.key(key).into_bytes(),
             value: value.into_bytes(),
@@ -94,20 +103,28 @@ impl Etcd {
         let expected = match when {
             Precondition::Any => {
                 let response = self.call_with_timeout("put", kv.put(request)).await?;
-                return written_at_revision(response.header);
+                return revision_of(response.header).map(Put::Written);
             }
             // A key that does not exist has the modification revision 0.
             Precondition::Absent => 0,
             Precondition::Version(version) => version,
         };
+        let write = ConditionalWrite {
+            condition: self.version_equals(key, expected),
+            operation: operation(Request::RequestPut(request)),
+        };
+        if can_be_grouped && let Some(revision) = self.try_in_group(write.clone()).await? {
+            return Ok(Put::Written(revision));
+        }
+
         let txn = TxnRequest {
-            compare: vec![self.version_equals(key, expected)],
-            success: vec![operation(Request::RequestPut(request))],
+            compare: vec![write.condition],
+            success: vec![write.operation],
             failure: vec![operation(Request::RequestRange(self.key_range(key)))],
         };
         let response = self.call_with_timeout("put", kv.txn(txn)).await?;
         if response.succeeded {
-            return written_at_revision(response.header);
+            return revision_of(response.header).map(Put::Written);
         }
         let current = response.responses.into_iter().find_map(|op| match op.response {
             Some(Response::ResponseRange(current)) => Some(current.kvs.first().and_then(versioned)),
@@ -145,9 +162,9 @@ fn operation(request: Request) -> RequestOp {
 }
 
 /// The revision in the response header is the revision of this write.
-fn written_at_revision(header: Option<ResponseHeader>) -> Result<Put, Error> {
+pub(crate) fn revision_of(header: Option<ResponseHeader>) -> Result<u64, Error> {
     match header {
-        Some(header) => Ok(Put::Written(header.revision as u64)),
+        Some(header) => Ok(header.revision as u64),
         None => Err(Error::invalid_response("put", "the answer has no header")),
     }
 }

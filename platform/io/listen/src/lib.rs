@@ -4,6 +4,7 @@
 //! down. Only HTTP/1.1 is spoken. [`exposition()`] returns metrics in the format that a scraper asks for.
 
 mod exposition;
+mod runtime;
 #[cfg(feature = "tls")]
 mod secure;
 mod serve;
@@ -11,6 +12,7 @@ mod timeouts;
 
 pub use exposition::exposition;
 pub use hyper::body::Incoming;
+pub use runtime::server_runtime;
 #[cfg(feature = "tls")]
 pub use secure::{Certificate, Page, Pages, serve_pages};
 pub use serve::{ClientAddress, Connections, Listen, serve};

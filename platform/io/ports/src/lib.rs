@@ -5,6 +5,7 @@
 
 mod clock;
 mod cluster;
+mod coalescer;
 #[cfg(feature = "conformance")]
 pub mod conformance;
 mod joint;
@@ -15,6 +16,7 @@ mod transport;
 
 pub use clock::Clock;
 pub use cluster::Cluster;
+pub use coalescer::{Coalescer, Pacing};
 pub use joint::{AtomicPutSend, JointPut};
 pub use metadata::{MetadataStore, Watch};
 pub use queue::Queue;

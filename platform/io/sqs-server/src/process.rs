@@ -12,7 +12,7 @@ use crate::{Error, Server, ServerConfig};
 /// # Errors
 /// Those of [`Server::bind`] and [`Server::run`], and failures of the operating system.
 pub fn serve(config: ServerConfig) -> Result<(), Error> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
+    let runtime = tally_listen::server_runtime()
         .enable_all()
         .build()
         .map_err(system("cannot start a runtime"))?;

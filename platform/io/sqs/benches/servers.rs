@@ -150,6 +150,7 @@ async fn throughput(queues: &Sqs, messages: usize) -> f64 {
 
 async fn latency(queues: &Sqs, samples: usize) -> Histogram<u64> {
     let mut histogram = Histogram::new(3).unwrap();
+    let mut undeleted = Vec::new();
     for _ in 0..samples {
         let waiting = {
             let queues = queues.clone();
@@ -165,8 +166,13 @@ async fn latency(queues: &Sqs, samples: usize) -> Histogram<u64> {
         queues.send(LATENCY_QUEUE, vec!["x".repeat(BODY)]).await.unwrap();
         let (received, deliveries) = waiting.await.unwrap();
         histogram.record((received - sent).as_nanos() as u64).unwrap();
-        delete(queues, LATENCY_QUEUE, deliveries).await;
+        // A single delete would wait for others.
+        undeleted.extend(deliveries);
+        if undeleted.len() == 10 {
+            delete(queues, LATENCY_QUEUE, std::mem::take(&mut undeleted)).await;
+        }
     }
+    delete(queues, LATENCY_QUEUE, undeleted).await;
     histogram
 }
 

@@ -33,22 +33,22 @@ pub(crate) fn split_batches(sizes: &[usize], limit: usize) -> Vec<Range<usize>> 
     ranges
 }
 
-/// Calls `batch` for each range of a list, several at a time; returns the entries that failed, by their position in the list.
+/// Calls `batch` for each range of a list, several at a time; returns the failure, if any, of each entry of the list.
 pub(crate) async fn in_batches<F>(
     ranges: &[Range<usize>],
     batch: impl Fn(Range<usize>) -> F,
-) -> Result<Vec<FailedEntry>, Error>
+) -> Result<Vec<Option<FailedEntry>>, Error>
 where
     F: Future<Output = Result<Vec<FailedEntry>, Error>>,
 {
-    let mut all = Vec::new();
+    let mut all = vec![None; ranges.last().map_or(0, |range| range.end)];
     for ranges in ranges.chunks(MAX_CONCURRENT_BATCHES) {
         let calls: Vec<F> = ranges.iter().cloned().map(&batch).collect();
         for (range, failed) in ranges.iter().zip(try_join_all(calls).await?) {
-            all.extend(failed.into_iter().map(|entry| FailedEntry {
-                index: range.start + entry.index,
-                ..entry
-            }));
+            for entry in failed {
+                let position = range.start + entry.index;
+                all[position] = Some(entry);
+            }
         }
     }
     Ok(all)

@@ -8,7 +8,6 @@ mod config;
 mod connect;
 mod depth;
 mod error;
-mod group;
 mod pacing;
 mod queue;
 mod receipts;

@@ -58,6 +58,7 @@ pub(crate) async fn apply(
     };
     let (stale, invalid): (Vec<_>, Vec<_>) = refused
         .into_iter()
+        .flatten()
         .partition(|entry| STALE_CODES.contains(&strip_namespace(&entry.code)));
     if invalid.is_empty() {
         Ok(stale.len())
@@ -66,13 +67,13 @@ pub(crate) async fn apply(
     }
 }
 
-/// Returns the receipts that SQS refused permanently.
+/// Returns a failure for each receipt that SQS refused permanently.
 async fn call(
     sqs: Arc<Inner>,
     queue: QueueName,
     receipts: Vec<Receipt>,
     action: ReceiptAction,
-) -> Result<Vec<FailedEntry>, Error> {
+) -> Result<Vec<Option<FailedEntry>>, Error> {
     let (sqs, receipts) = (&*sqs, &receipts);
     // Receipts have no limit of size.
     in_batches(&split_batches(&vec![0; receipts.len()], 0), |range| {

@@ -24,7 +24,8 @@ pub(crate) async fn send(sqs: &Arc<Inner>, queue: QueueName, bodies: Vec<String>
     }
     let shared = Arc::clone(sqs);
     let call = move |bodies| store(Arc::clone(&shared), queue, bodies);
-    let refused = sqs.sends[queue.index()].join(bodies, call).await?;
+    let outcomes = sqs.sends[queue.index()].join(bodies, call).await?;
+    let refused: Vec<FailedEntry> = outcomes.into_iter().flatten().collect();
     if refused.is_empty() {
         Ok(())
     } else {
@@ -32,8 +33,12 @@ pub(crate) async fn send(sqs: &Arc<Inner>, queue: QueueName, bodies: Vec<String>
     }
 }
 
-/// Returns the messages that can never be stored.
-async fn store(sqs: Arc<Inner>, queue: QueueName, bodies: Vec<String>) -> Result<Vec<FailedEntry>, Error> {
+/// Returns a failure for each message that can never be stored.
+async fn store(
+    sqs: Arc<Inner>,
+    queue: QueueName,
+    bodies: Vec<String>,
+) -> Result<Vec<Option<FailedEntry>>, Error> {
     let sizes: Vec<usize> = bodies.iter().map(String::len).collect();
     let (sqs, bodies) = (&*sqs, &bodies);
     in_batches(&split_batches(&sizes, sqs.config.batch_bytes), |range| {

@@ -6,10 +6,12 @@ use aws_sdk_sqs::Client;
 use aws_sdk_sqs::config::http::HttpResponse;
 use aws_sdk_sqs::error::{ProvideErrorMetadata, SdkError};
 use tally_model::{QueueName, Receipt};
+use tally_ports::Coalescer;
 use tokio::time::Instant;
 
+use crate::batch::FailedEntry;
 use crate::depth::DepthCache;
-use crate::group::Coalescer;
+use crate::pacing::{DELETE_PACING, SEND_PACING};
 use crate::{Error, SqsConfig, connect, setup};
 
 /// The queues of one platform at an SQS service. Clones share connections.
@@ -27,8 +29,8 @@ pub(crate) struct Inner {
     connected: Instant,
     pub(crate) depths: DepthCache,
     /// By [`QueueName::index`].
-    pub(crate) sends: [Coalescer<String>; QueueName::ALL.len()],
-    pub(crate) deletes: [Coalescer<Receipt>; QueueName::ALL.len()],
+    pub(crate) sends: [Coalescer<String, Option<FailedEntry>, Error>; QueueName::ALL.len()],
+    pub(crate) deletes: [Coalescer<Receipt, Option<FailedEntry>, Error>; QueueName::ALL.len()],
 }
 
 impl Sqs {
@@ -48,8 +50,8 @@ impl Sqs {
             names,
             connected: Instant::now(),
             depths: DepthCache::default(),
-            sends: Default::default(),
-            deletes: Default::default(),
+            sends: std::array::from_fn(|_| Coalescer::new(SEND_PACING)),
+            deletes: std::array::from_fn(|_| Coalescer::new(DELETE_PACING)),
         })))
     }
 

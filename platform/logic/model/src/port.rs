@@ -33,7 +33,7 @@ pub struct Depth {
 pub struct Versioned {
     /// The value.
     pub value: String,
-    /// Grows with every write of the store, never reused; at least 1.
+    /// At least 1, and greater than that of every earlier write to the store. Keys that were created concurrently may share one.
     pub version: u64,
 }
 

@@ -28,8 +28,13 @@ use config::Config;
 pub fn serve(role: Role) -> Result<(), Error> {
     tally_process::exit_on_panic();
     let config = Config::from_env(role, &|name| std::env::var(name).ok()).map_err(Error::Config)?;
-    let cpus = rustix::thread::sched_getaffinity(None).map_or(1, |set| set.count());
-    let runtime = runtime_for(role, cpus)
+    let mut builder = if matches!(role, Role::Worker | Role::Replica) {
+        Builder::new_current_thread()
+    } else {
+        tally_listen::server_runtime()
+    };
+    let runtime = builder
+        .worker_threads(2)
         .enable_all()
         .build()
         .map_err(Error::system("cannot start a runtime"))?;
@@ -44,31 +49,4 @@ pub fn serve(role: Role) -> Result<(), Error> {
             | Role::Metrics => control::run(role, config).await,
         }
     })
-}
-
-/// Handing work from one thread to another costs CPU time, so a role gets a second thread only if it can use one, and if the
-/// node has `cpus` to spare.
-fn runtime_for(role: Role, cpus: u32) -> Builder {
-    if matches!(role, Role::Worker | Role::Replica) || cpus <= 2 {
-        return Builder::new_current_thread();
-    }
-    let mut builder = Builder::new_multi_thread();
-    builder.worker_threads(2);
-    builder
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_control_plane_roles_on_large_nodes_get_two_threads() {
-        let threads = |role, cpus| {
-            let runtime = runtime_for(role, cpus).build().unwrap();
-            runtime.metrics().num_workers()
-        };
-        assert_eq!(threads(Role::Gateway, 2), 1);
-        assert_eq!(threads(Role::Gateway, 4), 2);
-        assert_eq!(threads(Role::Worker, 64), 1);
-    }
 }

@@ -67,6 +67,69 @@ async fn etcd_passes_the_suite() {
     conformance::metadata::all(&store, &settings).await;
 }
 
+/// Creates the keys concurrently, each with its position as the value.
+async fn create_all(store: &Etcd, keys: &[String]) -> Vec<Put> {
+    let mut writers = Vec::new();
+    for (position, key) in keys.iter().cloned().enumerate() {
+        let store = store.clone();
+        let create = async move { store.put(&key, position.to_string(), Precondition::Absent).await };
+        writers.push(tokio::spawn(create));
+    }
+    let mut puts = Vec::new();
+    for writer in writers {
+        puts.push(writer.await.unwrap().unwrap());
+    }
+    puts
+}
+
+/// There are more writers than etcd allows in one transaction.
+#[tokio::test]
+async fn concurrent_creations_share_transactions() {
+    let Some(server) = Server::start().await else {
+        return;
+    };
+    let store = connect(&server).await;
+    let keys: Vec<String> = (0..200).map(|number| format!("{number:03}")).collect();
+    let puts = create_all(&store, &keys).await;
+
+    let stored = store.list("", usize::MAX).await.unwrap();
+    let mut versions: Vec<u64> = stored.iter().map(|(_, value)| value.version).collect();
+    assert_eq!(puts, Vec::from_iter(versions.iter().copied().map(Put::Written)));
+    versions.dedup();
+    assert!(versions.len() <= 20, "{} transactions", versions.len());
+}
+
+/// Whatever shares a transaction, each key has one winner, and the others see its value.
+#[tokio::test]
+async fn a_refused_write_does_not_affect_its_neighbours() {
+    let Some(server) = Server::start().await else {
+        return;
+    };
+    let store = connect(&server).await;
+    for (keys, new_keys) in [(["a", "b", "a"], 2), (["c", "b", "d"], 2), (["a", "b", "c"], 0)] {
+        let puts = create_all(&store, &keys.map(String::from)).await;
+        let mut winners = 0;
+        for (position, (key, put)) in keys.into_iter().zip(puts).enumerate() {
+            let stored = store.get(key).await.unwrap().unwrap();
+            if put == Put::Written(stored.version) {
+                assert_eq!(stored.value, position.to_string());
+                winners += 1;
+            } else {
+                assert_eq!(put, Put::Refused(Some(stored)));
+            }
+        }
+        assert_eq!(winners, new_keys, "{keys:?}");
+    }
+
+    let current = async |key| Precondition::Version(store.get(key).await.unwrap().unwrap().version);
+    let (a, b) = (current("a").await, current("b").await);
+    let (first, second) = tokio::join!(store.delete("a", a), store.delete("a", a));
+    assert_ne!(first.unwrap(), second.unwrap());
+    let deleted = tokio::join!(store.delete("b", b), store.delete("c", b));
+    assert_eq!(deleted, (Ok(true), Ok(false)));
+    assert_eq!(store.list("", usize::MAX).await.unwrap().len(), 2);
+}
+
 /// A list that spans several pages is complete and ordered, and respects its limit.
 #[tokio::test]
 async fn long_lists_come_in_pages() {

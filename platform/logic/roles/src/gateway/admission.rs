@@ -1,7 +1,7 @@
 //! Accepts a submission: stores its record, then its message, then answers 202.
 //!
 //! The record goes first because it decides which body an id belongs to. If the message went first, it could be executed although
-//! the client then gets 409. Messages are sent in batches: while one send is in flight, the next batch accumulates. Where one
+//! the client then gets 409. Messages are sent in batches: while enough sends are in flight, the next batch accumulates. Where one
 //! backend holds both store and queue, record and message are one write ([`Admission::enable_atomic_writes`]).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -21,8 +21,9 @@ use crate::port::{PortCommand, PortError};
 
 /// The most messages in one send.
 const BATCH_SIZE: usize = 256;
-/// Sends in flight at once. The second one keeps the queue busy while the answer to the first is on its way.
-const MAX_CONCURRENT_SENDS: usize = 2;
+/// Sends in flight at once. The store confirms records in groups, and the queue's client can put the messages of a group into one
+/// call only if it gets them all.
+const MAX_CONCURRENT_SENDS: usize = 16;
 /// Attempts at a send before the client is notified that the outcome is unknown.
 const MAX_SEND_ATTEMPTS: u32 = 3;
 

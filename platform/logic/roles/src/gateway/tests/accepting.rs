@@ -253,9 +253,9 @@ fn messages_are_sent_in_batches() {
     for call in 0..500 {
         world.submit(call, "1+2", None);
     }
-    assert_eq!(world.held.len(), 2);
+    assert_eq!(world.held.len(), 16);
     world.heal();
     assert_eq!(world.inbound.len(), 500);
     let sends = world.commands.iter().filter(|c| is_send(c)).count();
-    assert!(sends <= 5, "{sends} sends for 500 messages");
+    assert!(sends <= 16 + 3, "{sends} sends for 500 messages");
 }

@@ -1,0 +1,78 @@
+//! Puts concurrent conditional writes into one transaction. etcd syncs its log for each, and a request causes four: its record
+//! and its answer are created, and later deleted.
+//!
+//! The transaction applies all its writes if all their conditions hold, and otherwise none. Each caller then repeats its write
+//! alone, which is rare: it takes a repeated request or a second answer.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use tally_ports::{Coalescer, Failure as _, Pacing};
+
+use crate::api::{Compare, RequestOp, TxnRequest};
+use crate::store::revision_of;
+use crate::{Error, Etcd};
+
+/// Half of etcd's default `--max-txn-ops`.
+const MAX_WRITES: usize = 64;
+/// Larger values are written alone, so that a transaction stays below etcd's default `--max-request-bytes` of 1.5 MiB.
+pub(crate) const MAX_GROUPED_BYTES: usize = 8 << 10;
+pub(crate) const PACING: Pacing = Pacing {
+    interval: Duration::from_millis(30),
+    full: 16,
+    is_awaited: true,
+};
+
+/// The result for each write is the revision at which it was applied, if it was.
+pub(crate) type GroupCommit = Coalescer<ConditionalWrite, Option<u64>, Error>;
+
+/// A put or a delete, and a condition on the same key.
+#[derive(Clone, Debug)]
+pub(crate) struct ConditionalWrite {
+    pub(crate) condition: Compare,
+    pub(crate) operation: RequestOp,
+}
+
+impl Etcd {
+    /// Returns the revision of the write. None means that it had no effect, although its own condition may hold.
+    pub(crate) async fn try_in_group(&self, write: ConditionalWrite) -> Result<Option<u64>, Error> {
+        let etcd = self.clone();
+        let commit = move |writes| etcd.clone().commit_all(writes);
+        let mut revisions = self.0.group_commit.join(vec![write], commit).await?;
+        Ok(revisions.pop().flatten())
+    }
+
+    async fn commit_all(self, writes: Vec<ConditionalWrite>) -> Result<Vec<Option<u64>>, Error> {
+        let mut revisions = Vec::with_capacity(writes.len());
+        for group in writes.chunks(MAX_WRITES) {
+            let revision = match self.commit(group).await {
+                Ok(revision) => revision,
+                // etcd rejected the transaction. Each writer learns alone whether it was the cause.
+                Err(error) if !error.is_transient() => None,
+                Err(error) => return Err(error),
+            };
+            revisions.extend(std::iter::repeat_n(revision, group.len()));
+        }
+        Ok(revisions)
+    }
+
+    async fn commit(&self, group: &[ConditionalWrite]) -> Result<Option<u64>, Error> {
+        // All conditions are checked before the first write, so two writers of one key would both win.
+        let mut keys = BTreeSet::new();
+        if !group.iter().all(|write| keys.insert(&write.condition.key)) {
+            return Ok(None);
+        }
+
+        let transaction = TxnRequest {
+            compare: group.iter().map(|write| write.condition.clone()).collect(),
+            success: group.iter().map(|write| write.operation.clone()).collect(),
+            failure: Vec::new(),
+        };
+        let mut kv = self.kv();
+        let response = self.call_with_timeout("write", kv.txn(transaction)).await?;
+        if !response.succeeded {
+            return Ok(None);
+        }
+        revision_of(response.header).map(Some)
+    }
+}
