@@ -79,7 +79,7 @@ pub(crate) use statement::{RequestDigests, request as request_statement};
 pub const SLOTS: u8 = 16;
 /// This many requests are sent immediately, however small. While they are in flight, further jobs wait until they fill a request,
 /// which costs less than one request for each. Slots from this number on take at most 8 KiB of operands.
-pub const EAGER_SLOTS: usize = 4;
+pub const EAGER_SLOTS: usize = 2;
 /// The maximum number of bytes of operands in a request of slot [`EAGER_SLOTS`] or above. The state holds the last
 /// answers of all slots, each up to 1.5 times as long as its operands, and has to fit in one packet of 1 MiB.
 const MAX_SMALL_REQUEST_BYTES: usize = 8 * 1024;
