@@ -128,6 +128,7 @@ ready() {
   done
   kube wait --for=condition=Ready node --all --timeout=300s >/dev/null || die "a node of $name does not become ready"
   [ -z "$is_tallys" ] || refuse_unserved
+  [ -z "$is_tallys" ] || prefer_pods || say "warning: CPU weights cannot be set, so a starting pod will slow the running ones"
   if docker exec "$control" test -e /kind/manifests/metrics.yaml; then
     docker exec "$control" kubectl --kubeconfig /etc/kubernetes/admin.conf apply -f /kind/manifests/metrics.yaml >/dev/null
     kube -n kube-system rollout status deployment/metrics --timeout=300s >/dev/null
@@ -145,6 +146,13 @@ refuse_unserved() {
     docker exec -i "$node" sh -c "cat >/kind/tally-guard.sh && sh /kind/tally-guard.sh $pods $services --at-boot" <"$here/guard.sh" ||
       die "node $node does not reject packets to unassigned addresses"
   done
+}
+
+# prefer_pods: gives Kubernetes' own processes a quarter of the usual CPU weight. All nodes share this machine's cores, so the start
+# of one pod would otherwise stall the others.
+prefer_pods() {
+  docker exec "$name-worker" systemctl set-property --runtime system.slice CPUWeight=25 &&
+    docker update --cpu-shares 256 "$name-control-plane" >/dev/null
 }
 
 kube() { kubectl --context "kind-$name" "$@"; }
