@@ -60,6 +60,8 @@ pub(crate) struct Workload {
     calls: bool,
     /// Whether one shared pool serves it, instead of the catalog's layers.
     is_pooled: bool,
+    /// Replaces the catalog's scaling policy.
+    scaler: Option<&'static str>,
     /// Length of the measure phase in a full run.
     seconds: u64,
     /// Trials of a full run.
@@ -77,6 +79,7 @@ const NONE: Workload = Workload {
     arrivals: Arrivals::Saturating,
     calls: false,
     is_pooled: false,
+    scaler: None,
     seconds: 6,
     trials: 5,
     main: Metric::Throughput,
@@ -159,8 +162,10 @@ pub(crate) const WORKLOADS: &[Workload] = &[
     },
     Workload {
         name: "burst",
-        about: "ten times the load for six seconds; the platform grows",
+        about: "ten times the load for six seconds; the platform grows by kalman",
         catalog: "burst",
+        // The catalog's `threshold` takes a backlog that is due to busy CPUs for a lack of sets, so its latency is bimodal.
+        scaler: Some("kalman"),
         arrivals: Arrivals::Catalog,
         seconds: 12,
         trials: 3,
@@ -172,6 +177,7 @@ pub(crate) const WORKLOADS: &[Workload] = &[
         about: "the same burst on a shared pool with its default slots and policy",
         catalog: "burst",
         is_pooled: true,
+        scaler: Some("kalman"),
         arrivals: Arrivals::Catalog,
         seconds: 12,
         trials: 3,
@@ -211,16 +217,15 @@ impl Workload {
         file.insert("title".into(), self.about.into());
         file.insert("trials".into(), 1.into());
         file.insert("phases".into(), Value::Table(self.phases(scale)));
+        let platform = file
+            .get_mut("platform")
+            .and_then(Value::as_table_mut)
+            .ok_or("no [platform]")?;
         if self.is_pooled {
-            let platform = file
-                .get_mut("platform")
-                .and_then(Value::as_table_mut)
-                .ok_or("no [platform]")?;
             platform.insert("pools".into(), "shared".into());
-            // A saturating load keeps its fixed capacity.
-            if self.arrivals == Arrivals::Catalog {
-                platform.remove("scaler");
-            }
+        }
+        if let Some(scaler) = self.scaler {
+            platform.insert("scaler".into(), scaler.into());
         }
 
         let loads = file
