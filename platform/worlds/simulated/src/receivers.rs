@@ -85,6 +85,10 @@ impl World {
     }
 
     pub(crate) fn arm_queue(&mut self, queue: QueueName) {
+        // A paused process is served when it resumes. Until then, its expired long poll would be due again and again.
+        if self.control.paused {
+            return;
+        }
         let waiters = &self.receivers.waiters[queue.index()];
         let Some(until) = waiters.iter().map(|waiter| waiter.until).min() else {
             return;
@@ -93,7 +97,6 @@ impl World {
             .queues
             .deadline(queue)
             .map_or(until, |lease| lease.min(until));
-        // A paused process is served when it resumes.
         let at = at.max(self.now + Duration::from_nanos(1));
         let armed = &mut self.receivers.armed[queue.index()];
         if armed.is_none_or(|armed| at < armed) {

@@ -208,6 +208,18 @@ fn pauses_are_survived() {
     });
 }
 
+/// Virtual time must go on although the long polls of the control plane have expired.
+#[test]
+fn a_pause_may_outlast_a_long_poll() {
+    let (_, _) = simulated(Protocol::None, 5, |world, tick| {
+        if tick == 4 {
+            world.pause_control();
+            world.advance(Duration::from_secs(21));
+            world.resume_control();
+        }
+    });
+}
+
 /// With signatures that cost nothing.
 fn fast_config(protocol: Protocol) -> PlatformConfig {
     PlatformConfig {

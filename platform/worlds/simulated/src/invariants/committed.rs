@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tally_consensus::pbft;
-use tally_model::{Epoch, SetId};
+use tally_model::SetId;
 use tally_substrate::PodIndex;
 
 use super::pbft_message;
@@ -14,8 +14,6 @@ use crate::invariant::{CheckResult, Invariant, Sent};
 pub(super) struct Committed {
     weak_quorum: usize,
     prepared: BTreeMap<(SetId, u64), BTreeSet<PodIndex>>,
-    /// The first epoch in which each set was seen; nothing is known of earlier ones.
-    first: BTreeMap<SetId, Epoch>,
 }
 
 impl Committed {
@@ -23,7 +21,6 @@ impl Committed {
         Self {
             weak_quorum,
             prepared: BTreeMap::new(),
-            first: BTreeMap::new(),
         }
     }
 }
@@ -38,10 +35,9 @@ impl Invariant for Committed {
     }
 
     fn on_send(&mut self, sent: &Sent<'_>) -> CheckResult {
-        let (Some((set, epoch, _, body)), Some(pod)) = (pbft_message(sent), sent.pod) else {
+        let (Some((set, _, _, body)), Some(pod)) = (pbft_message(sent), sent.pod) else {
             return Ok(());
         };
-        self.first.entry(set).or_insert(epoch);
         match body {
             pbft::Body::Commit(commit) => {
                 self.prepared

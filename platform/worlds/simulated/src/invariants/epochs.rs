@@ -13,7 +13,7 @@ type Members = Vec<(NodeId, u32, String)>;
 #[derive(Debug, Default)]
 pub(super) struct Epochs {
     newest: BTreeMap<SetId, Epoch>,
-    members: BTreeMap<(SetId, Epoch), (u8, Members)>,
+    members: BTreeMap<(SetId, Epoch), Members>,
     keys: BTreeMap<(NodeId, u32), String>,
 }
 
@@ -48,20 +48,19 @@ impl Invariant for Epochs {
                 return Err(format!("occupant {incarnation} of {node} has two keys"));
             }
         }
-        let current = (record.leader, members);
         let first = self
             .members
             .entry((record.id, record.epoch))
-            .or_insert_with(|| current.clone());
+            .or_insert_with(|| members.clone());
         // While a set is created or repaired, members may be added within an epoch, but none may be replaced.
-        let keeps_every_member = first.1.iter().all(|member| current.1.contains(member));
+        let keeps_every_member = first.iter().all(|member| members.contains(member));
         if !keeps_every_member {
             return Err(format!(
                 "epoch {} of {} has two memberships",
                 record.epoch.0, record.id
             ));
         }
-        *first = current;
+        *first = members;
         Ok(())
     }
 }
