@@ -40,7 +40,7 @@ pub use killed::report_killed;
 pub use launcher::{Launch, Launcher};
 pub use recheck::recheck;
 pub use repeat::{seed, with_seed};
-pub use report_data::{check_line, violations};
+pub use report_data::{check_line, shell_line, violations};
 pub use repro::sets;
 pub use settings::Settings;
 pub use verdict::{verdict, worst};

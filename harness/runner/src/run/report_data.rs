@@ -283,7 +283,7 @@ pub(super) fn environment_lines(environment: &Environment) -> Vec<(String, Strin
 }
 
 /// Joins arguments into a command line, quoted for a shell.
-pub(super) fn shell_line(command: &[String]) -> String {
+pub fn shell_line(command: &[String]) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_./=:,@%+".contains(c);
     let quote = |word: &String| {
         if !word.is_empty() && word.chars().all(plain) {

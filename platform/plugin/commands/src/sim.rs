@@ -24,7 +24,7 @@ use tally_runner::run::{Settings, sets};
 /// The default number of seeds in a swarm.
 const DEFAULT_SEEDS: u64 = 100;
 /// The hint that lists the valid protocols.
-pub(super) const PROTOCOLS_HELP: &str = "there are none, pbft, vote and collect";
+pub(super) const PROTOCOLS_HELP: &str = "there are none, pbft, direct, vote and collect";
 
 /// Runs every experiment once per seed, or a swarm, or twins.
 pub(crate) fn run(args: &Sim, global: &Global, output: &Output) -> Exit {

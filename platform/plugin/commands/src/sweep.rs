@@ -1,6 +1,5 @@
 //! The cases of a comparison of policies: every file, at every point of the sweep, with every seed.
 
-use std::fmt::Write as _;
 use std::path::Path;
 
 use tally_config::Experiment;
@@ -214,14 +213,9 @@ fn grid(sweep: &[String]) -> Result<Vec<Changes>, Vec<(String, String)>> {
 
 /// The command line that reproduces the comparison.
 fn reproduction_command(args: &Sim) -> String {
-    let mut line = "tally sim".to_owned();
-    let mut flag = |name: &str, value: &str| {
-        // Writing to a string cannot fail.
-        let _ = write!(line, " {name}{}{value}", if name.is_empty() { "" } else { " " });
-    };
-    for file in &args.files {
-        flag("", &display_path(file));
-    }
+    let mut words = vec!["tally".to_owned(), "sim".to_owned()];
+    words.extend(args.files.iter().map(|file| display_path(file)));
+    let mut flag = |name: &str, value: &str| words.extend([name.to_owned(), value.to_owned()]);
     if !args.policies.is_empty() {
         flag("--policies", &args.policies.join(","));
     }
@@ -241,7 +235,7 @@ fn reproduction_command(args: &Sim) -> String {
     for sweep in &args.sweep {
         flag("--sweep", sweep);
     }
-    line
+    tally_runner::run::shell_line(&words)
 }
 
 fn display_path(file: &Path) -> String {

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::mpsc::channel;
+use std::sync::mpsc::sync_channel;
 
 /// The mutant that is active on every thread of a swarm.
 #[cfg(feature = "mutants")]
@@ -30,7 +30,7 @@ pub(crate) fn run_parallel<R: Send>(
 ) {
     let next = AtomicU64::new(0);
     std::thread::scope(|scope| {
-        let (sender, results) = channel();
+        let (sender, results) = sync_channel(threads);
         for _ in 0..threads.max(1) {
             let (sender, next, work) = (sender.clone(), &next, &work);
             scope.spawn(move || {

@@ -134,11 +134,7 @@ fn first_symptom(
 }
 
 fn victim_nodes(record: &FaultRecord) -> Vec<NodeId> {
-    record
-        .target
-        .split(", ")
-        .filter_map(|name| name.parse().ok())
-        .collect()
+    record.targets().filter_map(|name| name.parse().ok()).collect()
 }
 
 /// Fills in detection and recovery for a fault of workers or replicas.
