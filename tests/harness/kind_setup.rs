@@ -140,6 +140,17 @@ fn a_wrapped_kind_creates_the_cluster_and_the_current_context_stays() {
 }
 
 #[test]
+fn a_cluster_starts_although_its_cpu_weights_cannot_be_set() {
+    let machine = Machine::new();
+    machine.stand_in("kind", "[ $1 != create ] || cat");
+    machine.stand_in("docker", "[ $1 != update ]");
+
+    assert!(machine.script_up());
+    let calls = machine.calls();
+    assert!(calls.contains("--cpu-shares 256 tally-control-plane"), "{calls}");
+}
+
+#[test]
 fn the_scripts_of_another_project_are_not_run() {
     let machine = Machine::new();
     machine
