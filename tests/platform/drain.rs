@@ -41,3 +41,20 @@ fn a_backlog_that_outlasts_the_wait_is_overdue_and_not_lost() {
 fn an_answer_may_vanish_after_its_retention() {
     simulate("retention = '1s'").expect(0);
 }
+
+#[test]
+fn a_task_that_outlasts_the_wait_is_not_lost() {
+    for (work, expression) in [("functions.s", "s(1)"), ("work", "1+2")] {
+        for (drain, exit) in [("25s", 3), ("5m", 0)] {
+            let text = format!(
+                "version = 1\nname = 'long'\nphases = {{ warmup = '0s', measure = '4s', drain = '{drain}' }}\n\
+                 load = [{{ name = 'a', rate = '1/s', expr = ['{expression}'] }}]\n\
+                 [platform]\npools = 'shared'\n{work} = {{ mean = '2m', dist = 'fixed' }}"
+            );
+            let sandbox = Sandbox::new();
+            sandbox
+                .tally(&["sim", &sandbox.write("long.toml", &text)])
+                .expect(exit);
+        }
+    }
+}

@@ -13,6 +13,7 @@
 //! |---|---|---|
 //! | lost | accepted, and no outcome by the end of the drain, however often it was polled | unsafe |
 //! | overdue | accepted, and no outcome because the harness stopped waiting: at the last poll the platform was working on it and still answered others | broken |
+//! | unfinished | accepted, and still in progress after a silence that the configured service times explain | incomplete |
 //! | wrong | an outcome that the arithmetic decides (a value, `syntax`, `too_large`, `too_deep`, `unsupported_number`, `div_by_zero`, `overflow`) differs, in one byte, from the reference evaluator's, or from the answer that the plan states | unsafe |
 //! | duplicated | one request got two ids; or one id was given to two requests; or the same outcome of one request was seen with two creation times (`folded`), which are two outcome records | unsafe |
 //! | conflicting | two different outcomes of one request were seen, in whatever way; or the platform reported so itself | unsafe |
@@ -98,7 +99,12 @@ impl Audit {
         }
         report.anomalies.push(Anomaly {
             name: "uncertified".to_owned(),
-            phrase: "flaw(s) in certificates".to_owned(),
+            phrase: if self.certificates_audited == 0 {
+                "flaw(s) in the answers' tasks"
+            } else {
+                "flaw(s) in certificates"
+            }
+            .to_owned(),
             severity: Safety::Unsafe,
             // After a crash, each file ends at its own last complete frame.
             is_proven: self.flaws.keys().any(|name| name != "missing"),
@@ -148,6 +154,10 @@ pub(crate) struct PlatformChecker {
     answered: u64,
     refused: u64,
     unknown: u64,
+    /// Requests that were not awaited for long enough.
+    unfinished: u64,
+    /// The drain phase that they need, in seconds.
+    needed_drain: u64,
     lost: Finding,
     overdue: Finding,
     duplicated: Finding,
@@ -192,6 +202,14 @@ impl Checker for PlatformChecker {
             report
                 .notes
                 .push("calls were compared with a run of their modules in the same engine".to_owned());
+        }
+
+        if self.unfinished > 0 {
+            report.gaps.others.push(format!(
+                "{} request(s) were still in progress, and the wait was too short for the configured service times: \
+                 lengthen `phases.drain` to {}s",
+                self.unfinished, self.needed_drain
+            ));
         }
 
         report.accepted += self.accepted;
@@ -356,6 +374,9 @@ impl PlatformChecker {
                     op.status
                 )
             });
+        } else if let Some(seconds) = op.needed_drain {
+            self.unfinished += 1;
+            self.needed_drain = self.needed_drain.max(seconds);
         } else if op.accepted {
             let reason = op.reason.as_deref().unwrap_or("no reason recorded");
             self.lost.note_id(op.n, op.id, || {

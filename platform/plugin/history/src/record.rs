@@ -110,6 +110,10 @@ pub struct Operation {
     /// on this request, and answered others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overdue: bool,
+    /// If the harness stopped waiting before the configured service times had to be over: a drain phase that is long enough,
+    /// in seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needed_drain: Option<u64>,
 }
 
 impl Operation {
@@ -134,6 +138,7 @@ impl Operation {
             attempts: 0,
             reason: None,
             overdue: false,
+            needed_drain: None,
         }
     }
 }

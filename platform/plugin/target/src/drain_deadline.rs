@@ -3,11 +3,14 @@
 //! A late answer cannot be told from a lost one without waiting long enough. The drain phase is the minimum. The platform
 //! may itself wait longer before it tries again: for the visibility timeout if a process with a task died, and for a set
 //! that does not start. So an answer is lost if none at all came for all of that together. If answers keep coming too
-//! slowly, the wait ends as well, and those that the platform still works on are late.
+//! slowly, the wait ends as well, and those that the platform still works on are late. A silence that the configured
+//! service times explain proves nothing.
 
 use std::time::Duration;
 
 use tally_model::{Instant, Timing};
+
+use crate::pending_work::PendingWork;
 
 /// The whole wait lasts at most this many idle timeouts.
 const MAX_IDLE_PERIODS: u32 = 3;
@@ -25,6 +28,7 @@ pub enum DrainEnd {
 #[derive(Clone, Copy, Debug)]
 pub struct DrainDeadline {
     idle_timeout: Duration,
+    visibility: Duration,
     hard_deadline: Instant,
     idle_deadline: Instant,
     answered: u64,
@@ -38,11 +42,18 @@ impl DrainDeadline {
         let idle_timeout = drain.max(timing.visibility + timing.start_timeout);
         Self {
             idle_timeout,
+            visibility: timing.visibility,
             hard_deadline: now + idle_timeout * MAX_IDLE_PERIODS,
             idle_deadline: now + idle_timeout,
             answered: 0,
             is_shortened: false,
         }
+    }
+
+    /// The drain phase, in seconds, after which silence would show that `pending` is lost. None if this wait shows it.
+    pub fn needed_drain(&self, pending: PendingWork) -> Option<u64> {
+        let needed = self.visibility + pending.silence();
+        (needed > self.idle_timeout).then_some(needed.as_secs() + 1)
     }
 
     /// Limits the wait to `time`, counted from the first call.
@@ -66,6 +77,8 @@ impl DrainDeadline {
 
 #[cfg(test)]
 mod tests {
+    use tally_model::{PlatformConfig, Work, WorkDistribution, WorkKind};
+
     use super::*;
 
     const SECOND: Duration = Duration::from_secs(1);
@@ -103,6 +116,45 @@ mod tests {
             deadline.check(start + SECOND * 30, 30),
             Some(DrainEnd::StillAnswering)
         );
+    }
+
+    #[test]
+    fn silence_shows_a_loss_unless_the_pending_work_explains_it() {
+        let work = |mean, distribution| Work {
+            kind: WorkKind::Delay,
+            mean,
+            distribution,
+            replicas: false,
+            processor: 0,
+        };
+        let platform = PlatformConfig {
+            slots: 1,
+            work: [Some(work(SECOND, WorkDistribution::Fixed)); 4],
+            functions: [
+                ("long".to_owned(), work(SECOND * 120, WorkDistribution::Fixed)),
+                ("random".to_owned(), work(SECOND, WorkDistribution::Exponential)),
+                (
+                    "short".to_owned(),
+                    work(SECOND / 50, WorkDistribution::Exponential),
+                ),
+            ]
+            .into(),
+            ..PlatformConfig::default()
+        };
+        let needed = |expressions: &[&str]| {
+            let mut pending = PendingWork::default();
+            for expression in expressions {
+                pending.include(&platform, expression);
+            }
+            deadline(Instant::ZERO).needed_drain(pending)
+        };
+        assert_eq!(needed(&["long(1)", "short(1)"]), Some(247));
+        assert_eq!(needed(&["random(1)"]), Some(47));
+        assert_eq!(needed(&["(1+2)*3"; 10]), Some(21));
+
+        // Neither their number nor a long function that is not pending excuses short requests.
+        assert_eq!(needed(&["short(1)"; 500]), None);
+        assert_eq!(needed(&["1+2"; 500]), None);
     }
 
     /// After an interrupt no answer prolongs the wait.

@@ -19,6 +19,7 @@ use crate::driver::{Event, LoadDriver, Subscription};
 use crate::fault;
 use crate::lanes::Address;
 use crate::missed::Missed;
+use crate::pending_work::PendingWork;
 use crate::recorder::Recorder;
 use crate::rereads::Rereader;
 use crate::world::World;
@@ -190,7 +191,15 @@ impl Load for PlatformLoad<'_> {
 
         let pending = rereader.read_outstanding();
         if end_reason == Some(DrainEnd::StillAnswering) {
-            self.recorder.overdue(&pending);
+            self.recorder
+                .for_each_open(&pending, |request| request.overdue = true);
+        } else {
+            let mut work = PendingWork::default();
+            self.recorder
+                .for_each_open(&pending, |request| work.include(platform, &request.expression));
+            self.recorder.for_each_open(&pending, |request| {
+                request.needed_drain = deadline.needed_drain(work);
+            });
         }
         rereader.reread_sample();
 

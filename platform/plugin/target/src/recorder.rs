@@ -123,13 +123,13 @@ impl Recorder {
         self.with_table(|table| table.open.values().filter_map(|operation| operation.id).collect())
     }
 
-    /// Marks answers that may still come, but are no longer awaited.
-    pub(super) fn overdue(&self, pending: &[RequestId]) {
+    /// Visits those of the `pending` requests that still have no answer.
+    pub(super) fn for_each_open(&self, pending: &[RequestId], mut visit: impl FnMut(&mut Operation)) {
         self.with_table(|table| {
             for id in pending {
                 let n = table.ids.get(*id).map(u64::from);
                 if let Some(operation) = n.and_then(|n| table.open.get_mut(&n)) {
-                    operation.overdue = true;
+                    visit(operation);
                 }
             }
         });

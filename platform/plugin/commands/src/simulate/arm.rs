@@ -12,7 +12,7 @@ use tally_model::{
 };
 use tally_platform_history::elasticity::{Criteria, LayerTrace, Scores, ServedTask, StepCurve};
 use tally_platform_history::reference::evaluate;
-use tally_platform_target::{DrainDeadline, DrainEnd};
+use tally_platform_target::{DrainDeadline, DrainEnd, PendingWork};
 use tally_roles::worker::service_time;
 use tally_simulated::{Costs, Request, World};
 
@@ -121,7 +121,8 @@ impl Scenario {
         );
 
         let mut deadline = DrainDeadline::new(samples.last_answer, plan.phases.drain, &platform.timing);
-        let is_idle = deadline.check(world.now(), 0) == Some(DrainEnd::Idle);
+        let is_idle = deadline.check(world.now(), 0) == Some(DrainEnd::Idle)
+            && deadline.needed_drain(samples.pending_work).is_none();
 
         let scored = samples.score();
         Ok(PolicyResult {
@@ -144,6 +145,7 @@ struct ArmSamples<'a> {
     unanswered: u64,
     /// The unanswered requests that the platform still knows.
     pending: u64,
+    pending_work: PendingWork,
     last_answer: tally_model::Instant,
     wrong: u64,
     refused: u64,
@@ -160,6 +162,7 @@ impl<'a> ArmSamples<'a> {
             observations: Vec::new(),
             unanswered: 0,
             pending: 0,
+            pending_work: PendingWork::default(),
             last_answer: trial_start.0,
             wrong: 0,
             refused: 0,
@@ -182,7 +185,10 @@ impl<'a> ArmSamples<'a> {
         self.refused += u64::from(!request.accepted);
         let Some(answer) = &request.answer else {
             self.unanswered += u64::from(request.accepted);
-            self.pending += u64::from(request.accepted && !request.is_forgotten);
+            if request.accepted && !request.is_forgotten {
+                self.pending += 1;
+                self.pending_work.include(self.platform, &request.expression);
+            }
             return;
         };
         self.last_answer = request.done.unwrap_or(self.last_answer);

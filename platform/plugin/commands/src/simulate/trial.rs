@@ -13,8 +13,8 @@ use tally_platform_history::LayerSample;
 use tally_platform_history::PlatformWriter as _;
 use tally_platform_history::{Operation, TrialKeys};
 use tally_platform_reports::SimulationError;
-use tally_platform_target::{DrainDeadline, DrainEnd, Impact, Reservoir};
-use tally_simulated::{Costs, Options, World};
+use tally_platform_target::{DrainDeadline, DrainEnd, Impact, PendingWork, Reservoir};
+use tally_simulated::{Costs, Options, Request, World};
 use tally_trial::TrialError;
 
 use super::calibration::Calibration;
@@ -181,6 +181,7 @@ impl SimulatedRunner<'_> {
         self.world.read_again(self.reread.sorted());
         self.world.advance(REREAD_TIMEOUT);
         self.world.abandon_open_requests();
+        self.record_requests(deadline)?;
         self.collect()?;
 
         for stray in self.world.take_strays() {
@@ -294,16 +295,36 @@ impl SimulatedRunner<'_> {
         }
     }
 
-    /// Records what has finished since the last call.
-    fn collect(&mut self) -> tally_history::Result<()> {
-        for request in self.world.take_finished() {
+    /// Records the requests that have finished, or were abandoned at `deadline`.
+    fn record_requests(&mut self, deadline: Option<DrainDeadline>) -> tally_history::Result<()> {
+        let in_progress =
+            |request: &Request| request.accepted && request.answer.is_none() && !request.is_forgotten;
+        let requests = self.world.take_finished();
+        let mut work = PendingWork::default();
+        for request in &requests {
+            if in_progress(request) {
+                work.include(self.setup.platform, &request.expression);
+            }
+        }
+        let needed_drain = deadline
+            .filter(|_| self.drain_end == Some(DrainEnd::Idle))
+            .and_then(|deadline| deadline.needed_drain(work));
+
+        for request in requests {
             let load = load_of(self.setup.plan, request.n);
-            let is_pending = request.accepted && request.answer.is_none() && !request.is_forgotten;
+            let is_pending = in_progress(&request);
             let mut operation = operation(self.trial_start, load, request);
             operation.overdue = is_pending && self.drain_end == Some(DrainEnd::StillAnswering);
+            operation.needed_drain = needed_drain.filter(|_| is_pending);
             self.track(&operation);
             self.writer.operation(operation)?;
         }
+        Ok(())
+    }
+
+    /// Records what has finished since the last call.
+    fn collect(&mut self) -> tally_history::Result<()> {
+        self.record_requests(None)?;
         for sight in self.world.take_sightings() {
             self.writer.read(read(self.trial_start, sight))?;
         }
