@@ -9,7 +9,16 @@ pub trait PlatformFault {
 
     /// Whether it was aimed at the control plane.
     fn hits_control_plane(&self) -> bool;
+
+    /// Adds to the evidence of its effect that the victim's set answered no request meanwhile.
+    fn note_idle_victim(&mut self);
+
+    /// Whether it has the note of [`Self::note_idle_victim`].
+    fn has_idle_victim(&self) -> bool;
 }
+
+/// Stored fault logs are compared with this text, so it must not change.
+const IDLE_VICTIM: &str = "; its set answered no request during the fault";
 
 impl PlatformFault for FaultRecord {
     fn is_corruption(&self) -> bool {
@@ -18,5 +27,16 @@ impl PlatformFault for FaultRecord {
 
     fn hits_control_plane(&self) -> bool {
         self.role == "control-plane"
+    }
+
+    fn note_idle_victim(&mut self) {
+        if let Some(effect) = &mut self.effective {
+            effect.evidence.push_str(IDLE_VICTIM);
+        }
+    }
+
+    fn has_idle_victim(&self) -> bool {
+        let effective = self.effective.as_ref();
+        effective.is_some_and(|effect| effect.evidence.ends_with(IDLE_VICTIM))
     }
 }

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use tally_history::{Extra, TrialReader};
-use tally_platform_history::{PlatformReader, view_changes};
+use tally_platform_history::{PlatformFault as _, PlatformReader, view_changes};
 use tally_reports::{
     Arm, ArmTrials, Attachment, ComparedRun, Comparison, Detail, Document, Sections, Slot, Subject,
     TrialReport, unit,
@@ -97,7 +97,21 @@ impl Sections for Platform {
 
     fn caveat(&self, trial: &TrialReport) -> Option<String> {
         let error: Option<SimulationError> = trial.extra.get("simulation_error");
-        error.map(|error| error.to_string())
+        let idle: Vec<String> = trial
+            .faults
+            .iter()
+            .filter(|fault| fault.has_idle_victim())
+            .map(|fault| format!("`{}`", fault.name))
+            .collect();
+        let mut sentences = Vec::new();
+        if !idle.is_empty() {
+            sentences.push(format!(
+                "In at least one trial, no request was seen to need the victim of {}.",
+                idle.join(" or ")
+            ));
+        }
+        sentences.extend(error.map(|error| error.to_string()));
+        (!sentences.is_empty()).then(|| sentences.join(" "))
     }
 
     fn trial(&self, doc: &mut Document, slot: Slot, trial: &TrialReport) {

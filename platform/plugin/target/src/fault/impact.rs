@@ -168,10 +168,7 @@ fn explain_member(
         record.problem = Some(format!("{} got no task to lie about", record.target));
         return;
     }
-    if is_idle_stall(record, effective, answered) {
-        let problem = format!("no request needed the operation of {}", record.target);
-        record.problem.get_or_insert(problem);
-    }
+    explain_idleness(record, effective, answered);
 
     let healed = record.healed.as_ref().map(|healed| healed.at);
     let restored: Option<Vec<u64>> = nodes
@@ -241,27 +238,52 @@ fn is_idle_liar(record: &FaultRecord, effective: u64, answered: &[Answered]) -> 
     record.is_corruption() && record.detected.is_none() && !answered.iter().any(was_computed_meanwhile)
 }
 
-/// Whether a fault that only delays its victims was over before the platform noticed it or a request needed their operation.
-fn is_idle_stall(record: &FaultRecord, effective: u64, answered: &[Answered]) -> bool {
-    let (None, Some(healed)) = (&record.detected, &record.healed) else {
-        return false;
+/// Records that the victims' sets did no work during the fault. A fault that only delays its victims then tested nothing,
+/// unless the platform noticed it. Any other fault still tested the repair.
+fn explain_idleness(record: &mut FaultRecord, effective: u64, answered: &[Answered]) {
+    let Some(healed) = record.healed.as_ref().map(|effect| effect.at) else {
+        return;
     };
     let sets: Vec<SetId> = victim_nodes(record)
         .iter()
         .filter_map(|node| node.set())
         .collect();
-    let is_in_layer = |set: &SetId| sets.iter().any(|own| own.layer == set.layer);
-    let may_have_waited = |request: &Answered| {
-        request.intended <= healed.at
-            && request
-                .done
-                .is_none_or(|done| done >= effective && request.sets.iter().any(is_in_layer))
+    let is_unnoticed_stall = record.detected.is_none()
+        && matches!(
+            record.recorded_kind(),
+            RecordedKind::Pause | RecordedKind::Slow | RecordedKind::Blackhole | RecordedKind::Partition
+        );
+    // A repair can fit between two requests, which does not make the set idle.
+    let end = if is_unnoticed_stall {
+        healed
+    } else {
+        healed.max(effective.saturating_add(record.duration))
     };
-    matches!(
-        record.recorded_kind(),
-        RecordedKind::Pause | RecordedKind::Slow | RecordedKind::Blackhole | RecordedKind::Partition
-    ) && !sets.is_empty()
-        && !answered.iter().any(may_have_waited)
+    let may_have_needed = |is_relevant: &dyn Fn(&SetId) -> bool| {
+        answered.iter().any(|request| {
+            request.intended <= end
+                && request
+                    .done
+                    .is_none_or(|done| done >= effective && request.sets.iter().any(is_relevant))
+        })
+    };
+    if sets.is_empty() || record.is_corruption() || may_have_needed(&|set| sets.contains(set)) {
+        return;
+    }
+
+    // An answer names only the set that finished a task, so a late one may have waited for the victim first.
+    let may_have_moved =
+        record.symptom.is_some() && may_have_needed(&|set| sets.iter().any(|own| own.layer == set.layer));
+    if is_unnoticed_stall && !may_have_moved {
+        let problem = format!(
+            "the set of {} was idle, and the platform did not notice the fault; \
+             raise the load on it, lengthen `for`, or name a busy `member`",
+            record.target
+        );
+        record.problem.get_or_insert(problem);
+    } else if is_unnoticed_stall || !may_have_moved {
+        record.note_idle_victim();
+    }
 }
 
 /// When those sets had answered the first request that was due since `restored_at`, and all that were due before it.

@@ -83,8 +83,7 @@ impl Selection {
             Pick::All => max_sets * usize::from(platform.replicas).max(1),
         };
         let members = MemberSelector::of(injection.selector).ok_or_else(|| injection.unsupported())?;
-        let has_choice =
-            members.member.is_none() && members.operation.is_none() && injection.selector.pick != Pick::All;
+        let has_choice = members.member.is_none() && injection.selector.pick != Pick::All;
         Ok(Self {
             members,
             loaded: if has_choice {
@@ -144,7 +143,10 @@ impl Selection {
         ready.sort_by_key(|set| set.id);
         ready.shuffle(&mut rng);
 
-        let is_idle = |set: &&SetRecord| !self.loaded.is_empty() && !self.loaded.contains(&set.id.layer);
+        // An operation that no load uses was named on purpose, so any of its sets will do.
+        let is_wanted = |layer: Layer| wanted.is_none_or(|wanted| is_aimed_at(layer, wanted));
+        let has_load = self.loaded.iter().copied().any(is_wanted);
+        let is_idle = |set: &&SetRecord| has_load && !self.loaded.contains(&set.id.layer);
         // Sets with load come first. The sort is stable, so the shuffled order is otherwise kept.
         ready.sort_by_key(is_idle);
         if ready.first().is_some_and(is_idle) {
@@ -291,6 +293,27 @@ mod tests {
             };
             assert_eq!(selection.choose(&sets).unwrap()[0].node, worker);
             assert!(selection.choose(&sets[..2]).is_err());
+        }
+    }
+
+    #[test]
+    fn an_operation_prefers_its_loaded_layers() {
+        let mut sets = [0, 1, 2].map(|number| set(number, SetState::Ready));
+        sets[1].id.layer = Layer::Function(0);
+        sets[2].id.layer = Layer::Function(1);
+        for record in &mut sets {
+            record.worker.as_mut().unwrap().node = NodeId::Worker(record.id);
+        }
+        for seed in 0..50 {
+            for (operation, expected) in [(Layer::Call, sets[2].id), (Layer::Add, sets[0].id)] {
+                let mut selection = Selection {
+                    seed,
+                    loaded: [Layer::Function(1)].into(),
+                    ..Selection::with_role(FaultType::Worker, 1)
+                };
+                selection.members.operation = Some(operation);
+                assert_eq!(selection.choose(&sets).unwrap()[0].node, NodeId::Worker(expected));
+            }
         }
     }
 

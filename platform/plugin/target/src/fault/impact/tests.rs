@@ -267,13 +267,41 @@ fn the_detection_of_a_later_fault_is_not_that_of_an_unnoticed_one() {
 }
 
 #[test]
-fn an_unnoticed_stall_in_a_layer_without_requests_proves_nothing() {
+fn an_unnoticed_stall_of_an_idle_set_proves_nothing() {
     for kind in ["pause", "slow", "silence", "partition"] {
-        for (set, is_confirmed) in [("mul-0", false), ("add-0", true), ("add-1", true)] {
+        for (set, is_confirmed) in [("mul-0", false), ("add-0", true), ("add-1", false)] {
             let mut records = [pause("add-0/worker")];
             records[0].kind = kind.into();
             explain(&mut records, &[], &[answer(500, 510, set)]);
             assert_eq!(records[0].problem.is_none(), is_confirmed, "{kind} {set}");
+        }
+    }
+}
+
+#[test]
+fn a_late_answer_from_another_set_may_have_waited_for_the_victim() {
+    for (set, is_confirmed) in [("mul-0", false), ("add-1", true)] {
+        let mut records = [pause("add-0/worker")];
+        explain(
+            &mut records,
+            &[],
+            &[answer(10, 20, set), answer(500, 9_000_000, set)],
+        );
+        assert_eq!(records[0].problem.is_none(), is_confirmed, "{set}");
+        assert_eq!(records[0].has_idle_victim(), is_confirmed, "{set}");
+    }
+}
+
+#[test]
+fn a_noticed_fault_of_an_idle_set_is_confirmed_with_a_note() {
+    let observations = [observation(200, Step::FaultRaised, "add-0/worker")];
+    for kind in ["kill", "pause"] {
+        for (set, is_idle) in [("mul-0", true), ("add-1", true), ("add-0", false)] {
+            let mut records = [fault("worker", "add-0/worker")];
+            records[0].kind = kind.into();
+            explain(&mut records, &observations, &[answer(950, 960, set)]);
+            assert_eq!(records[0].problem, None);
+            assert_eq!(records[0].has_idle_victim(), is_idle, "{kind} {set}");
         }
     }
 }
