@@ -177,6 +177,29 @@ fn a_platform_lives_from_up_to_down() {
     assert!(sandbox.tally(&["down"]).expect(0).out.contains("nothing runs"));
 }
 
+#[test]
+fn only_unstated_pool_settings_yield_to_the_running_platform() {
+    let _turn = turn();
+    let sandbox = Sandbox::new();
+    sandbox.tally(&["up", "--protocol", "none"]).expect(0);
+    let with = |setting: &str| SMALL.replace("scaler = \"fixed-1\"", setting);
+    for setting in ["pools = 'per-operation'", "slots = 1"] {
+        let file = sandbox.write("stated.toml", &with(setting));
+        let refusal = sandbox.tally(&["run", &file, "--attach"]).expect(2).err;
+        assert!(refusal.contains("pools: shared runs"), "{refusal}");
+    }
+
+    // This drain covers `task_timeout`, but not the four times as long of a shared pool.
+    let fault = "\n[[fault]]\nname = 'f'\nkind = 'pause'\nrole = 'worker'\nat = '100ms'\nfor = '500ms'\n";
+    let file = sandbox.write("short.toml", &(with("").replace("60s", "5s") + fault));
+    let notes = sandbox
+        .tally(&["run", &file, "--attach", "--dry-run"])
+        .expect(0)
+        .err;
+    assert!(notes.contains("drains for up to 20 s"), "{notes}");
+    sandbox.tally(&["down"]).expect(0);
+}
+
 /// A platform without a state file is a leak: exit code 7, and the process is named.
 #[test]
 fn a_platform_that_nobody_owns_is_a_leak() {
@@ -190,20 +213,26 @@ fn a_platform_that_nobody_owns_is_a_leak() {
         .find(|member| member.name == "supervisor")
         .unwrap();
     let elsewhere = sandbox.path("temporary");
-    let done = sandbox
-        .start_with(
-            &["status", "--leaks", "--json"],
-            &[("TALLY_STATE_DIR", &elsewhere)],
-        )
-        .wait()
-        .expect(7);
+    let look_from_elsewhere = || {
+        sandbox
+            .start_with(
+                &["status", "--leaks", "--json"],
+                &[("TALLY_STATE_DIR", &elsewhere)],
+            )
+            .wait()
+    };
+    let (state, hidden) = (sandbox.path("state/platform.json"), sandbox.path("hidden.json"));
+    std::fs::rename(&state, &hidden).unwrap();
+    let done = look_from_elsewhere();
+    std::fs::rename(&hidden, &state).unwrap();
+    let done = done.expect(7);
     let named = done.json()["leaks"]
         .as_array()
         .unwrap()
         .iter()
         .any(|leak| leak["process"] == supervisor.process);
     assert!(named, "{}", done.out);
-    let owned = sandbox.tally(&["status", "--leaks", "--json"]).json();
+    let owned = look_from_elsewhere().json();
     let named = owned["leaks"]
         .as_array()
         .unwrap()

@@ -39,6 +39,32 @@ fn call(sandbox: &Sandbox, name: &str, input: &str) -> Reply {
 }
 
 #[test]
+fn a_name_that_is_synthetic_and_deployed_is_refused() {
+    let _turn = turn();
+    let sandbox = up(&["--protocol", "none"]);
+    deploy(&sandbox, "h", "", ECHO);
+    sandbox.tally(&["down", "--keep-data"]).expect(0);
+    let text = "version = 1\nname = 'clash'\nphases.measure = '1s'\n\
+        [platform]\nprotocol = 'none'\nfunctions = { g.mean = '1ms', h.mean = '1ms' }\n\
+        [[load]]\nname = 'calls'\nrate = '10/s'\nexpr = ['g(1)+h(1)']\n";
+    let file = sandbox.write("clash.toml", text);
+    sandbox.tally(&["up", &file, "--wait", "100"]).expect(0);
+
+    for refusal in [
+        sandbox.tally(&["calc", "g(1)+h(1)"]).expect(2),
+        sandbox.tally(&["run", &file, "--attach"]).expect(6),
+    ] {
+        assert!(refusal.err.contains("`h` is both"), "{}", refusal.err);
+    }
+    assert!(call(&sandbox, "h", "1").text().contains("`h` is both"));
+    sandbox.tally(&["deploy", "g", "f.wasm"]).expect(2);
+
+    sandbox.tally(&["functions", "--remove", "h"]).expect(0);
+    assert_eq!(sandbox.tally(&["calc", "g(1)+h(1)"]).expect(0).out, "2\n");
+    sandbox.tally(&["down"]).expect(0);
+}
+
+#[test]
 fn a_function_lives_from_deployment_to_removal() {
     let _turn = turn();
     let sandbox = up(&["--protocol", "none"]);

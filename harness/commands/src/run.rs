@@ -112,7 +112,12 @@ pub trait RunPlugin {
     ) -> Result<(Vec<Arm>, bool), Vec<ArmError>>;
 
     /// Further changes, as for `--set`, that these experiments need in order to describe where they will run.
-    fn changes(&self, experiments: &[(String, Experiment)], output: &Output) -> Vec<(String, String)>;
+    fn changes(
+        &self,
+        experiments: &[(String, Experiment)],
+        overrides: &[(String, String)],
+        output: &Output,
+    ) -> Vec<(String, String)>;
 
     /// The launcher for a dry run, for which nothing is prepared.
     fn preview(&self) -> std::sync::Arc<dyn tally_runner::run::Launcher>;
@@ -264,7 +269,7 @@ fn read_experiments(
         return Err(exit);
     }
 
-    let changes = plugin.map_or_else(Vec::new, |plugin| plugin.changes(&experiments, output));
+    let changes = plugin.map_or_else(Vec::new, |plugin| plugin.changes(&experiments, overrides, output));
     if !changes.is_empty() {
         overrides.retain(|(key, _)| changes.iter().all(|(changed, _)| changed != key));
         overrides.extend(changes);
@@ -279,6 +284,15 @@ fn read_experiments(
         }
     }
     Ok((experiments, comparisons))
+}
+
+/// Whether the text of an experiment or an override states `table.key`, instead of leaving it to its default.
+pub fn states_key(text: &str, overrides: &[(String, String)], table: &str, key: &str) -> bool {
+    let file = text.parse::<toml::Table>().unwrap_or_default();
+    file.get(table).and_then(|keys| keys.get(key)).is_some()
+        || overrides
+            .iter()
+            .any(|(path, _)| path.split_once('.') == Some((table, key)))
 }
 
 /// Why these agents cannot send the load.

@@ -64,6 +64,11 @@ pub(crate) async fn deploy(
 
     let _upload = app.handle.inner.uploads.acquire().await;
     let module = input::read_body(&app.handle.inner.limits, MAX_MODULE_BYTES, &headers, body).await?;
+    // After the upload, because a client that is still sending would miss the reason.
+    if app.handle.is_synthetic(&name) {
+        let message = format!("`{name}` is a synthetic function of this platform: choose another name");
+        return Err(ApiError::bad_request(message));
+    }
     let deployment = Deployment {
         module: module.into(),
         http,
@@ -137,12 +142,21 @@ pub(crate) async fn call(
     let expression = format!("{name}({})", tally_expression::quote(argument));
     let Resolved { versions, wrong_kind } = submit::resolve_functions(handle, &expression).await?;
     let is_deployed = !versions.is_empty();
-    let response = handle.submit(expression, versions, key, None, None, None).await;
+    let response = handle
+        .submit(expression.clone(), versions, key, None, None, None)
+        .await;
     let id = match response.map_err(|_| read::gateway_unavailable(handle))? {
         Response::Accepted { id } => id,
         Response::Answered { answer } => return Ok(call_response(&answer)),
         Response::Refused { .. } if !is_deployed => {
             return Err(wrong_kind.unwrap_or_else(|| not_found(&name)));
+        }
+        Response::Refused { failure, diagnostics } if handle.is_synthetic(&name) => {
+            return Err(submit::invalid_expression_error(
+                &expression,
+                failure,
+                &diagnostics,
+            ));
         }
         Response::Busy { retry_after } => return Err(read::busy_error(submit::BUSY_MESSAGE, retry_after)),
         other => return read::to_http_response(other, false),

@@ -1,6 +1,6 @@
 //! Connects the HTTP handlers with the gateway: handlers send calls, the gateway's driver answers them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
@@ -64,6 +64,7 @@ pub(crate) struct Inner {
     pub(crate) function_metrics: FunctionMetrics,
     /// The registry, and the token that changes need.
     functions: OnceLock<(Box<dyn Registry>, Option<String>)>,
+    synthetic_functions: OnceLock<BTreeSet<String>>,
     gauge: RwLock<Gauge>,
     events: mpsc::Sender<GatewayEvent>,
     calls: Mutex<HashMap<CallId, oneshot::Sender<Response>>>,
@@ -106,6 +107,7 @@ impl GatewayHandle {
             function_logs: FunctionLogs::default(),
             function_metrics: FunctionMetrics::default(),
             functions: OnceLock::new(),
+            synthetic_functions: OnceLock::new(),
             gauge: RwLock::default(),
             events,
             calls: Mutex::default(),
@@ -120,6 +122,18 @@ impl GatewayHandle {
     /// loopback.
     pub fn serve_functions(&self, registry: Box<dyn Registry>, token: Option<String>) {
         self.inner.functions.get_or_init(|| (registry, token));
+    }
+
+    /// Reserves the names of the platform's synthetic functions, so that no module is deployed under them.
+    pub fn reserve_synthetic(&self, names: BTreeSet<String>) {
+        self.inner.synthetic_functions.get_or_init(|| names);
+    }
+
+    pub(crate) fn is_synthetic(&self, name: &str) -> bool {
+        self.inner
+            .synthetic_functions
+            .get()
+            .is_some_and(|names| names.contains(name))
     }
 
     pub(crate) fn registry(&self) -> Result<&dyn Registry, RegistryError> {

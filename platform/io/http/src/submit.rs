@@ -7,7 +7,7 @@ use axum::http::{HeaderMap, HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Response as HttpResponse};
 use serde_json::{Value, json};
 use tally_expression::Operand;
-use tally_model::function::Versions;
+use tally_model::function::{Version, Versions};
 use tally_model::http::PATH_PREFIX;
 use tally_model::{Diagnostic, Failure, Operation};
 use tally_roles::gateway::Response;
@@ -86,7 +86,14 @@ pub(crate) async fn resolve_functions(handle: &GatewayHandle, text: &str) -> Res
         if resolved.versions.contains_key(name) {
             continue;
         }
-        let Some(function) = handle.registry()?.get(name).await? else {
+        let deployed = handle.registry()?.get(name).await?;
+        if handle.is_synthetic(name) {
+            // The gateway refuses any other version as ambiguous.
+            let version = deployed.map_or(Version::SYNTHETIC, |function| function.version);
+            resolved.versions.insert(name.to_owned(), version);
+            continue;
+        }
+        let Some(function) = deployed else {
             break;
         };
         if function.http {
@@ -143,7 +150,7 @@ fn operand_json(operand: &Operand) -> Value {
 }
 
 /// The error response for a text that is not a valid expression.
-fn invalid_expression_error(text: &str, failure: Failure, diagnostics: &[Diagnostic]) -> ApiError {
+pub(crate) fn invalid_expression_error(text: &str, failure: Failure, diagnostics: &[Diagnostic]) -> ApiError {
     let status = match failure {
         Failure::TooLarge => StatusCode::PAYLOAD_TOO_LARGE,
         _ => StatusCode::BAD_REQUEST,

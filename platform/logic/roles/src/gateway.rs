@@ -111,12 +111,9 @@ impl Gateway {
     fn submit(&mut self, now: Instant, mut submission: Submission, out: &mut Vec<GatewayCommand>) {
         match tally_expression::parse_with_calls(&submission.expression) {
             Ok(expression) => {
-                for (name, _) in expression.calls() {
-                    if submission.http.is_none() && self.synthetic_functions.contains(name) {
-                        submission.functions.insert(name.to_owned(), Version::SYNTHETIC);
-                    }
-                }
-                let refusal = unknown_function(&expression, &submission);
+                let refusal = self
+                    .resolve_synthetic(&expression, &mut submission)
+                    .or_else(|| unknown_function(&expression, &submission));
                 self.admission
                     .submit(now, submission, refusal, &mut self.ledger, out);
             }
@@ -128,6 +125,35 @@ impl Gateway {
                 respond_all([submission.call], &refused, out);
             }
         }
+    }
+
+    /// Adds the versions of the synthetic functions that are called. Returns a refusal if one of their names is deployed too.
+    fn resolve_synthetic(&self, expression: &Expression, submission: &mut Submission) -> Option<Response> {
+        if submission.http.is_some() {
+            return None;
+        }
+        for (name, span) in expression.calls() {
+            if !self.synthetic_functions.contains(name) {
+                continue;
+            }
+            let version = submission
+                .functions
+                .entry(name.to_owned())
+                .or_insert(Version::SYNTHETIC);
+            if *version != Version::SYNTHETIC {
+                let message = format!("`{name}` is both a synthetic and a deployed function");
+                let help = format!("rename the synthetic one, or run `tally functions --remove {name}`");
+                return Some(Response::Refused {
+                    failure: Failure::Syntax,
+                    diagnostics: vec![
+                        Diagnostic::new(code::UNKNOWN_FUNCTION, message)
+                            .at(span)
+                            .help(help),
+                    ],
+                });
+            }
+        }
+        None
     }
 
     fn port(&mut self, now: Instant, event: PortEvent, out: &mut Vec<GatewayCommand>) {

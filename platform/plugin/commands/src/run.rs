@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use tally_agents::Agents;
 use tally_commands::Global;
-use tally_commands::run::{Refusal, Run, RunPlugin};
+use tally_commands::run::{Refusal, Run, RunPlugin, states_key};
 use tally_config::Experiment;
+use tally_model::PlatformConfig;
 use tally_output::{Exit, Output};
-use tally_platform_config::PlatformExperiment;
+use tally_platform_config::{PlatformExperiment, drain_on_shared_pool};
 use tally_platform_target::deploy::{self, Bundle, ClusterTarget};
 use tally_platform_target::{Location, changes_for_shared_pool};
 use tally_runner::comparison::{Arm, ArmError};
@@ -111,17 +112,42 @@ impl RunPlugin for PlatformRun<'_> {
     }
 
     /// An experiment with default settings attaches to a plain `tally up`, and is recorded with the pool that it ran on.
-    fn changes(&self, experiments: &[(String, Experiment)], output: &Output) -> Vec<(String, String)> {
-        if !self.flags.attach {
+    fn changes(
+        &self,
+        experiments: &[(String, Experiment)],
+        overrides: &[(String, String)],
+        output: &Output,
+    ) -> Vec<(String, String)> {
+        let shared = PlatformConfig::shared_pool();
+        let asks_for_another_pool = experiments.iter().any(|(text, one)| {
+            let states = |key: &str| states_key(text, overrides, "platform", key);
+            (states("pools") || states("slots"))
+                && (one.platform().pools, one.platform().slots) != (shared.pools, shared.slots)
+        });
+        if !self.flags.attach || asks_for_another_pool {
             return Vec::new();
         }
         let platforms: Vec<_> = experiments.iter().map(|(_, one)| one.platform()).collect();
-        let changes = changes_for_shared_pool(&platforms);
-        if !changes.is_empty() {
+        let mut changes = changes_for_shared_pool(&platforms);
+        if changes.is_empty() {
+            return changes;
+        }
+        output.note(&format!(
+            "this run uses the settings of the running platform, as if with {}",
+            sets(&changes).join(" ")
+        ));
+
+        // A change applies to every file, so it takes the longest drain and shortens none.
+        if experiments
+            .iter()
+            .any(|(_, one)| drain_on_shared_pool(one) > one.phases.drain)
+        {
+            let longest = experiments.iter().map(|(_, one)| drain_on_shared_pool(one)).max();
+            let seconds = longest.unwrap_or_default().as_nanos().div_ceil(1_000_000_000);
             output.note(&format!(
-                "the platform that runs has a shared pool: {}",
-                sets(&changes).join(" ")
+                "it drains for up to {seconds} s, because a shared pool waits four times `task_timeout` for a silent member"
             ));
+            changes.push(("phases.drain".to_owned(), format!("{seconds}s")));
         }
         changes
     }

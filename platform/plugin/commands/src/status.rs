@@ -125,16 +125,7 @@ fn print_backlog(status: &GatewayStatus, output: &Output) {
 /// Prints the processes whose owner is gone. Normally a supervisor ends with its run, and the platform's processes with
 /// their supervisor.
 fn print_leaks(output: &Output) -> Exit {
-    // The supervisor that `tally up` started outlives its parent on purpose.
-    let detached_supervisor = StateFile::locate()
-        .read()
-        .ok()
-        .flatten()
-        .map(|state| state.process);
-    let orphans: Vec<(u32, String)> = orphan_processes()
-        .into_iter()
-        .filter(|(id, _)| Some(*id) != detached_supervisor)
-        .collect();
+    let orphans = orphan_processes();
     for (id, command) in &orphans {
         output.line(&format!("process {id}: {command}"));
     }
@@ -160,9 +151,24 @@ pub(super) struct Member {
 
 /// Processes of platforms whose supervisor is gone, and programs of experiments whose supervisor is gone.
 pub(super) fn orphan_processes() -> Vec<(u32, String)> {
-    let orphans = members().into_iter().filter(|member| member.is_orphan);
+    let orphans = members()
+        .into_iter()
+        .filter(|member| member.is_orphan && !is_recorded(member.id));
     let orphans = orphans.map(|member| (member.id, member.command));
     orphans.chain(tally_programs::leftovers()).collect()
+}
+
+/// Whether a state directory records this process as its supervisor, which outlives `tally up` on purpose.
+fn is_recorded(id: u32) -> bool {
+    let records = |file: StateFile| matches!(file.read(), Ok(Some(state)) if state.process == id);
+    // A supervisor's standard error is `data/logs/supervisor.log` in its own state directory.
+    let log = std::fs::read_link(format!("/proc/{id}/fd/2")).unwrap_or_default();
+    records(StateFile::locate())
+        || log
+            .ancestors()
+            .nth(3)
+            .map(StateFile::in_folder)
+            .is_some_and(records)
 }
 
 /// Every process of a platform on this machine that this user may inspect, whoever its parent is.

@@ -3,6 +3,8 @@
 mod clock;
 mod corrupt;
 
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tally_config::{
@@ -11,7 +13,7 @@ use tally_config::{
 };
 use tally_core::Capability::{Disk, Host, Machines, Partition, Pods, Processes, Traffic};
 use tally_core::{Capability, KindInfo, Pick, Primitive, Selector};
-use tally_model::{FaultType, Layer, NodeId, Operation, Protocol};
+use tally_model::{FaultType, Layer, NodeId, Operation, PlatformConfig, Protocol};
 
 pub use clock::Clock;
 pub use corrupt::{Corrupt, Lie};
@@ -338,6 +340,21 @@ pub(crate) fn breaks_links(experiment: &Experiment) -> bool {
         .faults
         .iter()
         .any(|fault| matches!(fault.kind.primitive(), Some(Primitive::Network(_))))
+}
+
+/// The experiment's drain, lengthened if a shared pool would redeliver an interrupted task only after it.
+pub fn drain_on_shared_pool(experiment: &Experiment) -> Duration {
+    let layer = PlatformConfig::shared_pool().layer_of(Operation::Add);
+    let timeout = experiment.platform().timing_of(layer).task_timeout;
+    let interrupting = experiment.faults.iter().filter(|fault| {
+        !fault.kind.only_delays()
+            && MemberSelector::of(&fault.selector)
+                .is_some_and(|victim| victim.role != FaultType::ControlPlane)
+    });
+    interrupting
+        .map(|fault| fault.at.saturating_add(fault.length).saturating_add(timeout))
+        .map(|redelivery| redelivery.saturating_sub(experiment.phases.measure))
+        .fold(experiment.phases.drain, Duration::max)
 }
 
 /// Checks that the victim's role exists, and that interrupted work is redelivered before the trial ends.

@@ -12,7 +12,7 @@ mod plugin;
 mod settings;
 
 pub use experiment::PlatformExperiment;
-pub use fault::{CLUSTER_ONLY, Clock, Corrupt, LOCAL_ONLY, Lie, MemberSelector};
+pub use fault::{CLUSTER_ONLY, Clock, Corrupt, LOCAL_ONLY, Lie, MemberSelector, drain_on_shared_pool};
 pub use functions::{
     CallingExpression, ECHO, calling_expressions, calls_modules, layers_in_use, on_demand_layers_in_use,
 };

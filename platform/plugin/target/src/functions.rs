@@ -114,6 +114,20 @@ impl Functions {
     /// Deploys the modules. It replaces none, because a platform of `tally up` has its user's functions.
     pub(crate) fn deploy(&self, world: &dyn World) -> Result<(), String> {
         let mut client = Client::new(world.http(), DEPLOY_TIMEOUT);
+        // The gateway refuses calls of an ambiguous name, which must not count against the platform.
+        for name in self
+            .versions
+            .keys()
+            .filter(|name| !self.modules.contains_key(*name))
+        {
+            let reply = client.get(&format!("/v1/functions/{name}"));
+            if reply.map_err(|error| error.to_string())?.status == 200 {
+                return Err(format!(
+                    "`{name}` is both a synthetic and a deployed function; run `tally functions --remove {name}`, or leave out --attach"
+                ));
+            }
+        }
+
         for (name, (module, _)) in &self.modules {
             let path = format!("/v1/functions/{name}");
             let mut reply = client.get(&path).map_err(|error| error.to_string())?;

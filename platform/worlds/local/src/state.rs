@@ -40,6 +40,11 @@ impl StateFile {
             .or_else(|| var("XDG_STATE_HOME").map(|path| path.join("tally")))
             .or_else(|| var("HOME").map(|path| path.join(".local/state/tally")))
             .unwrap_or_else(|| std::env::temp_dir().join("tally"));
+        Self::in_folder(&folder)
+    }
+
+    /// The file in this state directory.
+    pub fn in_folder(folder: &Path) -> Self {
         Self {
             path: folder.join("platform.json"),
         }

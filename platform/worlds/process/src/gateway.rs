@@ -21,6 +21,7 @@ pub fn start<W: World>(
     let store = Arc::clone(&context.ports.metadata);
     let registry = StoredRegistry::new(store, context.clock, context.platform.timing.retention);
     let token = std::env::var_os(TOKEN_VARIABLE).map(|token| token.to_string_lossy().trim().to_owned());
+    handle.reserve_synthetic(context.platform.functions.keys().cloned().collect());
     handle.serve_functions(Box::new(registry), token.filter(|token| !token.is_empty()));
 
     let (large_sender, large_receiver) = mpsc::channel(MAX_WAITING);

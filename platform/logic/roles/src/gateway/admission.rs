@@ -47,7 +47,7 @@ struct Admitting {
     /// The clients that wait for the response; a repeated submission joins the first.
     calls: Vec<CallId>,
     stage: Stage,
-    /// Set if it calls a function that is not deployed. This is the response, unless the request was accepted earlier.
+    /// Set if it calls an unknown or ambiguous function. This is the response, unless the request was accepted earlier.
     refusal: Option<Response>,
     /// Its answer came before the store confirmed its record.
     answered: bool,
