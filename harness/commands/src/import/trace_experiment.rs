@@ -57,8 +57,9 @@ impl Replay<'_> {
     /// One load of multiplications, on which scaling policies can be scored.
     fn as_one_operation(&self, subject: &str) -> String {
         let recorded = self.recorded;
-        let header = self.header(subject, MIN_DRAIN);
-        let work = service_time(recorded.mean.unwrap_or(DEFAULT_MEAN), recorded.variation);
+        let mean = recorded.mean.unwrap_or(DEFAULT_MEAN);
+        let header = self.header(subject, drain_for(mean));
+        let work = service_time(mean, recorded.variation);
         let load = self.load(
             "trace",
             &scaled(&recorded.counts, self.args.scale),
@@ -101,7 +102,7 @@ impl Replay<'_> {
                 counts,
                 &format!("[\"f{number}({number})\"]"),
             );
-            drain = drain.max((mean / 1e3 * LONGEST_DRAW).ceil());
+            drain = drain.max(drain_for(mean));
         }
         let header = self.header("the functions", drain);
         format!("{header}pools = \"shared\"\nmax = 64\n{declarations}{loads}")
@@ -129,6 +130,11 @@ impl Replay<'_> {
             self.bucket
         )
     }
+}
+
+/// The drain phase in seconds for a mean service time in milliseconds.
+fn drain_for(mean: f64) -> f64 {
+    (mean.min(MAX_MEAN) / 1e3 * LONGEST_DRAW).ceil().max(MIN_DRAIN)
 }
 
 /// The keys `mean` and `dist`.
