@@ -3,14 +3,14 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use tally_ports::{Coalescer, Pacing};
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Response, Status};
 
-use crate::api::RangeRequest;
 use crate::api::kv_client::KvClient;
-use crate::group_commit::{GroupCommit, PACING};
+use crate::api::{Compare, RangeRequest, RequestOp, ResponseHeader};
 use crate::{Error, EtcdConfig};
 
 /// Interval of keep-alive pings on an idle connection, and their timeout.
@@ -18,6 +18,21 @@ const KEEP_ALIVE: Duration = Duration::from_secs(5);
 /// Limits one process's concurrent calls. etcd also executes writes whose callers have given up, so without a
 /// limit the retries after a brief slowdown keep it overloaded permanently.
 const MAX_CONCURRENT_CALLS: usize = 128;
+const GROUP_COMMIT_PACING: Pacing = Pacing {
+    interval: Duration::from_millis(30),
+    full: 16,
+    is_awaited: true,
+};
+
+/// The result for each write is the revision at which it was applied, if it was.
+pub(crate) type GroupCommit = Coalescer<ConditionalWrite, Option<u64>, Error>;
+
+/// A put or a delete, and a condition on the same key.
+#[derive(Clone, Debug)]
+pub(crate) struct ConditionalWrite {
+    pub(crate) condition: Compare,
+    pub(crate) operation: RequestOp,
+}
 
 /// The metadata of one platform in etcd. Clones share the connection, which reconnects by itself.
 #[derive(Clone)]
@@ -65,7 +80,7 @@ impl Etcd {
             channel,
             config,
             calls: Semaphore::new(MAX_CONCURRENT_CALLS),
-            group_commit: GroupCommit::new(PACING),
+            group_commit: GroupCommit::new(GROUP_COMMIT_PACING),
             large_writes: Mutex::default(),
         }));
         let mut kv = etcd.kv();
@@ -125,6 +140,14 @@ pub(crate) fn endpoint(address: &str, timeout: Duration) -> Result<Endpoint, Err
         .http2_keep_alive_interval(KEEP_ALIVE)
         .keep_alive_timeout(KEEP_ALIVE)
         .keep_alive_while_idle(true))
+}
+
+/// The revision in the response header is the revision of this write.
+pub(crate) fn revision_of(header: Option<ResponseHeader>) -> Result<u64, Error> {
+    match header {
+        Some(header) => Ok(header.revision as u64),
+        None => Err(Error::invalid_response("put", "the answer has no header")),
+    }
 }
 
 /// A stream with one request. The call ends when the sender is dropped.

@@ -5,33 +5,17 @@
 //! alone, which is rare: it takes a repeated request or a second answer.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use tally_ports::{Coalescer, Failure as _, Pacing};
+use tally_ports::Failure as _;
 
-use crate::api::{Compare, RequestOp, TxnRequest};
-use crate::store::revision_of;
+use crate::api::TxnRequest;
+use crate::etcd::{ConditionalWrite, revision_of};
 use crate::{Error, Etcd};
 
 /// Half of etcd's default `--max-txn-ops`.
 const MAX_WRITES: usize = 64;
 /// Larger values are written alone, so that a transaction stays below etcd's default `--max-request-bytes` of 1.5 MiB.
 pub(crate) const MAX_GROUPED_BYTES: usize = 8 << 10;
-pub(crate) const PACING: Pacing = Pacing {
-    interval: Duration::from_millis(30),
-    full: 16,
-    is_awaited: true,
-};
-
-/// The result for each write is the revision at which it was applied, if it was.
-pub(crate) type GroupCommit = Coalescer<ConditionalWrite, Option<u64>, Error>;
-
-/// A put or a delete, and a condition on the same key.
-#[derive(Clone, Debug)]
-pub(crate) struct ConditionalWrite {
-    pub(crate) condition: Compare,
-    pub(crate) operation: RequestOp,
-}
 
 impl Etcd {
     /// Returns the revision of the write. None means that it had no effect, although its own condition may hold.

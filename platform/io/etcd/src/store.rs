@@ -6,10 +6,9 @@ use tally_ports::MetadataStore;
 use crate::api::compare::{CompareResult, CompareTarget, TargetUnion};
 use crate::api::request_op::Request;
 use crate::api::response_op::Response;
-use crate::api::{
-    Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, ResponseHeader, TxnRequest,
-};
-use crate::group_commit::{ConditionalWrite, MAX_GROUPED_BYTES};
+use crate::api::{Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest};
+use crate::etcd::{ConditionalWrite, revision_of};
+use crate::group_commit::MAX_GROUPED_BYTES;
 use crate::range::versioned;
 use crate::{Error, Etcd, EtcdWatch, Lease};
 
@@ -158,13 +157,5 @@ impl Etcd {
 fn operation(request: Request) -> RequestOp {
     RequestOp {
         request: Some(request),
-    }
-}
-
-/// The revision in the response header is the revision of this write.
-pub(crate) fn revision_of(header: Option<ResponseHeader>) -> Result<u64, Error> {
-    match header {
-        Some(header) => Ok(header.revision as u64),
-        None => Err(Error::invalid_response("put", "the answer has no header")),
     }
 }
