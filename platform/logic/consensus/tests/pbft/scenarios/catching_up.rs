@@ -7,7 +7,7 @@ use crate::world::World;
 #[test]
 fn checkpoints_empty_the_log() {
     let mut world = World::full(4, 1);
-    for _ in 0..65 {
+    for _ in 0..105 {
         world.submit(12);
         world.assert_answered_within(1_000);
     }

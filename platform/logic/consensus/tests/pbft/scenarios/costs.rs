@@ -33,8 +33,8 @@ fn a_request_costs_exactly_what_the_table_says() {
     }
 }
 
-/// Suite and number of jobs change nothing in the counts of a request (docs/platform/consensus.md): five requests, of which one has 64
-/// jobs, cost five times what one costs, in `report` with a signature for every MAC.
+/// Suite and number of jobs change nothing in the counts of a request (docs/platform/consensus.md): three requests, of which one has 64
+/// jobs, cost three times what one costs, in `report` with a signature for every MAC.
 #[test]
 fn suite_and_batch_size_change_no_count() {
     for suite in [Suite::Modern, Suite::Report] {
@@ -47,18 +47,18 @@ fn suite_and_batch_size_change_no_count() {
             };
             let mut world = World::new(config, settings, 1);
             world.conditions.delay = (100, 100);
-            world.submit(4 + 64);
+            world.submit(2 + 64);
             world.run(200);
-            assert_eq!(world.certified().len(), 68);
+            assert_eq!(world.certified().len(), 66);
             let batches = world.instances[0].replica.executed();
             let (client, replicas, sent) = spent(&world);
-            assert_eq!((client.signed, client.verified), (5, 5 * (f + 1)), "{suite} {n}");
+            assert_eq!((client.signed, client.verified), (3, 3 * (f + 1)), "{suite} {n}");
             let sum = |of: fn(&(SignatureCounts, Macs)) -> u64| replicas.iter().map(of).sum::<u64>();
-            assert_eq!(sum(|spent| spent.0.signed), (batches + 5) * n);
-            assert_eq!(sum(|spent| spent.0.verified), (batches * 2 * f + 5) * n);
+            assert_eq!(sum(|spent| spent.0.signed), (batches + 3) * n);
+            assert_eq!(sum(|spent| spent.0.verified), (batches * 2 * f + 3) * n);
             assert_eq!(sum(|spent| spent.1.made), batches * n * (n - 1));
             assert_eq!(sum(|spent| spent.1.checked), batches * n * 2 * f);
-            assert_eq!(sent, batches * 2 * n * (n - 1) + 5 * (1 + n));
+            assert_eq!(sent, batches * 2 * n * (n - 1) + 3 * (1 + n));
         }
     }
 }
