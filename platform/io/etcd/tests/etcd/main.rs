@@ -94,7 +94,8 @@ async fn concurrent_creations_share_transactions() {
 
     let stored = store.list("", usize::MAX).await.unwrap();
     let mut versions: Vec<u64> = stored.iter().map(|(_, value)| value.version).collect();
-    assert_eq!(puts, Vec::from_iter(versions.iter().copied().map(Put::Written)));
+    let written: Vec<Put> = versions.iter().copied().map(Put::Written).collect();
+    assert_eq!(puts, written);
     versions.dedup();
     assert!(versions.len() <= 20, "{} transactions", versions.len());
 }
