@@ -1,23 +1,8 @@
-//! When calls are made: batching delays and retry backoff.
+//! Retry backoff.
 
 use std::time::Duration;
 
 use rand::RngExt;
-use tally_ports::Pacing;
-
-use crate::batch::MAX_ENTRIES;
-
-pub(crate) const SEND_PACING: Pacing = Pacing {
-    interval: Duration::from_millis(30),
-    full: MAX_ENTRIES,
-    is_awaited: true,
-};
-/// A tenth of the shortest lease. If the process dies meanwhile, the messages are delivered again.
-pub(crate) const DELETE_PACING: Pacing = Pacing {
-    interval: Duration::from_millis(100),
-    full: MAX_ENTRIES,
-    is_awaited: false,
-};
 
 /// Rounds for entries of a batch that fail alone, the first included. The SDK has tried each call that failed as a whole
 /// three times already.

@@ -1,18 +1,30 @@
 //! The public client.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::config::http::HttpResponse;
 use aws_sdk_sqs::error::{ProvideErrorMetadata, SdkError};
 use tally_model::{QueueName, Receipt};
-use tally_ports::Coalescer;
+use tally_ports::{Coalescer, Pacing};
 use tokio::time::Instant;
 
-use crate::batch::FailedEntry;
+use crate::batch::{FailedEntry, MAX_ENTRIES};
 use crate::depth::DepthCache;
-use crate::pacing::{DELETE_PACING, SEND_PACING};
 use crate::{Error, SqsConfig, connect, setup};
+
+const SEND_PACING: Pacing = Pacing {
+    interval: Duration::from_millis(30),
+    full: MAX_ENTRIES,
+    is_awaited: true,
+};
+/// A tenth of the shortest lease. If the process dies meanwhile, the messages are delivered again.
+const DELETE_PACING: Pacing = Pacing {
+    interval: Duration::from_millis(100),
+    full: MAX_ENTRIES,
+    is_awaited: false,
+};
 
 /// The queues of one platform at an SQS service. Clones share connections.
 #[derive(Clone, Debug)]
