@@ -44,3 +44,10 @@ pub struct FaultEvent {
     /// When it was noticed.
     pub noticed: Instant,
 }
+
+impl FaultEvent {
+    /// The note that the scheduler stores when it raises this fault.
+    pub fn note(&self) -> String {
+        format!("type {} by {}", self.kind.numeral(), self.source)
+    }
+}

@@ -2,6 +2,7 @@
 //!
 //! Data only, no behaviour. A type belongs here when two crates exchange it and neither owns it.
 
+mod accusation;
 mod config;
 mod fault;
 pub mod function;
@@ -21,6 +22,7 @@ mod scaling;
 mod set;
 mod text;
 
+pub use accusation::Accusation;
 pub use config::{
     Dispatch, LeaderChange, Limits, PlatformConfig, Pools, Protocol, Suite, Timing, Work, WorkDistribution,
     WorkKind,

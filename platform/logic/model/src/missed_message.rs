@@ -18,7 +18,7 @@ pub enum MissedMessage {
 }
 
 impl MissedMessage {
-    const ALL: [Self; 6] = [
+    pub(crate) const ALL: [Self; 6] = [
         Self::Vote,
         Self::VoteWhileOthersVote,
         Self::Quorum,
@@ -27,7 +27,7 @@ impl MissedMessage {
         Self::DirectResult,
     ];
 
-    /// Its form in packets and observations, which carry reasons as text.
+    /// Its form in packets and stored observations. [`crate::Accusation`] decodes it, so it must not change.
     pub const fn reason(self) -> &'static str {
         match self {
             Self::Vote => "no vote within the quorum timeout",
@@ -37,10 +37,5 @@ impl MissedMessage {
             Self::ReplyWhileOthersReply => "no reply for a quorum timeout while others reply",
             Self::DirectResult => "no result within the quorum timeout",
         }
-    }
-
-    /// The reverse of [`MissedMessage::reason`]; none for any other reason.
-    pub fn from_reason(reason: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|missed| missed.reason() == reason)
     }
 }

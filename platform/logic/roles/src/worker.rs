@@ -15,7 +15,7 @@ use tally_consensus::{
 };
 use tally_expression::compute;
 use tally_model::{
-    Deadline, Epoch, FaultEvent, FaultType, Instant, Job, Machine, NodeId, Observation, Outcome,
+    Accusation, Deadline, Epoch, FaultEvent, FaultType, Instant, Job, Machine, NodeId, Observation, Outcome,
     PlatformConfig, Protocol, SetRecord, Step, TaskId, TaskMessage,
 };
 
@@ -466,7 +466,11 @@ impl WorkerRole {
                     kind,
                     node,
                     incarnation,
-                    source: format!("{}: {reason}", self.node),
+                    source: Accusation {
+                        accuser: self.node,
+                        reason,
+                    }
+                    .to_string(),
                     noticed: now,
                 }))),
                 ClientEvent::PrimaryChanged { epoch, leader } => {

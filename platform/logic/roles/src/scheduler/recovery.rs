@@ -137,7 +137,7 @@ impl Scheduler {
         out.push(Command::Observe(
             Observation::new(now, Step::FaultRaised)
                 .with_node(event.node)
-                .with_note(format!("type {} by {}", event.kind.numeral(), event.source)),
+                .with_note(event.note()),
         ));
         self.send(PendingSend::Fault(body), out);
     }

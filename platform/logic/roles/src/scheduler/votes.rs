@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use tally_consensus::{Certificate, CertificateError, Poll};
 use tally_model::{
-    FaultEvent, FaultType, Instant, Job, MissedMessage, NodeId, Observation, SetId, Step, TaskId, TaskMessage,
+    Accusation, FaultEvent, FaultType, Instant, Job, MissedMessage, NodeId, Observation, SetId, Step, TaskId,
+    TaskMessage,
 };
 
 use super::{Command, Scheduler};
@@ -241,7 +242,11 @@ impl Scheduler {
             kind: FaultType::Follower,
             node,
             incarnation,
-            source: format!("{}: {reason}", NodeId::Control),
+            source: Accusation {
+                accuser: NodeId::Control,
+                reason,
+            }
+            .to_string(),
             noticed: now,
         };
         self.raise(&event, now, out);

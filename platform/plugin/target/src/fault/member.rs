@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use tally_core::{Fault, FaultError, Injection};
 use tally_history::Effect;
 use tally_local::{HarmCount, MemberHarm, What};
-use tally_model::{MissedMessage, NodeId, Observation, SetId, SetRecord, Step};
+use tally_model::{Accusation, NodeId, Observation, SetRecord, Step};
 use tally_substrate::Count;
 
 use super::action::MessageFault;
@@ -46,30 +46,6 @@ enum Proof {
     Counted(Count),
     /// Who accused it, and of what.
     Accused(String),
-}
-
-/// A report against a member, by the worker of its set or by the control plane.
-struct Accusation<'a> {
-    accuser: NodeId,
-    reason: &'a str,
-    /// Set if the member is accused only of silence.
-    missed_message: Option<MissedMessage>,
-}
-
-impl<'a> Accusation<'a> {
-    /// Decodes a note of the form `type III by ACCUSER: REASON`. An observation has no fields for these two.
-    fn from_note(note: &'a str, set: SetId) -> Option<Self> {
-        [NodeId::Worker(set), NodeId::Control]
-            .into_iter()
-            .find_map(|accuser| {
-                let (_, reason) = note.split_once(&format!("{accuser}: "))?;
-                Some(Self {
-                    accuser,
-                    reason,
-                    missed_message: MissedMessage::from_reason(reason),
-                })
-            })
-    }
 }
 
 /// Nanoseconds since the Unix epoch.
@@ -134,15 +110,11 @@ impl<'a, M: Members> MemberFault<'a, M> {
                 && event.at.as_nanos() >= self.requested_at
         });
         let found = raised.filter_map(|event| event.note).find_map(|note| {
-            let Accusation {
-                accuser,
-                reason,
-                missed_message,
-            } = Accusation::from_note(&note, set)?;
-            if missed_message.is_some() {
+            let accusation = Accusation::from_stored(&note, set)?;
+            if accusation.missed_message().is_some() {
                 return None;
             }
-            Some(format!("{} was accused by {accuser}: {reason}", victim.node))
+            Some(format!("{} was accused by {accusation}", victim.node))
         });
         if found.is_none() {
             std::thread::sleep(SEARCH_INTERVAL);
