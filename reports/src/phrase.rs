@@ -1,6 +1,6 @@
 //! Phrases that several sections and charts share.
 
-use tally_history::{FaultRecord, RecordedKind, is_decided};
+use tally_history::{FaultRecord, RecordedKind, RecordedLink, is_decided};
 
 use crate::table::Tone;
 use crate::unit;
@@ -52,16 +52,13 @@ pub(crate) fn fault(fault: &FaultRecord) -> String {
         RecordedKind::Blackhole => "blackhole",
         _ => kind.as_str(),
     };
-    if let Some(links) = fault
-        .targets()
-        .map(|part| link(role, part))
-        .collect::<Option<Vec<_>>>()
-    {
+    if let Some(links) = fault.target_links() {
+        let links: Vec<String> = links.into_iter().map(link).collect();
         return format!("{kind} on connections {}", links.join(", "));
     }
     // For programs, the role lists the candidates and the target those that were chosen.
     let is_candidate = |victim: &str| {
-        role.split(", ").any(|candidate| {
+        fault.candidates().any(|candidate| {
             let number = victim
                 .strip_prefix(candidate)
                 .and_then(|rest| rest.strip_prefix('-'));
@@ -78,23 +75,12 @@ pub(crate) fn fault(fault: &FaultRecord) -> String {
     }
 }
 
-/// Both ends of a link that a network fault on `role` hit. Records name it `from CALLER`, `PROGRAM from CALLER` or `to CALLEE`.
-fn link(role: &str, recorded: &str) -> Option<String> {
-    if let Some(caller) = recorded.strip_prefix("from ") {
-        return Some(format!("from {caller} to {role}"));
+/// The ends of a link, as far as they are known.
+fn link(RecordedLink { caller, callee }: RecordedLink<'_>) -> String {
+    match caller {
+        Some(caller) => format!("from {caller} to {callee}"),
+        None => format!("to {callee}"),
     }
-    if let Some(callee) = recorded.strip_prefix("to ") {
-        // Which of several candidates was the caller is not recorded.
-        let caller = if role.contains(", ") {
-            String::new()
-        } else {
-            format!("from {role} ")
-        };
-        return Some(format!("{caller}to {callee}"));
-    }
-    let (program, caller) = recorded.split_once(" from ")?;
-    let is_program = role.split(", ").any(|candidate| candidate == program);
-    is_program.then(|| format!("from {caller} to {program}"))
 }
 
 #[cfg(test)]

@@ -342,10 +342,7 @@ impl Timeline {
                         name => format!("the end of the last outage of the load `{name}`"),
                     },
                 },
-                None => Effect {
-                    at: loads.iter().filter_map(|(_, course)| course.recovered).min()?,
-                    evidence: FaultRecord::NO_OUTAGE.to_owned(),
-                },
+                None => Effect::no_outage(loads.iter().filter_map(|(_, course)| course.recovered).min()?),
             },
         )
     }

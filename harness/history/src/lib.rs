@@ -39,6 +39,7 @@ mod evidence;
 mod extra;
 mod extra_request;
 mod failures;
+mod fault_text;
 mod frame;
 mod health;
 mod history;
@@ -88,6 +89,7 @@ pub use evidence::{CheckResult, Doubt, Loss, Step, Validity};
 pub use extra::Extra;
 pub use extra_request::{ExtraRequest, Purpose};
 pub use failures::FailureCount;
+pub use fault_text::RecordedLink;
 pub use frame::{
     FRAME_AGE, FRAME_BYTES, FRAME_LIMIT, Frame, FrameDecoder, FrameReader, FrameWriter, Tail, fold_frames,
     parse_line, split_lines,

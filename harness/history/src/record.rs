@@ -76,23 +76,9 @@ pub fn is_retired(faults: &[FaultRecord], nodes: &[String], node: u16) -> bool {
 }
 
 impl FaultRecord {
-    /// The evidence in `recovered` if clients saw no outage. Stored fault logs are compared with this text, so it must not change.
-    pub const NO_OUTAGE: &str = "no outage: the first success of a request that was due since";
-
-    /// The nodes or links that it hit. Stored fault logs list them in one text, `target`.
-    pub fn targets(&self) -> impl Iterator<Item = &str> {
-        self.target.split(", ")
-    }
-
     /// The kind that `kind` names.
     pub fn recorded_kind(&self) -> RecordedKind {
         RecordedKind::from_name(&self.kind)
-    }
-
-    /// Whether clients of a service saw neither errors nor a stall, so that there was nothing to recover from.
-    pub fn had_no_outage(&self) -> bool {
-        let recovered = self.recovered.as_ref();
-        recovered.is_some_and(|effect| effect.evidence == Self::NO_OUTAGE)
     }
 
     /// When it was over; none if it may still be active. A disk fault or a memory limit without an effect still ends by itself.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tally_core::{Built, Capabilities, Fault, FaultError, Injection, Primitive, ProcessFault, RoleSource};
-use tally_history::{Aftermath, Effect, FaultScope};
+use tally_history::{Aftermath, Effect, FaultRecord, FaultScope};
 
 /// Longer than any trial.
 const NEVER: Duration = Duration::from_hours(24 * 365);
@@ -46,7 +46,7 @@ impl Fault for Removal<'_> {
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let effect = self.kill.confirm_effect()?;
         self.is_dead = true;
-        for victim in self.victims.split(", ") {
+        for victim in FaultRecord::names_in(&self.victims) {
             self.nodes.retire(victim);
         }
         Ok(effect)
@@ -68,7 +68,7 @@ impl Fault for Removal<'_> {
         if !self.is_dead {
             return Aftermath::default();
         }
-        let retired = self.victims.split(", ").map(str::to_owned);
+        let retired = FaultRecord::names_in(&self.victims).map(str::to_owned);
         Aftermath {
             retired: retired.collect(),
             ..Aftermath::default()

@@ -17,7 +17,8 @@ pub trait PlatformFault {
     fn has_idle_victim(&self) -> bool;
 }
 
-/// Stored fault logs are compared with this text, so it must not change.
+/// The stored form of an idle victim, for which fault logs have no field. Only this file writes and decodes it, and it must
+/// not change.
 const IDLE_VICTIM: &str = "; its set answered no request during the fault";
 
 impl PlatformFault for FaultRecord {
@@ -38,5 +39,31 @@ impl PlatformFault for FaultRecord {
     fn has_idle_victim(&self) -> bool {
         let effective = self.effective.as_ref();
         effective.is_some_and(|effect| effect.evidence.ends_with(IDLE_VICTIM))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_idle_victim_survives_its_stored_form() {
+        let mut fault = FaultRecord::planned("crash", "kill", "worker", 0, 1);
+        fault.effective = Some(tally_history::Effect {
+            at: 0,
+            evidence: "gone".into(),
+        });
+        assert!(!fault.has_idle_victim());
+        fault.note_idle_victim();
+        let stored = serde_json::to_string(&fault).unwrap();
+        assert!(
+            stored.contains(r#""gone; its set answered no request during the fault""#),
+            "{stored}"
+        );
+        assert!(
+            serde_json::from_str::<FaultRecord>(&stored)
+                .unwrap()
+                .has_idle_victim()
+        );
     }
 }
