@@ -1,6 +1,7 @@
 //! `cpu-stress`: threads of this process keep CPUs busy, so the fault cannot outlive Tally.
 
 use std::hint::black_box;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread::JoinHandle;
@@ -43,9 +44,14 @@ impl FaultFamily for CpuStress {
 }
 
 fn is_on_this_host(service: &Service) -> bool {
-    // The loopback addresses: 127.0.0.0/8 and ::1 (RFC 6890).
-    let is_loopback = |host: &str| host == "localhost" || host == "::1" || host.starts_with("127.");
     service.shares_host() || service.url.as_ref().is_some_and(|url| is_loopback(&url.host))
+}
+
+fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost")
+        || host
+            .parse()
+            .is_ok_and(|address: IpAddr| address.to_canonical().is_loopback())
 }
 
 impl FaultAction for CpuStress {
@@ -195,5 +201,27 @@ mod tests {
         assert!(fault.threads.is_empty());
         let healed = record.healed.unwrap().evidence;
         assert!(healed.starts_with("1 thread(s) ended after 0."), "{healed}");
+    }
+
+    #[test]
+    fn a_name_that_begins_like_a_loopback_address_is_another_host() {
+        for host in [
+            "localhost",
+            "LOCALHOST",
+            "127.0.0.1",
+            "127.8.9.1",
+            "::1",
+            "::ffff:127.0.0.1",
+        ] {
+            assert!(is_loopback(host), "{host}");
+        }
+        for host in [
+            "127.example.com",
+            "127.0.0.1.example.com",
+            "localhost.example.com",
+            "192.0.2.1",
+        ] {
+            assert!(!is_loopback(host), "{host}");
+        }
     }
 }
