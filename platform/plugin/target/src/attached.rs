@@ -14,8 +14,6 @@ use super::gateway::Client;
 
 /// Timeout for reading the platform's settings.
 const SETTINGS_TIMEOUT: Duration = Duration::from_secs(2);
-/// Prefixes of settings that experiment files omit.
-const FLATTENED_GROUPS: [&str; 3] = ["timing.", "bounds.", "scaling."];
 
 /// The platform that `tally up` started, if it has these settings.
 ///
@@ -130,7 +128,8 @@ fn effective_settings(config: &PlatformConfig) -> BTreeMap<String, String> {
     // Going through the serialized form compares a new setting without a list of fields to maintain.
     let mut value = serde_json::to_value(&effective).unwrap_or_default();
     value["scaler"] = effective.scaler.to_string().into();
-    // These two are not serialized if they have their defaults.
+    // These are not serialized if they have their defaults.
+    value["breakable"] = effective.breakable.into();
     value["pools"] = effective.pools.name().into();
     value["slots"] = effective.slots.into();
     let work: serde_json::Map<String, Value> = Operation::ALL
@@ -148,12 +147,26 @@ fn effective_settings(config: &PlatformConfig) -> BTreeMap<String, String> {
     found
 }
 
+/// The key of `[platform]` for a dotted path in the serialized settings. A setting without a key is described instead.
+fn name_in_experiment(path: &str) -> String {
+    let parts: Vec<&str> = path.split('.').collect();
+    match parts.as_slice() {
+        ["corruptible"] => "support for `corrupt` faults".to_owned(),
+        ["breakable"] => "support for network faults".to_owned(),
+        ["function_layers"] => "functions with their own pools".to_owned(),
+        ["scaling", "program"] => "the program of `scaler`".to_owned(),
+        ["scaling", "interval"] => "scale_interval".to_owned(),
+        ["scaling", "processors"] => "cpus".to_owned(),
+        ["timing" | "bounds" | "scaling" | "limits", key @ ..] => key.join("."),
+        [table @ .., "distribution"] => format!("{}.dist", table.join(".")),
+        [table @ .., "processor"] => format!("{}.cpu", table.join(".")),
+        _ => path.to_owned(),
+    }
+}
+
 /// Adds each setting in `value` to `found`, under its dotted name. A duration counts as one setting.
 fn flatten_settings(path: &str, value: &Value, found: &mut BTreeMap<String, String>) {
-    let name = || match FLATTENED_GROUPS.iter().find_map(|group| path.strip_prefix(group)) {
-        Some("interval") => "scale_interval".to_owned(),
-        stripped => stripped.unwrap_or(path).to_owned(),
-    };
+    let name = || name_in_experiment(path);
     match value {
         Value::Null => {}
         Value::Object(fields) => match serde_json::from_value::<Duration>(value.clone()) {
@@ -205,15 +218,15 @@ mod tests {
             differences(&running, &wanted),
             [
                 "dispatch: event runs, the experiment asks for report",
-                "limits.pending: 20000 runs, the experiment asks for 7",
                 "min: 1 runs, the experiment asks for 2",
                 "objective: 500ms runs, the experiment asks for 1s",
+                "pending: 20000 runs, the experiment asks for 7",
                 "scaler: threshold runs, the experiment asks for fixed-3",
                 "task_timeout: 5s runs, the experiment asks for 1.5s",
-                "work.add.distribution: none runs, the experiment asks for fixed",
+                "work.add.cpu: none runs, the experiment asks for 0",
+                "work.add.dist: none runs, the experiment asks for fixed",
                 "work.add.kind: none runs, the experiment asks for delay",
                 "work.add.mean: none runs, the experiment asks for 20ms",
-                "work.add.processor: none runs, the experiment asks for 0",
                 "work.add.replicas: none runs, the experiment asks for false",
             ]
         );
@@ -237,6 +250,24 @@ mod tests {
         assert_eq!(
             differences(&certified, &larger),
             ["replicas: 4 runs, the experiment asks for 7"]
+        );
+    }
+
+    #[test]
+    fn internal_names_are_not_shown() {
+        let mut wanted = PlatformConfig {
+            corruptible: true,
+            breakable: true,
+            ..PlatformConfig::default()
+        };
+        wanted.scaling.processors = Some(2);
+        assert_eq!(
+            differences(&PlatformConfig::default(), &wanted),
+            [
+                "cpus: none runs, the experiment asks for 2",
+                "support for `corrupt` faults: false runs, the experiment asks for true",
+                "support for network faults: false runs, the experiment asks for true",
+            ]
         );
     }
 }
