@@ -47,3 +47,89 @@ impl PendingWork {
         self.longest_request * 2 + self.intermediate_tasks
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use tally_model::WorkKind;
+
+    use super::*;
+
+    /// A platform on which every operator takes `seconds` on average.
+    fn platform(seconds: u64, distribution: WorkDistribution, slots: u32) -> PlatformConfig {
+        let work = Work {
+            kind: WorkKind::Delay,
+            mean: Duration::from_secs(seconds),
+            distribution,
+            replicas: false,
+            processor: 0,
+        };
+        PlatformConfig {
+            work: [Some(work); 4],
+            slots,
+            ..PlatformConfig::default()
+        }
+    }
+
+    /// The silence that requests with these numbers of tasks explain.
+    fn silence(platform: &PlatformConfig, requests: &[usize]) -> Duration {
+        let mut pending = PendingWork::default();
+        for tasks in requests {
+            let operands: Vec<String> = (0..=*tasks).map(|operand| (operand + 2).to_string()).collect();
+            pending.include(platform, &operands.join("+"));
+        }
+        pending.silence()
+    }
+
+    fn requests() -> impl Strategy<Value = Vec<usize>> {
+        prop::collection::vec(1..6_usize, 1..12)
+    }
+
+    proptest! {
+        /// One slot runs the tasks in any order, and a crash repeats one of them.
+        #[test]
+        fn no_order_of_tasks_outlasts_the_silence(
+            mut requests in requests(),
+            seconds in 1..60_u64,
+            picks in prop::collection::vec(0..1_000_usize, 60),
+        ) {
+            let allowed = silence(&platform(seconds, WorkDistribution::Fixed, 1), &requests);
+            let mut tasks_run = 1;
+            for pick in picks {
+                let request = pick % requests.len();
+                requests[request] -= 1;
+                tasks_run += 1;
+                if requests[request] == 0 {
+                    break;
+                }
+            }
+            prop_assert!(Duration::from_secs(seconds * tasks_run) <= allowed);
+        }
+
+        /// Each task of such a backlog ends in an answer, so its length must not hide a loss.
+        #[test]
+        fn a_backlog_of_single_tasks_adds_no_silence(count in 1..50_usize, seconds in 1..60_u64) {
+            let requests = vec![1; count];
+            for (distribution, means) in [(WorkDistribution::Fixed, 2), (WorkDistribution::Exponential, 40)] {
+                let allowed = silence(&platform(seconds, distribution, 1), &requests);
+                prop_assert_eq!(allowed, Duration::from_secs(seconds * means));
+            }
+        }
+
+        #[test]
+        fn the_silence_grows_with_the_work_in_any_order(
+            mut requests in requests(),
+            seconds in 1..60_u64,
+            slots in 1..17_u32,
+        ) {
+            let fixed = |seconds, slots| platform(seconds, WorkDistribution::Fixed, slots);
+            let allowed = silence(&fixed(seconds, slots), &requests);
+            prop_assert_eq!(silence(&PlatformConfig::default(), &requests), Duration::ZERO);
+            prop_assert!(silence(&fixed(seconds, slots), &requests[1..]) <= allowed);
+            prop_assert!(silence(&fixed(seconds, slots + 1), &requests) <= allowed);
+            prop_assert!(silence(&fixed(seconds + 1, slots), &requests) > allowed);
+            requests.sort_unstable();
+            prop_assert_eq!(silence(&fixed(seconds, slots), &requests), allowed);
+        }
+    }
+}

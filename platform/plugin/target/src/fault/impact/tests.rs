@@ -1,5 +1,6 @@
 //! Tests what is concluded from observations and answers.
 
+use proptest::prelude::*;
 use tally_model::{Instant, Layer};
 
 use super::*;
@@ -302,6 +303,59 @@ fn a_noticed_fault_of_an_idle_set_is_confirmed_with_a_note() {
             explain(&mut records, &observations, &[answer(950, 960, set)]);
             assert_eq!(records[0].problem, None);
             assert_eq!(records[0].has_idle_victim(), is_idle, "{kind} {set}");
+        }
+    }
+}
+
+/// Prompt answers that did not need `add-0` during [`fault`]: those of other sets, and its own before and after.
+fn unrelated_answers() -> impl Strategy<Value = Vec<Answered>> {
+    let request = prop_oneof![
+        (0..2_000_u64).prop_map(|due| answer(due, due + 10, "mul-0")),
+        (0..2_000_u64).prop_map(|due| answer(due, due + 10, "add-1")),
+        (0..90_u64).prop_map(|due| answer(due, due + 10, "add-0")),
+        (1_101..2_000_u64).prop_map(|due| answer(due, due + 10, "add-0")),
+    ];
+    prop::collection::vec(request, 0..20)
+}
+
+/// The completed record of a fault of the worker of `add-0`.
+fn explained(kind: &str, is_noticed: bool, answered: &[Answered]) -> FaultRecord {
+    let raised = is_noticed.then(|| observation(200, Step::FaultRaised, "add-0/worker"));
+    let mut record = fault("worker", "add-0/worker");
+    record.kind = kind.into();
+    explain(std::slice::from_mut(&mut record), raised.as_slice(), answered);
+    record
+}
+
+const KILL_AND_STALLS: [&str; 5] = ["kill", "pause", "slow", "silence", "partition"];
+
+proptest! {
+    #[test]
+    fn an_idle_victim_is_always_reported(answered in unrelated_answers(), is_noticed in any::<bool>()) {
+        for kind in KILL_AND_STALLS {
+            let record = explained(kind, is_noticed, &answered);
+            let tested_repair = is_noticed || kind == "kill";
+            prop_assert_eq!(record.has_idle_victim(), tested_repair, "{}", kind);
+            prop_assert_eq!(record.problem.is_none(), tested_repair, "{}", kind);
+        }
+    }
+
+    /// A request without an answer names no set, so it may have needed the victim.
+    #[test]
+    fn one_request_that_may_have_needed_the_victim_makes_it_busy(
+        mut answered in unrelated_answers(),
+        due in 90..=900_u64,
+        is_answered in any::<bool>(),
+        is_noticed in any::<bool>(),
+    ) {
+        let mut request = answer(due, due + 10, "add-0");
+        if !is_answered {
+            (request.done, request.sets) = (None, Vec::new());
+        }
+        answered.push(request);
+        for kind in KILL_AND_STALLS {
+            let record = explained(kind, is_noticed, &answered);
+            prop_assert!(!record.has_idle_victim() && record.problem.is_none(), "{:?}", record);
         }
     }
 }
