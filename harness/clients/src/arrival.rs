@@ -1,8 +1,9 @@
-//! When the bytes of a read arrived, by the kernel's receive timestamp. The time that the sending thread took to get to them is
-//! then no part of a latency.
+//! Finds out when received bytes arrived, from the kernel's receive timestamp. A latency then excludes the time that
+//! the response waited in the socket for the sending thread to read it.
 //!
-//! A timestamp can be too early in two ways, and either would flatter the service. It is that of the last segment, which may have
-//! waited for an earlier one to be retransmitted. And it is wall-clock time, which can be set. [`Arrivals`] bounds both errors.
+//! A timestamp can be too early for two reasons, and either would make the service look faster than it is. It belongs
+//! to the last TCP segment, which may have been unreadable until an earlier segment was retransmitted. And it is
+//! wall-clock time, which can jump. [`Arrivals`] bounds both errors.
 
 use std::io::IoSliceMut;
 use std::net::TcpStream;
@@ -52,22 +53,22 @@ pub(crate) struct Moment {
     pub(crate) wall_origin: i64,
 }
 
-/// The last two polls of a thread's sockets. What the latest one reported became readable between them.
+/// The last two polls of a thread's sockets. The bytes that the latest poll reported became readable between the two.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Polls {
     previous: Moment,
     latest: Moment,
     /// How many nanoseconds the latest poll blocked.
-    blocked: u64,
+    blocked_ns: u64,
 }
 
 impl Polls {
-    /// A poll has returned `now`, after it had `blocked` for that long.
-    pub(crate) const fn push(&mut self, now: Moment, blocked: u64) {
+    /// Records a poll that returned at `now`, after blocking for `blocked_ns`.
+    pub(crate) const fn push(&mut self, now: Moment, blocked_ns: u64) {
         *self = Self {
             previous: self.latest,
             latest: now,
-            blocked,
+            blocked_ns,
         };
     }
 }
@@ -81,21 +82,22 @@ pub(crate) struct Arrivals {
 }
 
 impl Arrivals {
-    /// When bytes with this `timestamp`, which are read `now`, became readable. `run_delay` reads the current total.
+    /// When the bytes with this kernel `timestamp`, read at `now`, became readable. `run_delay` returns how long the
+    /// thread has waited for a CPU in total; it costs a system call, so it is called only if needed.
     pub(crate) fn time(&self, timestamp: i64, now: Moment, run_delay: impl FnOnce() -> u64) -> u64 {
         let Polls {
             previous,
             latest,
-            blocked,
+            blocked_ns,
         } = self.polls;
         // If the wall clock was set meanwhile, this is the later of the two possible times.
         let stamped = (timestamp - previous.wall_origin.min(now.wall_origin)).max(0) as u64;
 
         let mut earliest = previous.at;
-        if blocked > WAKE_UP_NS && stamped + WAKE_UP_NS < latest.at {
+        if blocked_ns > WAKE_UP_NS && stamped + WAKE_UP_NS < latest.at {
             // Readable bytes wake the poll at once, so they cannot have been readable while it slept. The sleep is the time
             // that the poll blocked, minus the time that the thread waited for a CPU.
-            earliest += blocked.saturating_sub(run_delay().saturating_sub(self.run_delay));
+            earliest += blocked_ns.saturating_sub(run_delay().saturating_sub(self.run_delay));
         }
         stamped.max(earliest).min(now.at)
     }

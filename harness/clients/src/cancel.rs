@@ -1,7 +1,7 @@
 //! Cancels abandoned requests on a connection of their own, for servers that would otherwise keep working on them.
 //!
-//! The sending thread only queues a cancellation. It hands the abandoned socket over too, because a pooler forwards a cancellation
-//! only while the client that it belongs to is connected.
+//! The sending thread only queues a cancellation. It hands the abandoned socket over too, because a connection pooler
+//! such as PgBouncer forwards a cancellation only while the client that it belongs to is connected.
 
 use std::collections::VecDeque;
 use std::io::{self};
@@ -43,7 +43,7 @@ impl Cancellations {
         let (queue, queued) = sync_channel(connections);
         thread::Builder::new()
             .name("tally-cancel".to_owned())
-            .spawn_scoped(scope, move || work(endpoint, &queued))?;
+            .spawn_scoped(scope, move || send_queued(endpoint, &queued))?;
         Ok(Some(Self(queue)))
     }
 
@@ -58,7 +58,7 @@ impl Cancellations {
     }
 }
 
-fn work(endpoint: &Endpoint, queued: &Receiver<Cancellation>) {
+fn send_queued(endpoint: &Endpoint, queued: &Receiver<Cancellation>) {
     thread::scope(|scope| {
         let mut running: VecDeque<ScopedJoinHandle<'_, ()>> = VecDeque::new();
         for cancellation in queued {
@@ -67,8 +67,8 @@ fn work(endpoint: &Endpoint, queued: &Receiver<Cancellation>) {
                 let _ = running.pop_front().map(ScopedJoinHandle::join);
             }
             let cancel = move || {
-                let left = cancellation.deadline.saturating_duration_since(Instant::now());
-                send_cancellation(endpoint, cancellation.server, &cancellation.request, left);
+                let time_left = cancellation.deadline.saturating_duration_since(Instant::now());
+                send_cancellation(endpoint, cancellation.server, &cancellation.request, time_left);
                 drop(cancellation.abandoned);
             };
             running.extend(thread::Builder::new().spawn_scoped(scope, cancel));

@@ -1,4 +1,4 @@
-//! Nanoseconds since the start of the run, read from the clock that sleeps are made on.
+//! The run's clock: nanoseconds since its start, read from `CLOCK_MONOTONIC`, which the kernel also uses for sleeps.
 
 use std::time::Instant;
 
@@ -17,9 +17,9 @@ impl Clock {
     pub(crate) fn starting_at(start: Instant) -> Self {
         // `Instant` is this same clock but does not say its value, so the distance to it is measured: about 50 ns of error.
         let now = monotonic();
-        let seen = Instant::now();
-        let ahead = start.saturating_duration_since(seen).as_nanos() as u64;
-        let passed = seen.saturating_duration_since(start).as_nanos() as u64;
+        let instant_now = Instant::now();
+        let ahead = start.saturating_duration_since(instant_now).as_nanos() as u64;
+        let passed = instant_now.saturating_duration_since(start).as_nanos() as u64;
         Self {
             origin: (now + ahead).saturating_sub(passed),
         }

@@ -178,7 +178,8 @@ impl CodecFactory {
         }
     }
 
-    /// A driver. Its `host` is given if the driver is a client of the endpoint, and not the endpoint itself.
+    /// A driver: an external program that performs the operations. If the driver is a client of the endpoint,
+    /// connections go to `host`, the process that hosts the driver. Without a `host`, they go to the endpoint itself.
     pub fn driver(host: Option<SocketAddr>) -> Self {
         let fatal = Arc::default();
         Self {
@@ -318,7 +319,8 @@ pub struct Message {
 }
 
 impl Message {
-    /// The syntax in which to count its events. JSON Lines are an ordinary body, unless the request says where they `end`.
+    /// The syntax in which to count the body's events; none if the body is not read as a stream. That is the case if it
+    /// cannot be decompressed on arrival, and for JSON Lines unless the request sets an `end` for the stream.
     fn scanned_syntax(&self, end: &StreamEnd) -> Option<StreamSyntax> {
         match self.syntax? {
             _ if self.coding == Coding::Other => None,

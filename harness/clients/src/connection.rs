@@ -13,9 +13,9 @@ use crate::codec::Codec;
 use crate::codec::events::StreamEnd;
 
 /// The id of a request that is not part of the schedule: the warm-up request.
-pub(crate) const UNSCHEDULED: u32 = u32::MAX;
+pub(crate) const WARM_UP_ID: u32 = u32::MAX;
 /// Room for the plain text of one read of the socket, and of one unfinished TLS record before it.
-pub(crate) const PLAIN_TEXT: usize = 96 * 1024;
+pub(crate) const PLAIN_TEXT_BYTES: usize = 96 * 1024;
 /// The output buffer shrinks to this size after a large upload.
 const RETAINED_OUTPUT_BYTES: usize = 64 * 1024;
 
@@ -39,24 +39,24 @@ pub(crate) struct InFlight {
     /// When its response began.
     pub(crate) first_byte: Option<u64>,
     /// When the latest part of the response arrived; until then, when the attempt began.
-    pub(crate) heard: u64,
+    pub(crate) last_progress: u64,
     /// When the client ends its stream of events.
-    pub(crate) ends: Option<u64>,
+    pub(crate) stream_ends_at: Option<u64>,
     /// How long the connection was idle before; none if it was opened for this request.
-    pub(crate) idled: Option<u64>,
+    pub(crate) idle_before_ns: Option<u64>,
     /// Its place in the connection's output, once it is encoded.
     pub(crate) output: Option<Range<u64>>,
 }
 
 impl InFlight {
-    pub(crate) const fn new(id: u32, started: u64, idled: Option<u64>) -> Self {
+    pub(crate) const fn new(id: u32, started: u64, idle_before_ns: Option<u64>) -> Self {
         Self {
             id,
             started,
             first_byte: None,
-            heard: started,
-            ends: None,
-            idled,
+            last_progress: started,
+            stream_ends_at: None,
+            idle_before_ns,
             output: None,
         }
     }
@@ -140,7 +140,7 @@ impl Connection {
     /// Says where the stream of the newest request ends.
     pub(crate) fn end_stream_at(&mut self, end: StreamEnd) {
         if let (Some(codec), Some(request)) = (&mut self.codec, self.in_flight.back_mut()) {
-            request.ends = end.after.map(|after| request.started + after.as_nanos() as u64);
+            request.stream_ends_at = end.after.map(|after| request.started + after.as_nanos() as u64);
             codec.end_stream_at(end);
         }
     }
@@ -158,9 +158,9 @@ impl Connection {
         request.output.as_ref().is_some_and(|output| output.start < sent)
     }
 
-    /// Whether nothing was sent after `request` and nothing has come for it. Only of such a request does a server's reset show
-    /// that it was not read.
-    pub(crate) fn is_last_word(&self, request: &InFlight) -> bool {
+    /// Whether `request` is the last thing in the output, and no byte of its response has arrived. Only then does a
+    /// reset from the server show that the request was not read.
+    pub(crate) fn is_last_and_unanswered(&self, request: &InFlight) -> bool {
         let end = self.flushed + self.out.len() as u64;
         request.first_byte.is_none() && request.output.as_ref().is_some_and(|output| output.end == end)
     }
@@ -169,7 +169,7 @@ impl Connection {
     ///
     /// A closed socket sends FIN, and then RST in reply to later bytes (RFC 9293, section 3.6.1); Linux reports that sequence as
     /// `EPIPE`. A server that read the request and then died sends only FIN or only RST.
-    pub(crate) fn was_closed_before(&self) -> bool {
+    pub(crate) fn was_closed_before_last_write(&self) -> bool {
         let error = self.stream.as_ref().and_then(|stream| stream.take_error().ok()?);
         error.is_some_and(|error| error.kind() == ErrorKind::BrokenPipe)
     }
@@ -181,7 +181,7 @@ impl Connection {
         };
         let result = match &mut self.tls {
             None => write(stream, &self.out, &mut self.written),
-            Some(tls) => encrypt(stream, tls, &self.out, &mut self.written),
+            Some(tls) => write_encrypted(stream, tls, &self.out, &mut self.written),
         };
         self.is_blocked = result.is_err();
         if result.is_ok() {
@@ -192,7 +192,7 @@ impl Connection {
         result
     }
 
-    /// The plain text of `received`: the same bytes, or their decryption in `buffer`, which holds [`PLAIN_TEXT`] bytes.
+    /// The plain text of `received`: the same bytes, or their decryption in `buffer`, which holds [`PLAIN_TEXT_BYTES`] bytes.
     pub(crate) fn decrypt<'a>(
         &mut self,
         mut received: &'a [u8],
@@ -230,7 +230,7 @@ fn write(stream: &TcpStream, bytes: &[u8], written: &mut usize) -> io::Result<()
 }
 
 /// Encrypts and sends `bytes` from the offset `written` on, and advances that offset.
-fn encrypt(
+fn write_encrypted(
     stream: &mut TcpStream,
     tls: &mut ClientConnection,
     bytes: &[u8],

@@ -1,4 +1,7 @@
 //! What other threads may tell a running generator: stop, and (closed loop only) that a request has its result.
+//!
+//! Results matter for a server that accepts a request and completes it later. It identifies such a request by a
+//! *ticket*; see [`crate::Options::ticket`].
 
 use std::fmt;
 use std::io;
@@ -9,7 +12,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use rustix::event::{EventfdFlags, epoll, eventfd};
 
 /// The epoll token of the control; connections count up from zero.
-pub(crate) const CONTROL: u64 = u64::MAX;
+pub(crate) const CONTROL_TOKEN: u64 = u64::MAX;
 
 /// A handle to a running generator, to be cloned freely. One control serves one run.
 #[derive(Clone)]
@@ -104,7 +107,7 @@ impl Control {
 
     /// Lets `epoll` wake for this control. Edge-triggered, so that the counter need never be read.
     pub(crate) fn register(&self, epoll: &OwnedFd) -> io::Result<()> {
-        let data = epoll::EventData::new_u64(CONTROL);
+        let data = epoll::EventData::new_u64(CONTROL_TOKEN);
         let flags = epoll::EventFlags::IN | epoll::EventFlags::ET;
         Ok(epoll::add(epoll, &self.shared.wake, data, flags)?)
     }

@@ -1,4 +1,8 @@
-//! Watches how much CPU Tally takes from a service on the same machine, and holds the sending thread back.
+//! Measures how much CPU Tally takes from a service on the same machine.
+//!
+//! A busy sending thread reduces its impact in two ways: it sends in batches, and it gives up real-time priority (it is
+//! *demoted*). Time counts as *crowded* while that thread is saturated, or while the machine is saturated and Tally has
+//! a real share in that. Latency measured then may be caused by Tally.
 
 use std::fs::File;
 use std::num::NonZero;
@@ -18,14 +22,24 @@ const DEMOTE_ABOVE_PERCENT: u64 = 60;
 const DEMOTION_NS: u64 = 500_000_000;
 /// Above this percentage of one CPU, responses wait for the sending thread to read them.
 const THREAD_FULL_PERCENT: u64 = 85;
-/// The machine is full if less than this percentage of all CPUs is idle. What Tally uses then is taken from the service, which
-/// matters above the same percentage.
+/// The machine is crowded if less than this percentage of all CPUs is idle, while Tally uses more than this percentage.
 const IDLE_MARGIN_PERCENT: u64 = 10;
 /// The machine is looked at less often than the thread, because Linux reports idle time in steps of 10 ms.
 const MACHINE_INTERVAL_NS: u64 = 200_000_000;
 
-/// The time since the start of the run (`.0`) and the CPU time used until then (`.1`), in nanoseconds.
-type Reading = (u64, u64);
+/// A sample of a cumulative CPU time.
+#[derive(Clone, Copy, Debug, Default)]
+struct Reading {
+    /// When it was taken, in nanoseconds since the start of the run.
+    at: u64,
+    cpu_ns: u64,
+}
+
+impl Reading {
+    const fn new(at: u64, cpu_ns: u64) -> Self {
+        Self { at, cpu_ns }
+    }
+}
 
 /// The CPU use of a sending thread and its process, interval by interval.
 #[derive(Debug, Default)]
@@ -55,12 +69,12 @@ impl Crowding {
 
     /// Ends an interval; call it on the sending thread.
     pub(crate) fn measure(&mut self, now: u64) {
-        self.observe_thread((now, thread_cpu()));
+        self.observe_thread(Reading::new(now, thread_cpu()));
         let is_due = self
             .machine
-            .is_none_or(|((at, _), _)| now >= at + MACHINE_INTERVAL_NS);
+            .is_none_or(|(last, _)| now >= last.at + MACHINE_INTERVAL_NS);
         if is_due && let Some(idle) = self.idle() {
-            self.observe_machine((now, process_cpu()), idle);
+            self.observe_machine(Reading::new(now, process_cpu()), idle);
         }
     }
 
@@ -92,10 +106,10 @@ impl Crowding {
         };
         let used_percent = cpu_percent(last, now);
         if used_percent > THREAD_FULL_PERCENT {
-            self.thread_full_ns += now.0 - last.0;
+            self.thread_full_ns += now.at - last.at;
         }
         if used_percent > DEMOTE_ABOVE_PERCENT {
-            self.demoted_until = now.0 + DEMOTION_NS;
+            self.demoted_until = now.at + DEMOTION_NS;
         }
         self.batch_ns = if used_percent > BATCH_ABOVE_PERCENT * self.cpus {
             (self.batch_ns + BATCH_STEP_NS).min(MAX_BATCH_NS)
@@ -109,15 +123,16 @@ impl Crowding {
             return;
         };
         let margin = IDLE_MARGIN_PERCENT * self.cpus;
-        if cpu_percent((last.0, last_idle), (now.0, idle)) < margin && cpu_percent(last, now) > margin {
-            self.machine_full_ns += now.0 - last.0;
+        let idle_percent = cpu_percent(Reading::new(last.at, last_idle), Reading::new(now.at, idle));
+        if idle_percent < margin && cpu_percent(last, now) > margin {
+            self.machine_full_ns += now.at - last.at;
         }
     }
 }
 
 /// The percentage of one CPU between two readings.
 fn cpu_percent(from: Reading, to: Reading) -> u64 {
-    to.1.saturating_sub(from.1) * 100 / (to.0 - from.0).max(1)
+    to.cpu_ns.saturating_sub(from.cpu_ns) * 100 / (to.at - from.at).max(1)
 }
 
 #[cfg(test)]
@@ -136,7 +151,7 @@ mod tests {
     /// A busy thread first sends in batches, then loses its priority until it has been calm, and counts as crowded only when full.
     #[test]
     fn a_busy_thread_steps_back() {
-        let (mut crowding, mut now) = (on_two_cpus(), (0, 0));
+        let (mut crowding, mut now) = (on_two_cpus(), Reading::default());
         crowding.observe_thread(now);
         for (ms, used, batch_us, demoted, crowded_ms) in [
             (100, 30, 0, false, 0),
@@ -146,11 +161,11 @@ mod tests {
             (400, 10, 20, true, 100),
             (100, 10, 10, false, 100),
         ] {
-            now = (now.0 + ms * MS, now.1 + ms * MS * used / 100);
+            now = Reading::new(now.at + ms * MS, now.cpu_ns + ms * MS * used / 100);
             crowding.observe_thread(now);
             let found = (
                 crowding.batch_ns,
-                crowding.is_demoted(now.0),
+                crowding.is_demoted(now.at),
                 crowding.crowded_ns(),
             );
             assert_eq!(found, (batch_us * 1_000, demoted, crowded_ms * MS), "{used} %");
@@ -162,8 +177,8 @@ mod tests {
     fn only_a_full_machine_is_crowded() {
         for (used_ms, idle_ms, crowded_ms) in [(500, 600, 0), (50, 0, 0), (500, 100, 1_000)] {
             let mut crowding = on_two_cpus();
-            crowding.observe_machine((0, 0), 0);
-            crowding.observe_machine((1_000 * MS, used_ms * MS), idle_ms * MS);
+            crowding.observe_machine(Reading::default(), 0);
+            crowding.observe_machine(Reading::new(1_000 * MS, used_ms * MS), idle_ms * MS);
             assert_eq!(crowding.crowded_ns(), crowded_ms * MS);
         }
     }

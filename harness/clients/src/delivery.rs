@@ -22,7 +22,7 @@ const CHANNEL_CAPACITY: usize = 16;
 /// The most bytes of responses that may wait for room in that channel.
 const MAX_WAITING_BYTES: usize = 64 << 20;
 
-/// Takes an exchange; returns false if nobody wants it.
+/// Receives a finished request with its response; returns false if the consumer has gone away.
 pub(crate) type Check<'a> = dyn Fn(Exchange) -> bool + Sync + 'a;
 
 /// A batch of resolved requests.
@@ -41,7 +41,7 @@ pub(crate) struct Delivery {
     /// Emptied batches, whose memory is reused.
     recycled: Receiver<ResultBatch>,
     /// The batch that is being filled.
-    open: ResultBatch,
+    open_batch: ResultBatch,
     /// When the open batch got its first item.
     opened_at: u64,
     /// The batches for which the channel had no room.
@@ -67,7 +67,7 @@ pub(crate) fn delivery() -> (Delivery, ResponseBuilder) {
     let delivery = Delivery {
         batch_sender,
         recycled,
-        open: ResultBatch::default(),
+        open_batch: ResultBatch::default(),
         opened_at: 0,
         waiting: VecDeque::with_capacity(CHANNEL_CAPACITY),
         waiting_bytes: 0,
@@ -82,17 +82,20 @@ pub(crate) fn delivery() -> (Delivery, ResponseBuilder) {
 impl Delivery {
     /// Notes where redirects led the request that is resolved next.
     pub(crate) fn redirected(&mut self, trail: Vec<String>) {
-        self.open.redirected.insert(self.open.items.len(), trail);
+        self.open_batch
+            .redirected
+            .insert(self.open_batch.items.len(), trail);
     }
 
     /// Records a resolved request, with its response and the buffer that holds it.
     pub(crate) fn resolved(&mut self, sent: &Sent, response: Option<(Message, &[u8])>, now: u64) {
-        if self.open.items.is_empty() {
+        if self.open_batch.items.is_empty() {
             self.opened_at = now;
         }
-        let response = response.map(|(message, bytes)| message.copy(bytes, &mut self.open.bytes));
-        self.open.items.push((*sent, response));
-        let is_full = self.open.items.len() >= FULL_BATCH_ITEMS || self.open.bytes.len() >= FULL_BATCH_BYTES;
+        let response = response.map(|(message, bytes)| message.copy(bytes, &mut self.open_batch.bytes));
+        self.open_batch.items.push((*sent, response));
+        let is_full = self.open_batch.items.len() >= FULL_BATCH_ITEMS
+            || self.open_batch.bytes.len() >= FULL_BATCH_BYTES;
         if is_full || self.opened_at + HANDOVER_AGE_NS <= now {
             self.hand_over();
         }
@@ -101,18 +104,18 @@ impl Delivery {
     /// Called when the sender is idle: hands over batches that are old enough. Returns when to call again, if the open batch has
     /// items.
     pub(crate) fn on_idle(&mut self, now: u64) -> Option<u64> {
-        let is_old = !self.open.items.is_empty() && self.opened_at + MAX_BATCH_AGE_NS <= now;
+        let is_old = !self.open_batch.items.is_empty() && self.opened_at + MAX_BATCH_AGE_NS <= now;
         if is_old || !self.waiting.is_empty() {
             self.hand_over();
         }
-        (!self.open.items.is_empty()).then_some(self.opened_at + MAX_BATCH_AGE_NS)
+        (!self.open_batch.items.is_empty()).then_some(self.opened_at + MAX_BATCH_AGE_NS)
     }
 
     /// Hands over pending batches, as far as the channel has room.
     fn hand_over(&mut self) {
-        if !self.open.items.is_empty() {
+        if !self.open_batch.items.is_empty() {
             let next = self.recycled.try_recv().unwrap_or_default();
-            let full = std::mem::replace(&mut self.open, next);
+            let full = std::mem::replace(&mut self.open_batch, next);
             self.waiting_bytes += full.bytes.len();
             self.waiting.push_back(full);
         }

@@ -1,7 +1,8 @@
-//! The dispatcher: one thread that sends on time and reads in between, and one that stands by.
+//! The main loop of a sending thread: it sends requests on time, and reads responses in between.
 //!
-//! Between sends the first sleeps, in `epoll` unless responses can wait; shortly before a due time it may spin. Meanwhile it does
-//! not hold the lock on the state, so the standby thread can send requests that the first is late for.
+//! Between sends the thread sleeps, in `epoll` unless responses can wait; shortly before a due time it may spin. While
+//! it waits, it releases the lock on its [`Sender`], so that a standby thread on another core can send the requests
+//! that it wakes too late for.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,7 +28,7 @@ pub(crate) fn dispatch(mut sender: Sender<'_>, index: usize) -> io::Result<Count
     sender.counters.report.realtime = options.realtime && realtime::request_fifo();
     let wants_standby = options.standby && options.mode == Loop::Open && options.spin != Spin::Off;
     let core = if wants_standby {
-        realtime::leave_a_core()
+        realtime::give_up_core()
     } else {
         None
     };
@@ -45,7 +46,7 @@ pub(crate) fn dispatch(mut sender: Sender<'_>, index: usize) -> io::Result<Count
     Ok(counters)
 }
 
-/// The resources that the first thread used since the start of the run.
+/// The resources that the sending thread used since the start of the run.
 struct ThreadUsage {
     cpu_ns: u64,
     run_delay_ns: u64,
@@ -53,8 +54,8 @@ struct ThreadUsage {
 
 /// Opens the first connections, then waits for the start. The thread sleeps until 0.1 to 0.2 ms before the start and spins
 /// for the rest, because a sleep may end late.
-fn warm(sender: &mut Sender<'_>, inbox: &mut Inbox) {
-    sender.open_first();
+fn warm_up_until_start(sender: &mut Sender<'_>, inbox: &mut Inbox) {
+    sender.open_initial_connections();
     while sender.is_warming() && !sender.control.stopped() {
         let until_start_ns = sender.clock.until_start();
         if until_start_ns < 2_000_000 {
@@ -101,16 +102,16 @@ fn drive_with_standby(
     })
 }
 
-/// Waits for the start, then takes turns until everything is resolved or the run is stopped.
+/// Waits for the start, then sends, reads and waits until every request has its outcome or the run is stopped.
 fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, clock: Clock) -> ThreadUsage {
     let mut sender = lock(shared);
-    warm(&mut sender, inbox);
+    warm_up_until_start(&mut sender, inbox);
 
     let cpu_at_start = thread_cpu();
     let run_delay_at_start = realtime::run_delay();
-    let post = |sender: &mut Sender<'_>| {
+    let publish_next_due = |sender: &mut Sender<'_>| {
         if let Some(watch) = watch {
-            watch.post(sender.next_due());
+            watch.publish_next_due(sender.next_due());
         }
     };
 
@@ -120,16 +121,16 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
             break;
         }
 
-        let idle_wait = sender.turn(inbox);
+        let idle_wait = sender.send_and_read(inbox);
         if idle_wait != IdleWait::No {
-            post(&mut sender);
+            publish_next_due(&mut sender);
             drop(sender);
             let began = clock.now();
             match idle_wait {
                 IdleWait::No => {}
                 IdleWait::Poll => inbox.poll(0),
                 IdleWait::Spin(due) => spin_until(clock, due),
-                IdleWait::Doze(wake) => inbox.poll_coarsely(wake.saturating_sub(began)),
+                IdleWait::CoarseSleep(wake) => inbox.poll_coarsely(wake.saturating_sub(began)),
                 IdleWait::Sleep(wake) => inbox.poll(wake.saturating_sub(began)),
                 IdleWait::SleepThrough(wake) => {
                     thread::sleep(Duration::from_nanos(wake.saturating_sub(began)));
@@ -140,7 +141,7 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
             match idle_wait {
                 IdleWait::No | IdleWait::Spin(_) => {}
                 IdleWait::Poll => sender.read_arrived(inbox),
-                IdleWait::Sleep(_) | IdleWait::Doze(_) => {
+                IdleWait::Sleep(_) | IdleWait::CoarseSleep(_) => {
                     sender.woke(inbox, began, idle_wait);
                     sender.read_arrived(inbox);
                 }
@@ -152,7 +153,7 @@ fn drive(shared: &Mutex<Sender<'_>>, watch: Option<&Watch>, inbox: &mut Inbox, c
         }
 
         if let Some(nap) = sender.enforce_limits() {
-            post(&mut sender);
+            publish_next_due(&mut sender);
             drop(sender);
             thread::sleep(Duration::from_nanos(nap));
             sender = lock(shared);

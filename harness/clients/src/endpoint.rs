@@ -32,7 +32,7 @@ impl Endpoint {
         self.security = self
             .security
             .map(|tls| tls.with_names(nodes.clone().map(|(address, (host, _))| (address, host.clone()))));
-        // Only the versions of HTTP have a name in ALPN.
+        // Only HTTP has a `Host` header, and only the HTTP codecs have an ALPN name.
         if let (Some(_), Some((_, first))) = (self.codec.alpn, names.first()) {
             self.codec.hosts = Some(Arc::new(Hosts {
                 first: first.clone(),
@@ -44,7 +44,7 @@ impl Endpoint {
         self
     }
 
-    /// `request` as it must be sent to `server`, if that differs.
+    /// `request` with the `Host` header of `server`; none if it needs no change.
     pub(crate) fn addressed(&self, request: &[u8], server: SocketAddr) -> Option<Vec<u8>> {
         self.codec.hosts.as_ref()?.rewrite(request, server)
     }
@@ -102,15 +102,16 @@ pub(crate) fn connect(address: SocketAddr, timeout: Duration) -> io::Result<TcpS
     Ok(stream)
 }
 
-/// Whether the socket connected to itself: possible on one machine while nobody listens on a port of the range
-/// for outgoing connections (simultaneous open, RFC 9293, section 3.5), and it would keep the server from returning.
+/// Whether the socket has connected to itself. If nothing listens on a local port in the ephemeral range, the kernel
+/// may pick that same port as the source (simultaneous open, RFC 9293, section 3.5). The socket would then keep a
+/// restarting server from binding its port.
 pub(crate) fn is_self_connected(stream: &TcpStream) -> bool {
     let is_self = match (stream.local_addr(), stream.peer_addr()) {
         (Ok(local), Ok(peer)) => local == peer,
         _ => false,
     };
     if is_self {
-        // Reset rather than closed: the port is free at once. Without it, a minute later.
+        // Closing with a reset frees the port at once; an orderly close would hold it for a minute.
         let _ = rustix::net::sockopt::set_socket_linger(stream, Some(Duration::ZERO));
     }
     is_self

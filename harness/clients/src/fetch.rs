@@ -49,7 +49,7 @@ pub fn fetch(endpoint: &Endpoint, request: &[u8], timeout: Duration) -> Result<R
         .exchange(&mut stream, addressed.as_deref().unwrap_or(request))
         .map_err(|error| {
             if let Some(cancellation) = session.codec.cancellation()
-                && !may_be_stale(&error)
+                && !may_mean_closed(&error)
             {
                 send_cancellation(endpoint, address, &cancellation, timeout.min(CANCEL_TIMEOUT));
             }
@@ -86,11 +86,11 @@ pub(crate) fn open(
     let Some(security) = endpoint.tls() else {
         return Ok(Box::new(stream));
     };
-    let is_agreed = security
+    let server_accepts_tls = security
         .request_start(&mut stream)
         .and_then(|()| security.confirm_start(&mut stream))
         .map_err(|error| error.to_string())?;
-    if !is_agreed {
+    if !server_accepts_tls {
         return Ok(Box::new(stream));
     }
     let mut connection = security
@@ -101,7 +101,7 @@ pub(crate) fn open(
             .complete_io(&mut stream)
             .map_err(|error| cause(&error))?;
     }
-    match security.disagrees(&connection) {
+    match security.alpn_mismatch(&connection) {
         Some(reason) => Err(reason.to_owned()),
         None => Ok(Box::new(rustls::StreamOwned::new(connection, stream))),
     }
@@ -138,7 +138,7 @@ impl Client {
     pub fn exchange(&mut self, request: &[u8]) -> io::Result<Response> {
         let was_kept = self.connection.is_some();
         match self.attempt(request) {
-            Err(error) if was_kept && may_be_stale(&error) => self.attempt(request),
+            Err(error) if was_kept && may_mean_closed(&error) => self.attempt(request),
             outcome => outcome,
         }
     }
@@ -161,7 +161,7 @@ impl Client {
 }
 
 /// Whether `error` may mean that the server closed the connection. A timeout or a malformed response does not.
-fn may_be_stale(error: &io::Error) -> bool {
+fn may_mean_closed(error: &io::Error) -> bool {
     !matches!(
         error.kind(),
         ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::InvalidData
@@ -191,14 +191,15 @@ impl Session {
     fn exchange(&mut self, stream: &mut (impl Read + Write), request: &[u8]) -> io::Result<Response> {
         let invalid = |reason| io::Error::new(ErrorKind::InvalidData, reason);
         self.codec.encode(0, request, &mut self.out).map_err(invalid)?;
-        let (mut decoded, mut written) = (Decoded::default(), Ok(()));
+        let (mut decoded, mut write_result) = (Decoded::default(), Ok(()));
         loop {
             // A server may respond before it has read the whole request, so reading goes on after a failed write.
-            written = written.and_then(|()| stream.write_all(&self.out).and_then(|()| stream.flush()));
+            write_result =
+                write_result.and_then(|()| stream.write_all(&self.out).and_then(|()| stream.flush()));
             self.out.clear();
             let result = match stream.read(&mut self.buffer) {
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,
-                Err(error) => return written.and(Err(error)),
+                Err(error) => return write_result.and(Err(error)),
                 Ok(0) => {
                     let reason = self
                         .codec
@@ -220,7 +221,7 @@ impl Session {
                 (Some(Event::Reset), _) => return Err(invalid("the server reset the request")),
                 (Some(Event::Invalid(error)), _) => return Err(invalid(error.reason())),
                 (_, Err(error)) if error.kind() == ErrorKind::UnexpectedEof => {
-                    return written.and(Err(error));
+                    return write_result.and(Err(error));
                 }
                 (Some(Event::Partial) | None, result) => result?,
             }

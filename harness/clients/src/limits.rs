@@ -1,7 +1,10 @@
 //! The limits on request rate and open connections that all runs of the generator against one service share.
 //!
-//! The rate is a token bucket in its GCRA form: one atomic holds the time until which the budget is spent. Connections are counted
-//! across pools; a pool that has none to spare for a request waits, and the others give one up for it.
+//! The rate limit is a token bucket, stored as a single time (the generic cell rate algorithm). At 100 requests a
+//! second, each request moves `spent_until` 10 ms ahead, and requests wait while that time is too far in the future.
+//!
+//! Each sending thread has a connection pool, and connections are counted across all pools. At the limit, a pool that
+//! needs a connection waits, and another pool closes one to make room.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -32,14 +35,14 @@ struct Shared {
     /// The monotonic time until which the budget is spent.
     spent_until: AtomicU64,
     connections: usize,
-    pools: Mutex<Vec<Account>>,
+    pools: Mutex<Vec<PoolAccount>>,
     /// How many pools wait, so that the others need no lock to see that none does.
     waiting: AtomicUsize,
 }
 
 /// The connections of one pool.
 #[derive(Debug)]
-struct Account {
+struct PoolAccount {
     /// Whether it waits for a connection; also identifies the pool.
     waits: Arc<AtomicBool>,
     /// Its connections, including the `granted` ones, which it has yet to open.
@@ -48,7 +51,7 @@ struct Account {
     control: Control,
 }
 
-impl Account {
+impl PoolAccount {
     fn waits(&self) -> bool {
         self.waits.load(Ordering::Acquire)
     }
@@ -105,7 +108,7 @@ impl Limits {
     /// Registers a pool, whose thread `control` wakes.
     pub(crate) fn quota(&self, control: &Control) -> Quota {
         let waits = Arc::new(AtomicBool::new(false));
-        self.shared.pools().push(Account {
+        self.shared.pools().push(PoolAccount {
             waits: Arc::clone(&waits),
             held: 0,
             granted: 0,
@@ -120,16 +123,16 @@ impl Limits {
 }
 
 impl Shared {
-    fn pools(&self) -> MutexGuard<'_, Vec<Account>> {
+    fn pools(&self) -> MutexGuard<'_, Vec<PoolAccount>> {
         self.pools.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn has_free(&self, pools: &[Account]) -> bool {
+    fn has_free(&self, pools: &[PoolAccount]) -> bool {
         pools.iter().map(|pool| pool.held).sum::<usize>() < self.connections
     }
 
     /// Sets whether `pool` waits; returns whether that is a change.
-    fn set_waiting(&self, pool: &Account, waits: bool) -> bool {
+    fn set_waiting(&self, pool: &PoolAccount, waits: bool) -> bool {
         let changed = pool.waits.swap(waits, Ordering::AcqRel) != waits;
         if changed && waits {
             self.waiting.fetch_add(1, Ordering::AcqRel);
@@ -140,7 +143,7 @@ impl Shared {
     }
 
     /// Grants free connections to waiting pools: first to those that have the fewest, and among equals in turns.
-    fn grant(&self, pools: &mut [Account]) {
+    fn grant(&self, pools: &mut [PoolAccount]) {
         while self.has_free(pools) {
             let waiting = (0..pools.len()).filter(|pool_index| pools[*pool_index].waits());
             let Some(pool_index) = waiting.min_by_key(|pool_index| pools[*pool_index].held) else {
@@ -166,7 +169,7 @@ pub(crate) struct Quota {
 }
 
 impl Quota {
-    fn pool_index(&self, pools: &[Account]) -> usize {
+    fn pool_index(&self, pools: &[PoolAccount]) -> usize {
         match pools
             .iter()
             .position(|pool| Arc::ptr_eq(&pool.waits, &self.waits))
@@ -176,7 +179,8 @@ impl Quota {
         }
     }
 
-    /// Takes the right to open a connection. If there is none and the pool `waits`, it is woken when one is granted.
+    /// Tries to take the right to open a connection. If that fails and `waits` is set, the pool joins the waiting
+    /// pools, and is woken when it is granted a connection.
     pub(crate) fn acquire(&mut self, waits: bool) -> bool {
         let mut pools = self.shared.pools();
         let own_index = self.pool_index(&pools);
@@ -190,6 +194,7 @@ impl Quota {
         }
         if waits && self.shared.set_waiting(&pools[own_index], true) {
             self.has_waited = true;
+            // Wakes the other pools, so that they check whether to give up a connection.
             let others = pools
                 .iter()
                 .enumerate()
@@ -227,6 +232,7 @@ impl Quota {
     /// Whether to close an idle connection for a pool that waits. If this pool needs the connection itself, it yields only
     /// to a pool that has none, or at least two fewer.
     pub(crate) fn should_yield(&self, needs_connection: bool) -> bool {
+        // No other pool is waiting.
         if self.shared.waiting.load(Ordering::Acquire) <= usize::from(self.is_waiting()) {
             return false;
         }

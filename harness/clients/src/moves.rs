@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::{PoisonError, RwLock};
 
-/// The current addresses of servers, by those that their endpoint has.
+/// Maps the address that an endpoint lists for a server to the server's current address.
 #[derive(Debug, Default)]
 pub struct Moves(RwLock<BTreeMap<SocketAddr, SocketAddr>>);
 

@@ -1,4 +1,5 @@
-//! Nodes that have names of their own. Requests are written for the first, so `Host` and the name in TLS are chosen per connection.
+//! Rewrites the `Host` header for clusters whose nodes have different host names. Every request is built with the first
+//! node's name, which is replaced when the request goes to another node.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -22,12 +23,12 @@ impl Hosts {
             .filter(|node_host| **node_host != self.first)?;
         let head = request[..find(request, b"\r\n\r\n")? + 2].to_ascii_lowercase();
         let line = format!("\r\nhost: {}\r\n", self.first.to_ascii_lowercase());
-        let end = find(&head, line.as_bytes())? + line.len() - 2;
+        let host_end = find(&head, line.as_bytes())? + line.len() - 2;
         Some(
             [
-                &request[..end - self.first.len()],
+                &request[..host_end - self.first.len()],
                 node_host.as_bytes(),
-                &request[end..],
+                &request[host_end..],
             ]
             .concat(),
         )

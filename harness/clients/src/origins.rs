@@ -1,6 +1,7 @@
-//! The servers beside the target: those that steps name, and those on allowed hosts that a response leads to.
+//! The servers other than the target that requests may go to. A *named* origin is given in a step of a scenario. A
+//! *discovered* origin is on an allowed host, and is added when a redirect or a URL from a response leads to it.
 //!
-//! Hosts are resolved before the run, so that the sending thread never waits for a name service.
+//! Hosts are resolved before the run, so that the sending thread never waits for DNS.
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -98,10 +99,10 @@ impl AllowedHost {
     }
 }
 
-/// The target as responses of other servers name it.
+/// How to recognise and address the target when another server redirects to it.
 #[derive(Debug, Default)]
 pub struct TargetOrigin {
-    /// That of its URL, and that of a `Host` header of the user's.
+    /// The origins that mean the target: its URL's, and the one in a `Host` header that the user has set.
     pub names: Vec<Origin>,
     /// The headers of all requests to it. A request gets them when a redirect leads it there from another server.
     pub headers: Vec<(String, String)>,

@@ -59,7 +59,9 @@ struct Address {
 /// out of the address's lists, so that no other user takes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum List {
+    /// No request is in flight.
     Idle,
+    /// Multiplexed, with requests in flight and room for more.
     Shared,
 }
 
@@ -171,6 +173,7 @@ impl Pool {
         if self.endpoint_address_count < self.addresses.len() {
             return self.choose_at(address, now);
         }
+        // Asks again, this time joining the pools that wait for a connection.
         (!self.vacant.is_empty() && self.quota.acquire(true)).then_some(Choice::New(address))
     }
 
@@ -184,12 +187,13 @@ impl Pool {
 
     /// Takes the right to open a connection. At the limit it closes an idle one for that, or drains the busy ones and fails.
     fn make_room(&mut self) -> bool {
+        // The pool waits for other pools only if it has no connection of its own to give up.
         while self.vacant.is_empty() || !self.quota.acquire(self.room() == 0) {
             if let Some(slot) = self.oldest(List::Idle) {
                 self.close(slot);
             } else if let Some(slot) = self.oldest(List::Shared) {
                 self.slots[slot as usize].is_draining = true;
-                self.relist(slot, None);
+                self.move_to_list(slot, None);
             } else {
                 return false;
             }
@@ -206,7 +210,8 @@ impl Pool {
         unowned.copied().or_else(|| self.oldest_owned(list))
     }
 
-    /// The index of an address of `server`, which is the origin with this index: the one that has not failed for longest.
+    /// The index of the address to use for `server`, whose index in [`Options::origins`] is `origin`. It prefers the
+    /// address whose last failure is longest ago. A server's addresses are added at its first use.
     pub(crate) fn address_of(&mut self, origin: usize, server: &Endpoint) -> usize {
         let addresses = self.addresses.iter().enumerate();
         let known = addresses.filter(|(_, address)| address.origin == Some(origin));
@@ -218,6 +223,7 @@ impl Pool {
         first
     }
 
+    /// The endpoint's next address in round-robin order. Addresses that failed recently are skipped, unless all did.
     fn next_address(&mut self, now: u64) -> usize {
         let count = self.endpoint_address_count;
         let mut following = (1..=count).map(|step| (self.last_address + step) % count);
@@ -291,7 +297,7 @@ impl Pool {
         {
             self.slots[slot as usize].is_draining = true;
             self.yielded = Some(self.slots[slot as usize].token(slot));
-            self.relist(slot, None);
+            self.move_to_list(slot, None);
         }
     }
 
@@ -304,21 +310,21 @@ impl Pool {
     pub(crate) fn update(&mut self, slot: u32, now: u64) {
         let connection = &mut self.slots[slot as usize];
         if connection.phase != Phase::Open {
-            return self.relist(slot, None);
+            return self.move_to_list(slot, None);
         }
         match (connection.has_room(), connection.in_flight.is_empty()) {
             (false, true) => drop(self.close(slot)),
-            (false, false) => self.relist(slot, None),
-            (true, false) => self.relist(slot, Some(List::Shared)),
+            (false, false) => self.move_to_list(slot, None),
+            (true, false) => self.move_to_list(slot, Some(List::Shared)),
             (true, true) if self.listed[slot as usize] == Some(List::Idle) => {}
             (true, true) => {
                 connection.idle_since = now;
-                self.relist(slot, Some(List::Idle));
+                self.move_to_list(slot, Some(List::Idle));
             }
         }
     }
 
-    fn relist(&mut self, slot: u32, to: Option<List>) {
+    fn move_to_list(&mut self, slot: u32, to: Option<List>) {
         let from = std::mem::replace(&mut self.listed[slot as usize], to);
         let connection = &self.slots[slot as usize];
         if connection.owner.is_some() {
@@ -450,7 +456,7 @@ impl Pool {
 
     /// Closes a connection and returns what is left of it, with the requests that it carried.
     pub(crate) fn close(&mut self, slot: u32) -> Connection {
-        self.relist(slot, None);
+        self.move_to_list(slot, None);
         let mut connection = self.slots[slot as usize].take();
         connection.stream = None;
         if let Some(owner) = connection.owner {

@@ -3,6 +3,8 @@
 //! This way the sending thread never serialises, allocates or waits for a consumer: records that the live channel cannot take at
 //! once are kept here and forwarded later, in full. Requests are made, sent and given back block by block, so that memory holds
 //! what is due soon and what is not resolved yet, whatever the length of the schedule.
+//!
+//! A request is *resolved* once it has its final outcome. The *live channel* is [`Options::live`].
 
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, SyncSender, TryRecvError, TrySendError, sync_channel};
@@ -29,7 +31,7 @@ pub(crate) struct Slot {
     /// Whether it may have reached the server without a response.
     pub(crate) exposed: bool,
     /// Whether its next sending continues the attempt: after a redirect, or at another address of the server.
-    pub(crate) continues: bool,
+    pub(crate) continues_attempt: bool,
     /// Nanoseconds that it queued for a connection. They extend its deadline, so that the server gets its full time.
     pub(crate) queued: u64,
     /// Whether the live channel took its record.
@@ -43,7 +45,7 @@ impl Slot {
         Self {
             sent,
             exposed: false,
-            continues: false,
+            continues_attempt: false,
             queued: 0,
             forwarded: false,
             end: 0,
@@ -95,9 +97,9 @@ pub(crate) struct ClaimedRequests {
     /// Number of the first block in `held`.
     first_block: usize,
     /// Blocks that the other side had no room for; given back later.
-    waiting: Vec<Block>,
+    blocks_to_return: Vec<Block>,
     len: u32,
-    /// A block has `1 << shift` requests; dividing instead would cost more than the lookup.
+    /// A block has `1 << block_len_log2` requests; dividing instead would cost more than the lookup.
     block_len_log2: u32,
     /// How often the next block was not ready when it was needed.
     pub(crate) stalled: u64,
@@ -118,7 +120,7 @@ impl ClaimedRequests {
             resolved_blocks,
             held: VecDeque::with_capacity(blocks),
             first_block: 0,
-            waiting: Vec::with_capacity(blocks),
+            blocks_to_return: Vec::with_capacity(blocks),
             len,
             block_len_log2: block_len.ilog2(),
             stalled: 0,
@@ -129,7 +131,7 @@ impl ClaimedRequests {
         self.len
     }
 
-    /// Makes sure that `id` is there; waits only if nothing was prepared.
+    /// Takes prepared blocks until the block of request `id` is held. Waits if that block is not prepared yet.
     pub(crate) fn ensure(&mut self, id: u32) {
         while id as usize >> self.block_len_log2 >= self.first_block + self.held.len() {
             let block = match self.ready_blocks.try_recv() {
@@ -187,16 +189,16 @@ impl ClaimedRequests {
         if block.unresolved > 0 {
             return;
         }
-        self.waiting.extend(place.take());
+        self.blocks_to_return.extend(place.take());
         while let Some(None) = self.held.front() {
             self.held.pop_front();
             self.first_block += 1;
         }
-        while let Some(block) = self.waiting.pop() {
+        while let Some(block) = self.blocks_to_return.pop() {
             if let Err(TrySendError::Full(block) | TrySendError::Disconnected(block)) =
                 self.resolved_blocks.try_send(block)
             {
-                return self.waiting.push(block);
+                return self.blocks_to_return.push(block);
             }
         }
     }
@@ -204,7 +206,11 @@ impl ClaimedRequests {
     /// Returns the remaining blocks. This may block, so call it only after sending has ended.
     pub(crate) fn close(self) {
         drop(self.ready_blocks);
-        for block in self.waiting.into_iter().chain(self.held.into_iter().flatten()) {
+        for block in self
+            .blocks_to_return
+            .into_iter()
+            .chain(self.held.into_iter().flatten())
+        {
             // If the receiver is gone, the records are not needed.
             let _ = self.resolved_blocks.send(block);
         }
@@ -332,8 +338,8 @@ impl Prefetch<'_> {
         }
 
         while let Some(sent) = collected.spill.pop_front() {
-            let gone = live.is_none_or(|live| live.send(sent).is_err());
-            collected.unforwarded += u64::from(gone);
+            let is_receiver_gone = live.is_none_or(|live| live.send(sent).is_err());
+            collected.unforwarded += u64::from(is_receiver_gone);
         }
         collected
     }

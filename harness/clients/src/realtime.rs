@@ -61,7 +61,7 @@ fn set_normal_policy(policy: NormalThreadSchedulePolicy) {
 
 /// Removes one core from this thread's affinity, for another thread to use, and returns it; none if only one core is available.
 /// Successive callers give up different cores, and so, usually, do callers in different processes.
-pub(crate) fn leave_a_core() -> Option<usize> {
+pub(crate) fn give_up_core() -> Option<usize> {
     static CORES_GIVEN_UP: AtomicUsize = AtomicUsize::new(0);
     let mut affinity = sched_getaffinity(None).ok()?;
     let cores: Vec<usize> = (0..CpuSet::MAX_CPU)
@@ -78,7 +78,7 @@ pub(crate) fn leave_a_core() -> Option<usize> {
 }
 
 /// Pins this thread to `core`.
-pub(crate) fn stay_on(core: usize) {
+pub(crate) fn pin_to_core(core: usize) {
     let mut only = CpuSet::new();
     only.set(core);
     // If pinning fails the thread still helps, unless it runs on the same core as the sending thread.
@@ -112,13 +112,13 @@ mod tests {
     #[test]
     fn a_core_that_is_left_is_left() {
         let before = sched_getaffinity(None).unwrap();
-        match leave_a_core() {
+        match give_up_core() {
             None => assert_eq!(before.count(), 1),
             Some(core) => {
                 let after = sched_getaffinity(None).unwrap();
                 assert!(before.is_set(core) && !after.is_set(core));
                 assert_eq!(after.count() + 1, before.count());
-                stay_on(core);
+                pin_to_core(core);
                 assert!(sched_getaffinity(None).unwrap().is_set(core));
             }
         }

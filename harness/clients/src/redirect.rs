@@ -42,7 +42,7 @@ pub trait RedirectCookies: Debug + Send {
 }
 
 /// What cannot be part of a request target, besides all bytes above 127.
-const ILLEGAL: &AsciiSet = &CONTROLS.add(b' ');
+const ILLEGAL_IN_TARGET: &AsciiSet = &CONTROLS.add(b' ');
 
 /// A `Location` with its spaces and non-ASCII bytes percent-encoded, as browsers and curl send them. `head` is the response's as
 /// received: if that is not UTF-8, each of its bytes has become one character of `location`.
@@ -51,7 +51,7 @@ pub(crate) fn escaped(location: &str, head: &[u8]) -> String {
         Ok(_) => location.into(),
         Err(_) => location.chars().map(|c| c as u8).collect(),
     };
-    percent_encode(&bytes, ILLEGAL).to_string()
+    percent_encode(&bytes, ILLEGAL_IN_TARGET).to_string()
 }
 
 /// A request in HTTP/1.1 format, and the origin that it goes to.
@@ -70,15 +70,15 @@ pub(crate) struct Followed {
 }
 
 /// The parts of a request.
-struct Parts<'a> {
+struct RequestParts<'a> {
     method: &'a str,
     path: &'a str,
     fields: Vec<(&'a str, &'a str)>,
     body: &'a [u8],
 }
 
-impl<'a> Parts<'a> {
-    fn of(request: &'a [u8]) -> Option<Self> {
+impl<'a> RequestParts<'a> {
+    fn parse(request: &'a [u8]) -> Option<Self> {
         let end = request.windows(4).position(|four| four == b"\r\n\r\n")?;
         let mut lines = str::from_utf8(&request[..end]).ok()?.split("\r\n");
         let mut words = lines.next()?.split(' ');
@@ -106,12 +106,12 @@ pub(crate) fn follow(
     location: &str,
     origins: &Origins,
 ) -> Option<Followed> {
-    let Parts {
+    let RequestParts {
         method,
         path,
         mut fields,
         body,
-    } = Parts::of(last.bytes)?;
+    } = RequestParts::parse(last.bytes)?;
     let (_, host) = *fields
         .iter()
         .find(|(name, _)| name.eq_ignore_ascii_case("host"))?;
@@ -127,7 +127,7 @@ pub(crate) fn follow(
         // Back at the first origin, the request gets its original headers again. At the target, it gets the target's
         // headers.
         let mut destination_headers = if origin == first.origin {
-            Parts::of(first.bytes)?.fields
+            RequestParts::parse(first.bytes)?.fields
         } else if origin.is_none() {
             let headers = origins.target.headers.iter();
             headers.map(|(name, value)| (&**name, &**value)).collect()
@@ -181,7 +181,8 @@ pub(crate) fn follow(
     })
 }
 
-/// What `location` means after `path` of `host` (RFC 3986, section 5.2): its origin if that is another, and its path and query.
+/// Resolves `location` against a request for `path` on `host` (RFC 3986, section 5.2). Returns the new origin, if it
+/// differs from the request's, and the new path and query.
 fn resolve(location: &str, path: &str, host: &str, is_secure: bool) -> Option<(Option<Origin>, String)> {
     let location = location.split('#').next()?;
     let scheme = location
@@ -194,12 +195,13 @@ fn resolve(location: &str, path: &str, host: &str, is_secure: bool) -> Option<(O
         Some(_) => return None,
     };
 
-    let mut other = None;
+    let mut other_origin = None;
     let path_and_query = match rest.strip_prefix("//") {
         Some(rest) => {
             let end = rest.find(['/', '?']).unwrap_or(rest.len());
-            other = Some(Origin::new(leads_to_tls, &rest[..end])?);
-            other.take_if(|other| Origin::new(is_secure, host).as_ref() == Some(other));
+            other_origin = Some(Origin::new(leads_to_tls, &rest[..end])?);
+            // An absolute URL may name the origin that the request already went to.
+            other_origin.take_if(|other| Origin::new(is_secure, host).as_ref() == Some(other));
             match &rest[end..] {
                 path if path.starts_with('/') => path.to_owned(),
                 query => format!("/{query}"),
@@ -217,7 +219,7 @@ fn resolve(location: &str, path: &str, host: &str, is_secure: bool) -> Option<(O
         }
     };
     let is_clean = path_and_query.bytes().all(|byte| byte.is_ascii_graphic());
-    is_clean.then(|| (other, without_dots(&path_and_query)))
+    is_clean.then(|| (other_origin, without_dots(&path_and_query)))
 }
 
 /// Resolves `.` and `..` in a path: `/a/b/../c` becomes `/a/c` (RFC 3986, section 5.2.4).

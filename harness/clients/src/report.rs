@@ -1,4 +1,6 @@
 //! What a run of the generator measured about itself, and what became of every request.
+//!
+//! *Lag* is how long after its intended time a request was sent. It is the generator's delay, not the server's.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -20,7 +22,7 @@ pub struct Report {
     pub requests: Vec<Sent>,
     /// Intended time to the first system call made for a request, first attempts only, and waits of retries and redirects for the
     /// rate limit; three significant digits.
-    #[serde(with = "exactly")]
+    #[serde(with = "histogram_v2")]
     pub lag: Histogram<u64>,
     /// Requests attempted at least once.
     pub sent: u64,
@@ -178,7 +180,7 @@ impl Report {
 }
 
 /// Serialises a histogram in HdrHistogram's V2 format, so that reports from other processes can be added up exactly.
-mod exactly {
+mod histogram_v2 {
     use hdrhistogram::Histogram;
     use hdrhistogram::serialization::{Deserializer as Decoder, Serializer as _, V2Serializer};
     use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
@@ -212,7 +214,9 @@ impl Span {
             .0
             .into_iter()
             .chain(other.0)
-            .reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+            .reduce(|(first, last), (other_first, other_last)| {
+                (first.min(other_first), last.max(other_last))
+            });
     }
 
     fn len(self) -> u64 {
@@ -253,6 +257,8 @@ impl Counters {
                 .cover(Span(Some((request.intended_ns, request.intended_ns))));
             self.achieved.cover(Span(Some((sent, sent))));
         }
+        // A request that got no connection counts against the generator, as dropped, unless the user's limit held it
+        // back.
         let has_no_connection = request.failure == Some(Failure::NoConnection);
         match request.error {
             Some(SendError::NeverSent | SendError::Refused) if is_queued && has_no_connection => {

@@ -9,7 +9,7 @@ use ruzstd::decoding::StreamingDecoder;
 use thiserror::Error;
 
 use crate::codec::Message;
-use crate::codec::commands::{CODE, CommandError};
+use crate::codec::commands::{CommandError, ERROR_CODE_HEADER};
 use crate::codec::events::StreamSyntax;
 use crate::codec::http1::{Parsed, Parser, chunk};
 
@@ -264,7 +264,7 @@ impl Response {
 
 /// The name of the error in a response to commands; none for a success.
 pub fn error_code(response: &Response) -> Option<&str> {
-    response.error.and_then(|_| response.header(CODE))
+    response.error.and_then(|_| response.header(ERROR_CODE_HEADER))
 }
 
 /// Splits header lines into names and values.

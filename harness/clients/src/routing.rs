@@ -6,7 +6,8 @@ use std::sync::{Arc, OnceLock};
 
 use crate::shards::Shards;
 
-/// The addresses of the endpoint are nodes, and a request never goes to another than the one that this picks.
+/// Treats each address of the endpoint as a node of a cluster, and picks the node for each request. If that node cannot
+/// be reached, the attempt fails; it does not fall back to another address.
 #[derive(Clone)]
 pub enum Routing {
     /// A script's requests go where [`Script::client`](crate::Script::client) says; for others the node is drawn from the seed.

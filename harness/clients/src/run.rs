@@ -48,13 +48,13 @@ pub enum LoadError {
 /// See [`LoadError`]; a server that refuses or fails is not an error but the content of the report.
 pub fn run(options: &Options, source: &dyn Source, control: &Control) -> Result<Report, LoadError> {
     match &options.exchanges {
-        Some(to) => send(
+        Some(to) => run_source(
             options,
             source,
             control,
             Some(&|exchange| to.send(exchange).is_ok()),
         ),
-        None => send(options, source, control, None),
+        None => run_source(options, source, control, None),
     }
 }
 
@@ -73,7 +73,7 @@ pub fn run_checked(
         check(exchange);
         true
     };
-    send(options, source, control, Some(&check))
+    run_source(options, source, control, Some(&check))
 }
 
 /// Runs `script` on one sending thread until it ends or is stopped. In a closed [`Options::mode`], waiting for the rate limit is
@@ -128,7 +128,9 @@ fn start_handshakes<'scope>(
     Ok(Some(handshakes))
 }
 
-fn send(
+/// Runs `source` to its end. Each sending thread is accompanied by a thread that prepares its requests and, as needed, by
+/// threads for checks, TLS handshakes and cancellations. If a thread cannot be started, the whole run is stopped.
+fn run_source(
     options: &Options,
     source: &dyn Source,
     control: &Control,
@@ -142,16 +144,16 @@ fn send(
 
     thread::scope(|scope| {
         let mut running = Vec::with_capacity(threads);
-        let spawn = |name: String| thread::Builder::new().name(name);
+        let named_thread = |name: String| thread::Builder::new().name(name);
         for index in 0..threads {
             let (supply, prefetch) = prefetch(options, source, control, index, threads);
-            let preparing = spawn(format!("tally-prepare-{index}"))
+            let preparing = named_thread(format!("tally-prepare-{index}"))
                 .spawn_scoped(scope, move || prefetch.run())
                 .inspect_err(|_| control.stop())?;
 
             let (delivery, builder) = check.map(|_| delivery()).unzip();
             let checking = builder.zip(check).map(|(builder, check)| {
-                spawn(format!("tally-check-{index}"))
+                named_thread(format!("tally-check-{index}"))
                     .spawn_scoped(scope, move || builder.run(check))
                     .inspect_err(|_| control.stop())
             });
@@ -172,7 +174,7 @@ fn send(
                     .and_then(|sender| dispatch(sender, index))
                     .inspect_err(|_| control.stop())
             };
-            let sending = spawn(format!("tally-send-{index}")).spawn_scoped(scope, send);
+            let sending = named_thread(format!("tally-send-{index}")).spawn_scoped(scope, send);
             running.push((sending.inspect_err(|_| control.stop()), preparing, checking));
         }
 
@@ -190,7 +192,7 @@ fn send(
 }
 
 fn validate(options: &Options, requests: usize) -> Result<(), LoadError> {
-    let wrong = |option, problem, remedy| {
+    let invalid_option = |option, problem, remedy| {
         Err(LoadError::Option {
             option,
             problem,
@@ -198,19 +200,19 @@ fn validate(options: &Options, requests: usize) -> Result<(), LoadError> {
         })
     };
     if options.connections_max == 0 {
-        return wrong("connections_max", "no connection is allowed", "give at least 1");
+        return invalid_option("connections_max", "no connection is allowed", "give at least 1");
     }
     if options.connections_max > 65_536 {
-        return wrong("connections_max", "more than ports exist", "give at most 65536");
+        return invalid_option("connections_max", "more than ports exist", "give at most 65536");
     }
     if matches!(options.mode, Loop::Closed { users: 0, .. }) {
-        return wrong("users", "nobody would send", "give at least 1");
+        return invalid_option("users", "nobody would send", "give at least 1");
     }
     if options.retry.attempts == 0 {
-        return wrong("retry.attempts", "no attempt is allowed", "give 1 for no retries");
+        return invalid_option("retry.attempts", "no attempt is allowed", "give 1 for no retries");
     }
     if u32::try_from(requests).is_err() {
-        return wrong("requests", "more than 2^32 requests", "split the run");
+        return invalid_option("requests", "more than 2^32 requests", "split the run");
     }
     Ok(())
 }

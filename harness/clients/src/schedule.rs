@@ -133,6 +133,7 @@ impl Schedule {
     pub(crate) fn abandon(&mut self) -> Option<u32> {
         if let Some(users) = &mut self.users {
             users.waiting.clear();
+            // The caller resolves the abandoned request, which decrements this count again.
             users.busy += 1;
             if let Some(Reverse((_, id))) = users.due.pop() {
                 return Some(id);

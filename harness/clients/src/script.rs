@@ -13,7 +13,8 @@ pub trait Script: Send {
     /// The due time and the user of the next request. The run ends when there is none and nothing is in flight.
     fn peek(&self) -> Option<(u64, u32)>;
 
-    /// What `peek` showed is due. Returns false if its user turns out to have nothing to send yet; `peek` then shows something else.
+    /// Called when the request that `peek` returned is due. Returns false if its user turns out to have nothing to send
+    /// yet; `peek` must then return something else.
     fn prepare(&mut self) -> bool {
         true
     }
@@ -34,7 +35,8 @@ pub trait Script: Send {
         user
     }
 
-    /// An owner that is done with its connections. It is asked for after each resolved request.
+    /// Takes an owner whose connections are no longer needed, so that they are closed. Called after each finished
+    /// request.
     fn take_departed(&mut self) -> Option<u32> {
         None
     }

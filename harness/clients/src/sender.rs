@@ -20,8 +20,8 @@ use crate::arrival::Arrivals;
 use crate::cancel::Cancellations;
 use crate::clock::Clock;
 use crate::codec::Decoded;
-use crate::connection::PLAIN_TEXT;
-use crate::control::{CONTROL, Control};
+use crate::connection::PLAIN_TEXT_BYTES;
+use crate::control::{CONTROL_TOKEN, Control};
 use crate::crowding::Crowding;
 use crate::delivery::Delivery;
 use crate::inbox::Inbox;
@@ -68,7 +68,7 @@ pub(crate) enum IdleWait {
     /// Waiting for events until the time given.
     Sleep(u64),
     /// Like `Sleep`, but with a coarser timer: no request is due around that time, so waking late does no harm.
-    Doze(u64),
+    CoarseSleep(u64),
     /// Sleeping until the time given, whatever arrives. That saves a wake-up for each response.
     SleepThrough(u64),
 }
@@ -104,7 +104,7 @@ pub(crate) struct Sender<'a> {
     /// The bytes of the last read from a socket.
     read_buffer: Box<[u8]>,
     /// The decrypted content of `read_buffer`, for TLS connections.
-    plain: Box<[u8]>,
+    plain_text: Box<[u8]>,
     decoded: Decoded,
     /// The connection whose output is held back, so that the requests of one burst share a system call.
     unflushed: Option<u32>,
@@ -157,7 +157,7 @@ impl<'a> Sender<'a> {
             cancellations: channels.cancellations,
             counters: Counters::default(),
             read_buffer: vec![0; 64 * 1024].into_boxed_slice(),
-            plain: vec![0; if options.has_tls() { PLAIN_TEXT } else { 0 }].into_boxed_slice(),
+            plain_text: vec![0; if options.has_tls() { PLAIN_TEXT_BYTES } else { 0 }].into_boxed_slice(),
             decoded: Decoded::default(),
             unflushed: None,
             last_refused: 0,
@@ -178,7 +178,7 @@ impl<'a> Sender<'a> {
     }
 
     /// Opens the first connections.
-    pub(crate) fn open_first(&mut self) {
+    pub(crate) fn open_initial_connections(&mut self) {
         for _ in 0..self.options.connections_min.min(self.options.connections_max) {
             if !self.pool.open_ahead(0) {
                 break;
@@ -220,11 +220,11 @@ impl<'a> Sender<'a> {
         self.delivery.as_ref().is_none_or(Delivery::has_room)
     }
 
-    /// One turn: sends what is due, reads if there is time for it, and says what to do until the next one.
-    pub(crate) fn turn(&mut self, inbox: &mut Inbox) -> IdleWait {
+    /// Sends what is due, reads if there is time for it, and returns how to wait before the next call.
+    pub(crate) fn send_and_read(&mut self, inbox: &mut Inbox) -> IdleWait {
         self.free_connections(inbox);
         self.admit();
-        self.read_between(inbox)
+        self.read_until_next_send(inbox)
     }
 
     /// Before a request opens a connection, reads the responses that have arrived. A thread that is behind would otherwise open
@@ -239,7 +239,7 @@ impl<'a> Sender<'a> {
     }
 
     /// Reads until a send is near or nothing is left to be read.
-    fn read_between(&mut self, inbox: &mut Inbox) -> IdleWait {
+    fn read_until_next_send(&mut self, inbox: &mut Inbox) -> IdleWait {
         let due = self.next_due();
         let now = self.clock.now();
         let upcoming = due.filter(|due| now <= *due);
@@ -253,6 +253,8 @@ impl<'a> Sender<'a> {
             return IdleWait::No;
         }
 
+        // Spinning is worth its CPU time only if the service is fast and the spin is a small part of the gap between
+        // sends.
         let gap = due.map_or(0, |due| due.saturating_sub(self.last_start));
         let window = self.spin_window.nanos();
         let spin = if self.urgency.is_service_fast() && window * MIN_GAP_TO_SPIN_RATIO <= gap {
@@ -270,10 +272,11 @@ impl<'a> Sender<'a> {
             return IdleWait::No;
         }
 
+        // No send is near: use the time for housekeeping, then choose the cheapest way to wait.
         self.pool.yield_connections(false);
-        self.add_spare(due, now);
+        self.open_spare_connection(due, now);
         let next_handover = self.delivery.as_mut().and_then(|delivery| delivery.on_idle(now));
-        let next_chore = next_handover.map_or(self.next_sweep, |at| at.min(self.next_sweep));
+        let next_housekeeping = next_handover.map_or(self.next_sweep, |at| at.min(self.next_sweep));
         let sends = [
             due.map(|due| due - spin),
             if self.can_send() {
@@ -287,11 +290,11 @@ impl<'a> Sender<'a> {
         if (now + 1..=now + MAX_READ_DEFERRAL_NS).contains(&next_send) && self.may_defer_reads() {
             return IdleWait::SleepThrough(next_send);
         }
-        if now < next_chore && next_chore + COARSE_SLEEP_SLACK_NS < next_send {
-            return IdleWait::Doze(next_chore);
+        if now < next_housekeeping && next_housekeeping + COARSE_SLEEP_SLACK_NS < next_send {
+            return IdleWait::CoarseSleep(next_housekeeping);
         }
-        if now < next_chore.min(next_send) {
-            return IdleWait::Sleep(next_chore.min(next_send));
+        if now < next_housekeeping.min(next_send) {
+            return IdleWait::Sleep(next_housekeeping.min(next_send));
         }
 
         inbox.poll(0);
@@ -299,7 +302,8 @@ impl<'a> Sender<'a> {
         IdleWait::No
     }
 
-    /// Whether nothing waits for a socket's next event: no user, no connection, and no request that is only half done.
+    /// Whether responses may stay unread during a short sleep. They may not if a virtual user, a connection attempt or
+    /// a partly transferred request could be waiting for a socket event.
     fn may_defer_reads(&self) -> bool {
         self.urgency.may_defer_reads()
             && self.options.mode == Loop::Open
@@ -333,11 +337,12 @@ impl<'a> Sender<'a> {
     }
 
     /// Opens a connection ahead of need when there is time and the server was not refusing just now.
-    fn add_spare(&mut self, due: Option<u64>, now: u64) {
+    fn open_spare_connection(&mut self, due: Option<u64>, now: u64) {
         let has_time = due.is_none_or(|due| due > now + SPARE_MIN_GAP_NS);
         let is_accepting = self.last_refused == 0 || now > self.last_refused + SPARE_HOLDOFF_NS;
         let wanted = SPARE_CONNECTIONS.min(self.options.connections_min);
-        if !(has_time && is_accepting && self.pool.may_grow()) || self.supply.finished() {
+        let may_open = has_time && is_accepting && self.pool.may_grow();
+        if !may_open || self.supply.finished() {
             return;
         }
         let enough = self.pool.room() >= wanted || self.pool.connecting >= wanted;
@@ -361,8 +366,8 @@ impl<'a> Sender<'a> {
             let Some(event) = inbox.next() else { return };
             handled += 1;
             match event.data.u64() {
-                CONTROL => self.take_results(),
-                HANDSHAKE_DONE => self.take_secured(),
+                CONTROL_TOKEN => self.take_results(),
+                HANDSHAKE_DONE => self.take_finished_handshakes(),
                 token => self.on_event(token, event.flags),
             }
         }
@@ -386,7 +391,7 @@ impl<'a> Sender<'a> {
         let now = self.clock.now();
         if now >= self.next_sweep {
             self.next_sweep = now + SWEEP_INTERVAL_NS;
-            self.sweep(now);
+            self.expire_attempts(now);
             self.share_cpu(now);
             self.arrivals.run_delay = realtime::run_delay();
         }

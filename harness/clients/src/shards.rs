@@ -18,8 +18,9 @@ use crate::response::{Response, error_code};
 const SLOTS: usize = 16_384;
 /// The pause between two queries of a node. A failover is noticed up to this much later.
 const REFRESH_INTERVAL: Duration = Duration::from_millis(200);
-const TIMEOUT: Duration = Duration::from_secs(2);
-/// The low bits of an entry of the table. They hold the index of the owner plus one, and the others its configuration epoch.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
+/// An entry of the slot table is `epoch << 8 | (node index + 1)`, with the owner's configuration epoch. This masks the
+/// node.
 const OWNER_MASK: u64 = 0xff;
 
 /// The slots and shards of a cluster.
@@ -27,7 +28,7 @@ const OWNER_MASK: u64 = 0xff;
 pub struct Shards {
     /// The owner of each hash slot, packed as [`OWNER_MASK`] describes; 0 if it is unknown.
     slots: Box<[AtomicU64]>,
-    known: Mutex<Topology>,
+    topology: Mutex<Topology>,
 }
 
 #[derive(Debug, Default)]
@@ -43,14 +44,14 @@ struct Topology {
 pub(crate) struct Redirect {
     pub(crate) node: usize,
     /// `ASK`: the slot is being migrated, and only this request goes there.
-    pub(crate) is_once: bool,
+    pub(crate) is_ask: bool,
 }
 
 impl Shards {
     fn new() -> Self {
         Self {
             slots: (0..SLOTS).map(|_| AtomicU64::new(0)).collect(),
-            known: Mutex::default(),
+            topology: Mutex::default(),
         }
     }
 
@@ -65,9 +66,9 @@ impl Shards {
             .collect();
         let shards = Arc::new(Self::new());
         for (index, node) in nodes.iter().enumerate() {
-            shards.learn(index, &describe(node));
+            shards.update_from_reply(index, &query_cluster_nodes(node));
         }
-        if shards.known().nodes.is_empty() {
+        if shards.topology().nodes.is_empty() {
             return None;
         }
         for (index, node) in nodes.into_iter().enumerate() {
@@ -77,32 +78,32 @@ impl Shards {
         Some(shards)
     }
 
-    fn known(&self) -> MutexGuard<'_, Topology> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    fn topology(&self) -> MutexGuard<'_, Topology> {
+        self.topology.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes in the reply of a node to `CLUSTER NODES`. Of two that claim a slot, the one with the higher epoch has it.
-    fn learn(&self, node: usize, description: &str) {
+    fn update_from_reply(&self, node: usize, description: &str) {
         for line in description.lines() {
             let fields: Vec<&str> = line.split(' ').collect();
             let [id, address, flags, primary, _, _, epoch, _, ref slots @ ..] = fields[..] else {
                 continue;
             };
-            let has_flag = |flag: &str| flags.split(',').any(|own| own == flag);
+            let has_flag = |flag: &str| flags.split(',').any(|listed| listed == flag);
             // `ip:port@bus-port,hostname`. A node may not know its own IP address.
-            let (direct, rest) = address.split_once('@').unwrap_or((address, ""));
-            if let Some((_, port)) = direct
+            let (ip_and_port, rest) = address.split_once('@').unwrap_or((address, ""));
+            if let Some((_, port)) = ip_and_port
                 .rsplit_once(':')
                 .filter(|(ip, _)| !ip.is_empty() && !has_flag("handshake"))
             {
-                let named = format!("{}:{port}", rest.split(',').nth(1).unwrap_or_default());
-                self.known()
+                let hostname_and_port = format!("{}:{port}", rest.split(',').nth(1).unwrap_or_default());
+                self.topology()
                     .advertised
-                    .insert(id.to_owned(), [direct.to_owned(), named]);
+                    .insert(id.to_owned(), [ip_and_port.to_owned(), hostname_and_port]);
             }
             if has_flag("myself") {
                 let primary = if primary == "-" { id } else { primary };
-                self.known()
+                self.topology()
                     .nodes
                     .insert(node, (id.to_owned(), primary.to_owned()));
                 self.claim(node, epoch.parse().unwrap_or(0), slots);
@@ -134,42 +135,43 @@ impl Shards {
 
     /// Reads `MOVED` and `ASK`; none for any other response, and for a node that is not among Tally's.
     pub(crate) fn redirect(&self, response: &Response, from: Option<u16>) -> Option<Redirect> {
-        let is_once = error_code(response).filter(|code| ["MOVED", "ASK"].contains(code))? == "ASK";
-        let message = text(response)?;
+        let is_ask = error_code(response).filter(|code| ["MOVED", "ASK"].contains(code))? == "ASK";
+        let message = reply_text(response)?;
         let (slot, address) = message.split_once(' ')?;
         let node = self.resolve(address, from)?;
-        if !is_once {
+        if !is_ask {
             let slot = self.slots.get(slot.parse::<usize>().ok()?)?;
             slot.store(
                 slot.load(Ordering::Relaxed) & !OWNER_MASK | (node as u64 + 1),
                 Ordering::Relaxed,
             );
         }
-        Some(Redirect { node, is_once })
+        Some(Redirect { node, is_ask })
     }
 
-    /// An address without a host is on the host of the node that it came `from`.
+    /// The index of the node at `address`. An address without a host, such as `:6380`, is on the host of node `from`,
+    /// which sent the redirect.
     fn resolve(&self, address: &str, from: Option<u16>) -> Option<usize> {
         let Some(("", port)) = address.rsplit_once(':') else {
             return self.node_at(address);
         };
 
-        let (id, _) = self.known().nodes.get(&from?.into())?.clone();
-        let [direct, _] = self.known().advertised.get(&id)?.clone();
-        self.node_at(&format!("{}:{port}", direct.rsplit_once(':')?.0))
+        let (id, _) = self.topology().nodes.get(&from?.into())?.clone();
+        let [ip_and_port, _] = self.topology().advertised.get(&id)?.clone();
+        self.node_at(&format!("{}:{port}", ip_and_port.rsplit_once(':')?.0))
     }
 
     fn node_at(&self, address: &str) -> Option<usize> {
-        let known = self.known();
+        let topology = self.topology();
         let is_at = |id: &String| {
-            known
+            topology
                 .advertised
                 .get(id)
                 .into_iter()
                 .flatten()
-                .any(|own| own == address)
+                .any(|advertised| advertised == address)
         };
-        known
+        topology
             .nodes
             .iter()
             .find(|(_, (id, _))| is_at(id))
@@ -178,49 +180,49 @@ impl Shards {
 
     /// The shard of a node, counted from 0 in the order of their first nodes.
     pub fn shard_of(&self, node: usize) -> Option<usize> {
-        let nodes = &self.known().nodes;
+        let nodes = &self.topology().nodes;
         let mut primaries: Vec<&String> = Vec::new();
         for (_, primary) in nodes.values() {
             if !primaries.contains(&primary) {
                 primaries.push(primary);
             }
         }
-        let (_, own) = nodes.get(&node)?;
-        primaries.iter().position(|primary| *primary == own)
+        let (_, node_primary) = nodes.get(&node)?;
+        primaries.iter().position(|primary| *primary == node_primary)
     }
 
     /// The addresses of the cluster's nodes that are not among Tally's.
     pub fn strangers(&self) -> Vec<String> {
-        let known = self.known();
-        let others = known
+        let topology = self.topology();
+        let others = topology
             .advertised
             .iter()
-            .filter(|(id, _)| known.nodes.values().all(|(own, _)| own != *id));
+            .filter(|(id, _)| topology.nodes.values().all(|(node_id, _)| node_id != *id));
         others.map(|(_, [address, _])| address.clone()).collect()
     }
 }
 
-fn text(response: &Response) -> Option<String> {
+fn reply_text(response: &Response) -> Option<String> {
     serde_json::from_slice(&response.body().ok()?).ok()
 }
 
 /// A node's reply to `CLUSTER NODES`; empty if it gives none.
-fn describe(node: &Endpoint) -> String {
+fn query_cluster_nodes(node: &Endpoint) -> String {
     let mut request = Vec::new();
     push_argument(Some("CLUSTER"), &mut request);
     push_argument(Some("NODES"), &mut request);
     end_command(&mut request);
-    let response = fetch(node, &request, TIMEOUT)
+    let response = fetch(node, &request, QUERY_TIMEOUT)
         .ok()
         .filter(|response| error_code(response).is_none());
-    response.as_ref().and_then(text).unwrap_or_default()
+    response.as_ref().and_then(reply_text).unwrap_or_default()
 }
 
 fn refresh(shards: &Weak<Shards>, index: usize, node: &Endpoint) {
     while shards.strong_count() > 0 {
-        let description = describe(node);
+        let description = query_cluster_nodes(node);
         if let Some(shards) = shards.upgrade() {
-            shards.learn(index, &description);
+            shards.update_from_reply(index, &description);
         }
         std::thread::sleep(REFRESH_INTERVAL);
     }
@@ -235,8 +237,8 @@ mod tests {
     fn a_promoted_replica_keeps_its_slots_against_the_deposed_primary() {
         let shards = Shards::new();
         let deposed = "a :1@2 myself,master - 0 0 1 connected 0-12181 12182 [7->-c]\nc 10.0.0.3:1@2 master - 0 0 2 connected 12183-16383";
-        shards.learn(1, deposed);
-        shards.learn(0, "b 10.0.0.2:1@2,two myself,slave a 0 0 1 connected\na 10.0.0.1:1@2 master - 0 0 1 connected 0-12182");
+        shards.update_from_reply(1, deposed);
+        shards.update_from_reply(0, "b 10.0.0.2:1@2,two myself,slave a 0 0 1 connected\na 10.0.0.1:1@2 master - 0 0 1 connected 0-12182");
         assert_eq!(shards.owner(&request("GET foo")), Some(1));
         assert_eq!([0, 1].map(|node| shards.shard_of(node)), [Some(0); 2]);
         assert_eq!(
@@ -248,8 +250,8 @@ mod tests {
             [0, 1].map(|from| shards.resolve(":1", Some(from))),
             [Some(0), Some(1)]
         );
-        shards.learn(0, "b 10.0.0.2:1@2 myself,master - 0 0 3 connected 0-12182");
-        shards.learn(1, deposed);
+        shards.update_from_reply(0, "b 10.0.0.2:1@2 myself,master - 0 0 3 connected 0-12182");
+        shards.update_from_reply(1, deposed);
         assert_eq!(shards.owner(&request("GET foo")), Some(0));
     }
 }

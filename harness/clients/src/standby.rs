@@ -1,8 +1,8 @@
 //! A standby thread on another core, which sends the requests that the sending thread is late for.
 //!
-//! A core can stall: a hypervisor deschedules it, it wakes late from sleep, or an interrupt takes long. Two cores rarely stall at
-//! the same moment. So while the first thread sleeps or spins, this one sleeps until shortly after the next due time, and sends
-//! the request if it is still unsent.
+//! A core can stall: a hypervisor deschedules it, it wakes late from sleep, or an interrupt takes long. Two cores
+//! rarely stall at the same moment. So while the sending thread sleeps or spins, the standby sleeps until shortly after
+//! the next due time, and sends the request if it is still unsent.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock, TryLockError};
@@ -15,22 +15,23 @@ use crate::sender::Sender;
 
 /// The lag at which the standby thread takes over; a thread that was spinning is late by less than a microsecond.
 pub(crate) const TAKEOVER_LAG_NS: u64 = 20_000;
-/// The same beside a server on this machine. It is longer than a fast server takes, so that the check does not interrupt it.
+/// The takeover lag if the server runs on this machine. A fast server has responded by then, so the check does not
+/// interrupt it.
 pub(crate) const SHARED_MACHINE_TAKEOVER_LAG_NS: u64 = 200_000;
 /// The least time between two checks that find nothing to do, so that the cost of standing by does not grow with the rate.
 /// It keeps the lag below [what invalidates a trial](crate::LAG_FLOOR).
 const CHECK_INTERVAL_NS: u64 = 3_500_000;
-/// The same for [`ALERT_PERIOD_NS`] after the first thread was late, because stalls come in series.
+/// The shorter interval used for [`ALERT_PERIOD_NS`] after the sending thread was late, because stalls come in series.
 const ALERT_CHECK_INTERVAL_NS: u64 = 800_000;
 const ALERT_PERIOD_NS: u64 = 100_000_000;
-/// While the first thread is busy, the standby thread backs off between checks, up to this interval.
+/// While the sending thread is busy, the standby thread backs off between checks, up to this interval.
 const MAX_BACKOFF_NS: u64 = 1_000_000;
 /// No request is to be sent.
 const NOTHING_DUE: u64 = u64::MAX;
 /// No request will be sent any more.
 const RUN_OVER: u64 = u64::MAX - 1;
 
-/// What the second thread did.
+/// What the standby thread did.
 #[derive(Debug, Default)]
 pub(crate) struct StandbyReport {
     /// Requests it sent.
@@ -39,7 +40,7 @@ pub(crate) struct StandbyReport {
     pub(crate) cpu_ns: u64,
 }
 
-/// The due time that the second thread watches.
+/// The due time that the standby thread watches.
 #[derive(Debug)]
 pub(crate) struct Watch {
     /// Nanoseconds since the start of the run, or [`NOTHING_DUE`] or [`RUN_OVER`].
@@ -56,7 +57,7 @@ impl Default for Watch {
     }
 }
 
-/// Stops the standby thread when dropped, also if the first thread panics.
+/// Stops the standby thread when dropped, also if the sending thread panics.
 pub(crate) struct StandbyGuard<'a>(&'a Watch);
 
 impl Drop for StandbyGuard<'_> {
@@ -73,7 +74,7 @@ impl Watch {
     }
 
     /// Publishes the next due time; call it while holding the lock on the state.
-    pub(crate) fn post(&self, due: Option<u64>) {
+    pub(crate) fn publish_next_due(&self, due: Option<u64>) {
         self.change(due.unwrap_or(NOTHING_DUE));
     }
 
@@ -98,9 +99,9 @@ pub(crate) fn stand_by(
     clock: Clock,
     takeover_lag: u64,
 ) -> StandbyReport {
-    // The scheduling class is that of the first thread, which started this one.
+    // The scheduling class is that of the sending thread, which started this one.
     realtime::tighten_timers();
-    realtime::stay_on(core);
+    realtime::pin_to_core(core);
 
     let mut sent = 0;
     let mut last_due = NOTHING_DUE;
@@ -139,11 +140,11 @@ pub(crate) fn stand_by(
         }
 
         alert_until = now + ALERT_PERIOD_NS;
-        // Never block on the lock: if the first thread holds it, that thread is running.
+        // Never block on the lock: if the sending thread holds it, that thread is running.
         match shared.try_lock() {
             Ok(mut sender) if !sender.control.stopped() => {
                 sent += sender.send_due();
-                watch.post(sender.next_due());
+                watch.publish_next_due(sender.next_due());
             }
             Ok(_) | Err(TryLockError::WouldBlock) => backoff = (backoff * 2).min(MAX_BACKOFF_NS),
             Err(TryLockError::Poisoned(_)) => break,
@@ -176,11 +177,11 @@ mod tests {
 
     const REQUESTS: u64 = 40;
 
-    /// Runs `first` as the first thread of a run whose requests are all due. Returns what the standby thread did, and the total
+    /// Runs `first` as the sending thread of a run whose requests are all due. Returns what the standby thread did, and the total
     /// sent.
     fn relieved(first: impl FnOnce(&Mutex<Sender<'_>>, &TcpListener, &Watch)) -> (StandbyReport, u64) {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        // Bounds `accept`, so that a second thread that sends nothing fails the test.
+        // Bounds `accept`, so that a standby thread that sends nothing fails the test.
         set_socket_timeout(&listener, Timeout::Recv, Some(Duration::from_secs(10))).unwrap();
         let options = Options {
             start: Instant::now(),
@@ -216,11 +217,11 @@ mod tests {
         })
     }
 
-    /// If the first thread stalls, the standby thread sends everything that is due.
+    /// If the sending thread stalls, the standby thread sends everything that is due.
     #[test]
     fn what_the_first_thread_does_not_send_the_second_does() {
         let (relief, sent) = relieved(|_, listener, watch| {
-            watch.post(Some(0));
+            watch.publish_next_due(Some(0));
             for _ in 0..REQUESTS {
                 listener.accept().unwrap();
             }
@@ -228,12 +229,12 @@ mod tests {
         assert_eq!((relief.sent, sent), (REQUESTS, REQUESTS));
     }
 
-    /// While the first thread holds the lock, the standby thread sends nothing, however late it is, and does not poll constantly.
+    /// While the sending thread holds the lock, the standby thread sends nothing, however late it is, and does not poll constantly.
     #[test]
     fn a_first_thread_at_work_is_not_disturbed() {
         let (relief, sent) = relieved(|shared, _, watch| {
             let _at_work = shared.lock().unwrap();
-            watch.post(Some(0));
+            watch.publish_next_due(Some(0));
             thread::sleep(Duration::from_millis(100));
             watch.change(RUN_OVER);
         });
@@ -254,7 +255,7 @@ mod tests {
         let (relief, sent) = relieved(|shared, _, watch| {
             let sender = shared.lock().unwrap();
             sender.control.stop();
-            watch.post(Some(0));
+            watch.publish_next_due(Some(0));
             drop(sender);
             thread::sleep(Duration::from_millis(3));
         });
@@ -265,10 +266,10 @@ mod tests {
     #[test]
     fn what_is_over_stays_over() {
         let watch = Watch::default();
-        watch.post(Some(1));
+        watch.publish_next_due(Some(1));
         drop(watch.register_standby(thread::current()));
-        watch.post(None);
-        watch.post(Some(2));
+        watch.publish_next_due(None);
+        watch.publish_next_due(Some(2));
         assert_eq!(watch.due.into_inner(), RUN_OVER);
     }
 }

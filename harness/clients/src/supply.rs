@@ -14,18 +14,37 @@ pub(crate) enum Supply<'a> {
     Scripted(Scripted<'a>),
 }
 
+/// Requests that were fixed before the run.
 pub(crate) struct Planned {
     pub(crate) requests: ClaimedRequests,
     pub(crate) schedule: Schedule,
     pub(crate) unresolved: u32,
 }
 
+/// Requests that a script builds when they are due.
 pub(crate) struct Scripted<'a> {
     pub(crate) script: &'a mut dyn Script,
-    /// By user: its request, whose bytes are there while it is in flight.
-    slots: Vec<(Slot, Vec<u8>)>,
+    /// Indexed by user.
+    slots: Vec<UserRequest>,
     spare_buffers: Vec<Vec<u8>>,
     unresolved: u32,
+}
+
+/// The current request of a script's user.
+#[derive(Clone)]
+struct UserRequest {
+    slot: Slot,
+    /// Empty unless the request is in flight.
+    bytes: Vec<u8>,
+}
+
+impl UserRequest {
+    fn vacant() -> Self {
+        Self {
+            slot: Slot::new(Sent::scheduled(0, 0)),
+            bytes: Vec::new(),
+        }
+    }
 }
 
 impl<'a> Supply<'a> {
@@ -62,7 +81,7 @@ impl<'a> Supply<'a> {
             Self::Scripted(Scripted { script, slots, .. }) => {
                 let (due, user) = script.peek()?;
                 if slots.len() <= user as usize {
-                    slots.resize(user as usize + 1, (Slot::new(Sent::scheduled(0, 0)), Vec::new()));
+                    slots.resize(user as usize + 1, UserRequest::vacant());
                 }
                 Some((due, user))
             }
@@ -95,7 +114,7 @@ impl<'a> Supply<'a> {
         match self {
             Self::Planned(planned) => planned.schedule.pop(),
             Self::Scripted(scripted) => {
-                let (slot, bytes) = &mut scripted.slots[id as usize];
+                let UserRequest { slot, bytes } = &mut scripted.slots[id as usize];
                 *bytes = scripted.spare_buffers.pop().unwrap_or_default();
                 slot.sent.n = scripted.script.take(bytes);
                 scripted.unresolved += 1;
@@ -103,11 +122,12 @@ impl<'a> Supply<'a> {
         }
     }
 
+    /// The state of request `id`.
     #[inline]
     pub(crate) fn slot(&self, id: u32) -> &Slot {
         match self {
             Self::Planned(planned) => planned.requests.slot(id),
-            Self::Scripted(scripted) => &scripted.slots[id as usize].0,
+            Self::Scripted(scripted) => &scripted.slots[id as usize].slot,
         }
     }
 
@@ -115,14 +135,14 @@ impl<'a> Supply<'a> {
     pub(crate) fn slot_mut(&mut self, id: u32) -> &mut Slot {
         match self {
             Self::Planned(planned) => planned.requests.slot_mut(id),
-            Self::Scripted(scripted) => &mut scripted.slots[id as usize].0,
+            Self::Scripted(scripted) => &mut scripted.slots[id as usize].slot,
         }
     }
 
     pub(crate) fn bytes(&self, id: u32) -> &[u8] {
         match self {
             Self::Planned(planned) => planned.requests.bytes(id),
-            Self::Scripted(scripted) => &scripted.slots[id as usize].1,
+            Self::Scripted(scripted) => &scripted.slots[id as usize].bytes,
         }
     }
 
@@ -146,9 +166,11 @@ impl<'a> Supply<'a> {
                     .resolved(&mut planned.requests, ticket, result_deadline, now);
             }
             Self::Scripted(scripted) => {
-                let vacant = (Slot::new(Sent::scheduled(0, 0)), Vec::new());
-                let (Slot { sent, .. }, mut bytes) =
-                    std::mem::replace(&mut scripted.slots[id as usize], vacant);
+                let vacant = UserRequest::vacant();
+                let UserRequest {
+                    slot: Slot { sent, .. },
+                    mut bytes,
+                } = std::mem::replace(&mut scripted.slots[id as usize], vacant);
                 let (last_request, trail) = redirected.unzip();
                 let response =
                     response.map(|(message, bytes)| Response::new(bytes, &message).with_trail(trail));

@@ -45,7 +45,7 @@ pub struct TlsFiles {
 #[derive(Clone)]
 pub struct Tls {
     name: ServerName<'static>,
-    /// The servers that have another name.
+    /// The names to expect at particular addresses, in place of `name`.
     names: BTreeMap<SocketAddr, ServerName<'static>>,
     config: Arc<ClientConfig>,
     /// What to send before the handshake, and the byte with which the server agrees to it.
@@ -223,6 +223,7 @@ impl Tls {
         if reply == [agreed] {
             Ok(true)
         } else if self.is_optional && reply == *b"N" {
+            // `N` is how PostgreSQL declines TLS.
             Ok(false)
         } else {
             Err(io::Error::other("the server does not support TLS"))
@@ -230,7 +231,7 @@ impl Tls {
     }
 
     /// An error message if the handshake did not negotiate the required protocol.
-    pub(crate) fn disagrees(&self, connection: &rustls::ClientConnection) -> Option<&'static str> {
+    pub(crate) fn alpn_mismatch(&self, connection: &rustls::ClientConnection) -> Option<&'static str> {
         let agreed = connection.alpn_protocol().unwrap_or(b"http/1.1");
         let required = self.config.alpn_protocols.first()?;
         (required != agreed).then_some(WRONG_HTTP_VERSION)

@@ -1,4 +1,6 @@
 //! Whether the generator was punctual enough for a measurement to count.
+//!
+//! *Lag* is how long after its intended time a request was sent.
 
 use std::time::Duration;
 

@@ -14,7 +14,7 @@ use crate::sink::{Arrival, Sink};
 const ROUNDS: usize = 3;
 
 /// What one run looked like at the sink.
-struct Seen {
+struct LagSummary {
     p50: f64,
     p99: f64,
     p999: f64,
@@ -22,9 +22,9 @@ struct Seen {
     rate_error: f64,
 }
 
-impl Seen {
+impl LagSummary {
     /// Summarises lags in microseconds, which must be sorted and not empty.
-    fn of(lags: &[f64], rate_error: f64) -> Self {
+    fn from_sorted(lags: &[f64], rate_error: f64) -> Self {
         let at = |q: f64| lags[((lags.len() as f64 * q).ceil() as usize).clamp(1, lags.len()) - 1];
         Self {
             p50: at(0.5),
@@ -45,7 +45,7 @@ pub(crate) fn measure(full: bool) {
     for rate in rates {
         for hogged in [false, true] {
             let hogs = hogged.then(Hogs::on_every_core);
-            row(*rate, seconds, hogged, full);
+            measure_rate(*rate, seconds, hogged, full);
             drop(hogs);
         }
     }
@@ -53,32 +53,32 @@ pub(crate) fn measure(full: bool) {
 
 /// Measures all generators at one rate. Each round of ours follows a thread that only waits, which shows the machine's best case
 /// at that time.
-fn row(rate: u64, seconds: u64, hogged: bool, full: bool) {
+fn measure_rate(rate: u64, seconds: u64, hogged: bool, full: bool) {
     let cores = if hogged { "hog" } else { "idle" };
     let mut sink = Sink::start("fifo");
     let rounds = if full { ROUNDS } else { 1 };
-    let (mut waiting, mut by_own_record, mut at_sink) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut baseline, mut by_own_record, mut at_sink) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..rounds {
-        let floor = Seen::of(&crate::floor::lags(rate, seconds), 0.0);
+        let floor = LagSummary::from_sorted(&crate::floor::lags(rate, seconds), 0.0);
         let note = "a thread that only waits for its deadlines";
         print(rate, cores, "nothing fifo", &floor, note);
-        let (seen, own) = noted(&mut sink, (rate, cores, "tally fifo"), seconds, |_| {});
-        waiting.push(floor.p999);
-        by_own_record.push(own);
-        at_sink.push(seen.p999);
+        let (summary, tally_p999) = run_and_print(&mut sink, (rate, cores, "tally fifo"), seconds, |_| {});
+        baseline.push(floor.p999);
+        by_own_record.push(tally_p999);
+        at_sink.push(summary.p999);
     }
-    noted(&mut sink, (rate, cores, "tally alone"), seconds, |options| {
+    run_and_print(&mut sink, (rate, cores, "tally alone"), seconds, |options| {
         options.standby = false;
     });
-    noted(&mut sink, (rate, cores, "tally plain"), seconds, |options| {
+    run_and_print(&mut sink, (rate, cores, "tally plain"), seconds, |options| {
         options.realtime = false;
     });
     // A peer runs once, so it is compared with the median of our runs.
-    let own = spread(&mut at_sink).0;
-    let (middle, worst) = spread(&mut by_own_record);
+    let tally_p999 = median_and_max(&mut at_sink).0;
+    let (median, worst) = median_and_max(&mut by_own_record);
     println!(
-        "{rate:>6} {cores:5} p99.9 of tally fifo, {rounds} rounds: median {middle:.1}, worst {worst:.1} by its own record; at the sink, median {own:.1}; of nothing fifo, median {:.1}",
-        spread(&mut waiting).0,
+        "{rate:>6} {cores:5} p99.9 of tally fifo, {rounds} rounds: median {median:.1}, worst {worst:.1} by its own record; at the sink, median {tally_p999:.1}; of nothing fifo, median {:.1}",
+        median_and_max(&mut baseline).0,
     );
     for peer in PEERS.iter().filter(|_| full) {
         sink.take();
@@ -89,14 +89,14 @@ fn row(rate: u64, seconds: u64, hogged: bool, full: bool) {
             );
             continue;
         }
-        match seen(&sink.take(), rate, peer.grid) {
-            Some(seen) => {
+        match summarise_arrivals(&sink.take(), rate, peer.grid) {
+            Some(summary) => {
                 print(
                     rate,
                     cores,
                     peer.name,
-                    &seen,
-                    &format!("p99.9 is {:.1}x of ours", seen.p999 / own),
+                    &summary,
+                    &format!("p99.9 is {:.1}x of ours", summary.p999 / tally_p999),
                 );
             }
             None => println!(
@@ -108,24 +108,24 @@ fn row(rate: u64, seconds: u64, hogged: bool, full: bool) {
 }
 
 /// The median and maximum; `values` must not be empty.
-fn spread(values: &mut [f64]) -> (f64, f64) {
+fn median_and_max(values: &mut [f64]) -> (f64, f64) {
     values.sort_by(f64::total_cmp);
     (values[values.len() / 2], values[values.len() - 1])
 }
 
 /// Runs our generator once; returns what the sink saw, and the p99.9 lag by the generator's own record, in microseconds.
-fn noted(
+fn run_and_print(
     sink: &mut Sink,
     (rate, cores, name): (u64, &str, &str),
     seconds: u64,
     change: fn(&mut Options),
-) -> (Seen, f64) {
-    let stolen = steal();
-    let (options, report, seen) = ours(sink, rate, seconds, change);
-    let stolen = steal() - stolen;
-    let own = report.lag.value_at_quantile(0.999) as f64 / 1e3;
+) -> (LagSummary, f64) {
+    let stolen = steal_time_ms();
+    let (options, report, summary) = run_tally(sink, rate, seconds, change);
+    let stolen = steal_time_ms() - stolen;
+    let tally_p999 = report.lag.value_at_quantile(0.999) as f64 / 1e3;
     let note = format!(
-        "own record p50 {:.1} p99.9 {own:.1} max {:.0}; {} relieved, run delay {:.1} ms, stolen {stolen} ms, cpu {:.0} %{}",
+        "own record p50 {:.1} p99.9 {tally_p999:.1} max {:.0}; {} relieved, run delay {:.1} ms, stolen {stolen} ms, cpu {:.0} %{}",
         report.lag.value_at_quantile(0.5) as f64 / 1e3,
         report.lag.max() as f64 / 1e3,
         report.relieved,
@@ -137,23 +137,28 @@ fn noted(
             ""
         },
     );
-    print(rate, cores, name, &seen, &note);
-    (seen, own)
+    print(rate, cores, name, &summary, &note);
+    (summary, tally_p999)
 }
 
-fn print(rate: u64, cores: &str, name: &str, seen: &Seen, note: &str) {
+fn print(rate: u64, cores: &str, name: &str, summary: &LagSummary, note: &str) {
     println!(
         "{rate:>6} {cores:5} {name:14} {:>9.1} {:>9.1} {:>10.1} {:>10.1} {:>8.3}%  {note}",
-        seen.p50,
-        seen.p99,
-        seen.p999,
-        seen.worst,
-        100.0 * seen.rate_error,
+        summary.p50,
+        summary.p99,
+        summary.p999,
+        summary.worst,
+        100.0 * summary.rate_error,
     );
 }
 
-fn ours(sink: &mut Sink, rate: u64, seconds: u64, change: fn(&mut Options)) -> (Options, Report, Seen) {
-    let requests = constant(sink, rate * seconds, Duration::from_nanos(1_000_000_000 / rate));
+fn run_tally(
+    sink: &mut Sink,
+    rate: u64,
+    seconds: u64,
+    change: fn(&mut Options),
+) -> (Options, Report, LagSummary) {
+    let requests = constant_rate_requests(sink, rate * seconds, Duration::from_nanos(1_000_000_000 / rate));
     let mut options = Options {
         connections_min: 16,
         spin: Spin::Adaptive(Duration::from_micros(60)),
@@ -163,12 +168,12 @@ fn ours(sink: &mut Sink, rate: u64, seconds: u64, change: fn(&mut Options)) -> (
     change(&mut options);
     sink.take();
     let report = run(&options, &requests, &Control::new(0).unwrap()).unwrap();
-    let seen = seen(&sink.take(), rate, Grid::Shared).unwrap();
-    (options, report, seen)
+    let summary = summarise_arrivals(&sink.take(), rate, Grid::Shared).unwrap();
+    (options, report, summary)
 }
 
 /// Milliseconds the hypervisor kept from all cores since boot: lag that no program here can avoid.
-fn steal() -> u64 {
+fn steal_time_ms() -> u64 {
     let text = std::fs::read_to_string("/proc/stat").unwrap_or_default();
     let ticks = text
         .lines()
@@ -179,7 +184,7 @@ fn steal() -> u64 {
 }
 
 /// `count` different submissions, one every `gap`.
-fn constant(sink: &Sink, count: u64, gap: Duration) -> RequestList {
+fn constant_rate_requests(sink: &Sink, count: u64, gap: Duration) -> RequestList {
     let mut requests = RequestList::new();
     for n in 0..count {
         let body = "{\"expression\":\"((3+5)*(4/2))\"}";
@@ -196,8 +201,9 @@ fn constant(sink: &Sink, count: u64, gap: Duration) -> RequestList {
     requests
 }
 
-/// Lag of each arrival behind its place on the grid that fits best: no arrival is early and one is exactly on time.
-fn seen(arrivals: &[Arrival], rate: u64, grid: Grid) -> Option<Seen> {
+/// Summarises how late the requests arrived. A generator's start time is unknown, so its evenly spaced schedule is
+/// shifted until no arrival is early and one is exactly on time.
+fn summarise_arrivals(arrivals: &[Arrival], rate: u64, grid: Grid) -> Option<LagSummary> {
     let mut schedules: BTreeMap<u32, Vec<u64>> = BTreeMap::new();
     for (time, connection) in arrivals {
         let key = if grid == Grid::Shared { 0 } else { *connection };
@@ -233,5 +239,5 @@ fn seen(arrivals: &[Arrival], rate: u64, grid: Grid) -> Option<Seen> {
         return None;
     }
     lags.sort_by(f64::total_cmp);
-    Some(Seen::of(&lags, sent / wanted - 1.0))
+    Some(LagSummary::from_sorted(&lags, sent / wanted - 1.0))
 }

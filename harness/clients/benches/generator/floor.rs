@@ -14,7 +14,7 @@ const PRIORITY: u8 = 20;
 const SPIN: Duration = Duration::from_micros(60);
 
 /// Requests real-time scheduling for this thread; without permission, nothing changes.
-pub(crate) fn first_in_line() {
+pub(crate) fn request_realtime() {
     let _ = ThreadPriorityValue::try_from(PRIORITY).map(|value| {
         set_thread_priority_and_policy(
             thread_native_id(),
@@ -27,7 +27,7 @@ pub(crate) fn first_in_line() {
 /// The lag at each deadline in microseconds, sorted. No single thread on this machine can currently do better.
 pub(crate) fn lags(rate: u64, seconds: u64) -> Vec<f64> {
     let waiting = std::thread::spawn(move || {
-        first_in_line();
+        request_realtime();
         let _ = rustix::thread::set_current_timer_slack(NonZeroU64::new(1));
         let gap = Duration::from_nanos(1_000_000_000 / rate);
         let start = Instant::now() + Duration::from_millis(100);

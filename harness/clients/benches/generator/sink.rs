@@ -20,7 +20,7 @@ const COMMAND: u64 = u64::MAX - 1;
 const RESPONSE: &[u8] =
     b"HTTP/1.1 202 Accepted\r\ncontent-type: application/json\r\ncontent-length: 41\r\n\r\n\
     {\"id\":\"0123456789abcdef0123456789abcdef\"}";
-const MOST: usize = 4_000_000;
+const MAX_ARRIVALS: usize = 4_000_000;
 
 /// A request as the sink saw it: nanoseconds of the wall clock, and which connection.
 pub(crate) type Arrival = (u64, u32);
@@ -29,7 +29,7 @@ pub(crate) type Arrival = (u64, u32);
 pub(crate) fn serve(fifo: bool) {
     if fifo {
         // A higher priority than the generator's, so that arrivals are read promptly. Without permission they are read later.
-        crate::floor::first_in_line();
+        crate::floor::request_realtime();
     }
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     listener.set_nonblocking(true).unwrap();
@@ -45,7 +45,7 @@ pub(crate) fn serve(fifo: bool) {
     epoll::add(&poll, &input, epoll::EventData::new_u64(COMMAND), watch).unwrap();
     let mut connections: BTreeMap<u64, (TcpStream, Vec<u8>)> = BTreeMap::new();
     let mut next = 0;
-    let mut arrivals: Vec<Arrival> = vec![(0, 0); MOST];
+    let mut arrivals: Vec<Arrival> = vec![(0, 0); MAX_ARRIVALS];
     arrivals.clear();
     let empty = epoll::Event {
         flags: watch,
@@ -70,7 +70,7 @@ pub(crate) fn serve(fifo: bool) {
                     if std::io::stdin().lock().read(&mut line).unwrap_or(0) == 0 {
                         return;
                     }
-                    hand_over(&mut arrivals, &mut output);
+                    write_arrivals(&mut arrivals, &mut output);
                 }
                 token => {
                     let Some((stream, buffer)) = connections.get_mut(&token) else {
@@ -85,7 +85,7 @@ pub(crate) fn serve(fifo: bool) {
     }
 }
 
-/// Reads available bytes and responses complete requests; returns whether the connection is still usable.
+/// Reads available bytes and responds to complete requests; returns whether the connection is still usable.
 fn answer(
     stream: &mut TcpStream,
     buffer: &mut Vec<u8>,
@@ -93,7 +93,7 @@ fn answer(
     arrivals: &mut Vec<Arrival>,
 ) -> bool {
     let mut piece = [0; 16 * 1024];
-    let (count, arrived) = match stamped(stream, &mut piece) {
+    let (count, arrived) = match read_timestamped(stream, &mut piece) {
         Ok((0, _)) => return false,
         Ok(read) => read,
         Err(error) => return error == Errno::EAGAIN,
@@ -101,7 +101,7 @@ fn answer(
     buffer.extend_from_slice(&piece[..count]);
     while let Some(length) = request_length(buffer) {
         buffer.drain(..length);
-        if arrivals.len() < MOST {
+        if arrivals.len() < MAX_ARRIVALS {
             arrivals.push((arrived, connection));
         }
         if stream.write_all(RESPONSE).is_err() {
@@ -112,7 +112,7 @@ fn answer(
 }
 
 /// Reads what is there, and when the last of it reached the machine.
-fn stamped(stream: &TcpStream, piece: &mut [u8]) -> Result<(usize, u64), Errno> {
+fn read_timestamped(stream: &TcpStream, piece: &mut [u8]) -> Result<(usize, u64), Errno> {
     let mut space = nix::cmsg_space!(nix::sys::time::TimeSpec);
     let mut pieces = [IoSliceMut::new(piece)];
     let message = recvmsg::<SockaddrStorage>(
@@ -148,7 +148,8 @@ fn request_length(bytes: &[u8]) -> Option<usize> {
     (bytes.len() >= head + body).then_some(head + body)
 }
 
-fn hand_over(arrivals: &mut Vec<Arrival>, output: &mut impl Write) {
+/// Sends the arrivals to the parent: their count in 8 bytes, then for each its time in 8 bytes and its connection in 4.
+fn write_arrivals(arrivals: &mut Vec<Arrival>, output: &mut impl Write) {
     let mut bytes = Vec::with_capacity(8 + arrivals.len() * 12);
     bytes.extend_from_slice(&(arrivals.len() as u64).to_le_bytes());
     for (time, connection) in arrivals.drain(..) {
@@ -189,9 +190,9 @@ impl Sink {
     /// What arrived since the last call, in order.
     pub(crate) fn take(&mut self) -> Vec<Arrival> {
         self.input.as_mut().unwrap().write_all(b"\n").unwrap();
-        let mut eight = [0; 8];
-        self.output.read_exact(&mut eight).unwrap();
-        let mut bytes = vec![0; u64::from_le_bytes(eight) as usize * 12];
+        let mut count_bytes = [0; 8];
+        self.output.read_exact(&mut count_bytes).unwrap();
+        let mut bytes = vec![0; u64::from_le_bytes(count_bytes) as usize * 12];
         self.output.read_exact(&mut bytes).unwrap();
         let (records, _) = bytes.as_chunks::<12>();
         records

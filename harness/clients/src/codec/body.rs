@@ -4,12 +4,15 @@ use super::decompressor::{Coding, Decompressor};
 use super::events::{Scanner, StreamEnd};
 use super::{DecodeError, Message};
 
+/// A response that is still arriving.
 #[derive(Debug, Default)]
 pub(super) struct Incoming {
     /// The head, and the body without its chunks.
     pub(super) bytes: Vec<u8>,
     pub(super) message: Message,
+    /// The most bytes of the response to keep.
     limit: usize,
+    /// Counts and times events, if the body is a stream of them.
     scanner: Option<Box<Scanner>>,
     /// For a compressed stream, from its first byte on. The stream is kept decompressed.
     decompressor: Option<Box<Decompressor>>,
@@ -20,6 +23,7 @@ impl Incoming {
     pub(super) fn new(head: Vec<u8>, mut message: Message, limit: usize, end: StreamEnd) -> Self {
         let syntax = message.scanned_syntax(&end);
         if syntax.is_some() && message.coding != Coding::Identity {
+            // A stream is stored decompressed, so readers of the response must not decompress it again.
             message.encoded = false;
         }
         Self {
@@ -73,7 +77,7 @@ impl Incoming {
             .is_some_and(|scanner| scanner.events.has_reached_end)
     }
 
-    /// The response, ending here.
+    /// Describes the bytes collected so far as a complete response.
     pub(super) fn finish(&self) -> Message {
         Message {
             end: self.bytes.len(),

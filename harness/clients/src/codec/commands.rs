@@ -1,27 +1,31 @@
 //! What the codecs for RESP, PostgreSQL and drivers share: the format of their requests, and of their responses.
 //!
-//! A request is a list of commands, so two requests in a row are one request. The body of a response is JSON: the result of the
-//! command, an array with the result of each command, or the message of an error.
+//! A request is a list of commands, so concatenating two requests gives a valid request. The body of a response is
+//! JSON: the result of the command, an array with the result of each command, or the message of an error.
 
 use super::{Decoded, Message};
 
 /// Each argument is preceded by its length. These two lengths stand for a null argument and for the end of a command.
-const NULL: u32 = u32::MAX;
-const END: u32 = u32::MAX - 1;
+const NULL_ARGUMENT: u32 = u32::MAX;
+const END_OF_COMMAND: u32 = u32::MAX - 1;
 /// Marks a request that is resent after an `ASK` of Redis Cluster. The marker is an empty command before the request.
-pub(crate) const ASKED: [u8; 4] = END.to_le_bytes();
+pub(crate) const ASK_MARKER: [u8; 4] = END_OF_COMMAND.to_le_bytes();
 /// The header that carries the name of an error.
-pub(crate) const CODE: &str = "code";
+pub(crate) const ERROR_CODE_HEADER: &str = "code";
 
 /// Appends an argument of a command; none is SQL's NULL.
 pub fn push_argument(argument: Option<&str>, out: &mut Vec<u8>) {
-    out.extend_from_slice(&argument.map_or(NULL, |text| text.len() as u32).to_le_bytes());
+    out.extend_from_slice(
+        &argument
+            .map_or(NULL_ARGUMENT, |text| text.len() as u32)
+            .to_le_bytes(),
+    );
     out.extend_from_slice(argument.unwrap_or_default().as_bytes());
 }
 
 /// Ends the command whose arguments have been appended.
 pub fn end_command(out: &mut Vec<u8>) {
-    out.extend_from_slice(&END.to_le_bytes());
+    out.extend_from_slice(&END_OF_COMMAND.to_le_bytes());
 }
 
 /// The arguments of the first command in the bytes.
@@ -34,8 +38,8 @@ impl<'a> Iterator for Arguments<'a> {
     fn next(&mut self) -> Option<Self::Item> {
         let (length, rest) = self.0.split_first_chunk()?;
         let (argument, rest) = match u32::from_le_bytes(*length) {
-            END => return None,
-            NULL => (None, rest),
+            END_OF_COMMAND => return None,
+            NULL_ARGUMENT => (None, rest),
             length => rest
                 .split_at_checked(length as usize)
                 .map(|(argument, rest)| (Some(argument), rest))?,
@@ -45,7 +49,7 @@ impl<'a> Iterator for Arguments<'a> {
     }
 }
 
-/// The commands of a request; the field has those that are left.
+/// Iterates over the commands of a request. The field holds the bytes that have not been read yet.
 #[derive(Clone, Debug)]
 pub(crate) struct Commands<'a>(pub(crate) &'a [u8]);
 
@@ -55,7 +59,7 @@ impl<'a> Iterator for Commands<'a> {
     fn next(&mut self) -> Option<Arguments<'a>> {
         let (command, mut end) = (Arguments(self.0), Arguments(self.0));
         while end.next().is_some() {}
-        self.0 = end.0.strip_prefix(&END.to_le_bytes())?;
+        self.0 = end.0.strip_prefix(&END_OF_COMMAND.to_le_bytes())?;
         Some(command)
     }
 }
@@ -97,7 +101,7 @@ pub enum CommandError {
 /// An error in place of a result.
 #[derive(Debug)]
 pub(super) struct ErrorReply {
-    /// `READONLY`, `40001`.
+    /// The error's name, such as `READONLY` in Redis or `40001` in PostgreSQL.
     pub(super) code: String,
     pub(super) message: String,
     /// Whether the request certainly had no effect.
@@ -115,7 +119,8 @@ impl ErrorReply {
 
     /// Reports it as the response to request `id`.
     pub(super) fn report(&self, id: u32, decoded: &mut Decoded) {
-        let mut bytes = format!("\n{CODE}: {}\n", self.code.escape_default()).into_bytes();
+        // The code is stored like an HTTP header, after an empty status line, so that `Response::header` finds it.
+        let mut bytes = format!("\n{ERROR_CODE_HEADER}: {}\n", self.code.escape_default()).into_bytes();
         let body = bytes.len();
         push_string(self.message.as_bytes(), &mut bytes);
         let error = Some(if self.is_definite {

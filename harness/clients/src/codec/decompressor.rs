@@ -81,6 +81,7 @@ impl Decompressor {
             Coding::Identity | Coding::Other => return None,
             Coding::Gzip => Self::Gzip(MultiGzDecoder::new(output)),
             // `deflate` means the zlib format, but some servers leave out its header (RFC 9110, section 8.4.1.2).
+            // The low four bits of that header name the compression method, which is always 8.
             Coding::Deflate if first_byte & 0x0f == 8 => Self::Zlib(ZlibDecoder::new(output)),
             Coding::Deflate => Self::RawDeflate(DeflateDecoder::new(output)),
             Coding::Brotli => Self::Brotli(Box::new(DecompressorWriter::new(output, 4_096))),

@@ -1,7 +1,9 @@
-//! The connection to the process that hosts a driver. Any number of operations share it.
+//! The codec for a *driver*: an external program that performs operations on behalf of Tally. The connection leads to
+//! the process that hosts the driver, and many operations can be in flight on it.
 //!
-//! A request is the line `SERIAL MEMBERS}`: a JSON object without its start, where the host puts the id. A response is the line
-//! `SERIAL OUTCOME CODE JSON`, with the value or the error message.
+//! A request is one line: a serial number, then a JSON object without its opening brace, such as `7
+//! "op":"get","args":["k"]}`. The host replaces the serial number with the brace and an id. A response is the line
+//! `SERIAL OUTCOME CODE JSON`, where `JSON` is the value or the error message.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -102,6 +104,7 @@ impl Codec for Driver {
         self.in_flight.insert(self.serial, id);
         out.extend_from_slice(itoa::Buffer::new().format(self.serial).as_bytes());
         out.extend_from_slice(br#" "op":"#);
+        // A single command is an operation with its arguments. Several commands are sent as one transaction.
         if commands.0.is_empty() {
             push_string(first.next().flatten().unwrap_or_default(), out);
             out.extend_from_slice(br#","args":"#);

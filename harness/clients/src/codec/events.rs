@@ -90,7 +90,7 @@ fn with_spaces(text: &str) -> Vec<u8> {
 pub(super) struct Scanner {
     syntax: StreamSyntax,
     end: StreamEnd,
-    /// [`StreamEnd::last`] with the spaces that `pending` has after field names; none if it lacks no space.
+    /// [`StreamEnd::last`] normalised like `pending`, with a space after each field name; none if that changes nothing.
     spaced_last: Option<Vec<u8>>,
     pub(super) events: Events,
     latest_event_ns: u64,
@@ -157,7 +157,7 @@ impl Scanner {
         used
     }
 
-    /// The client stops waiting for the next event.
+    /// Ends the wait for the next event, because it came or the client gave up, and updates the longest gap.
     pub(super) fn stop_waiting(&mut self, now: u64) {
         if self.events.count > 0 {
             self.events.longest_gap_ns = self
@@ -170,15 +170,16 @@ impl Scanner {
     fn end_line(&mut self, now: u64) {
         if self.syntax == StreamSyntax::JsonLines {
             self.has_data = !self.pending.trim_ascii().is_empty();
-            return self.dispatch(now);
+            return self.complete_event(now);
         }
 
         if self.pending[self.line_start..].starts_with(BYTE_ORDER_MARK) {
             self.pending
                 .drain(self.line_start..self.line_start + BYTE_ORDER_MARK.len());
         }
+        // An empty line ends the event, and a line that begins with a colon is a comment.
         match &self.pending[self.line_start..] {
-            [] => self.dispatch(now),
+            [] => self.complete_event(now),
             [b':', ..] => self.pending.truncate(self.line_start),
             line => {
                 self.has_data |= line == b"data" || line.starts_with(b"data:");
@@ -192,7 +193,7 @@ impl Scanner {
     }
 
     /// Completes the pending event, and checks whether the stream ends with it.
-    fn dispatch(&mut self, now: u64) {
+    fn complete_event(&mut self, now: u64) {
         if std::mem::take(&mut self.has_data) {
             self.stop_waiting(now);
             if self.events.count == 0 {

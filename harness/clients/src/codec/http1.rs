@@ -59,6 +59,7 @@ impl Http1 {
         Some((Box::new(Framing::new(ending, incoming)), body))
     }
 
+    /// Passes `input` to the [`Framing`], and reports the response if that completes it.
     fn read_framed(&mut self, id: u32, input: &[u8], decoded: &mut Decoded) -> Result<(), DecodeError> {
         if let Some(framing) = &mut self.framing
             && framing.read(input, decoded.now)?
@@ -105,6 +106,7 @@ impl Codec for Http1 {
             return self.read_framed(id, input, decoded);
         }
 
+        // Most responses arrive in one piece. They are parsed in place, without a copy to `pending`.
         let is_first_piece = self.pending.is_empty();
         if !is_first_piece {
             self.pending.extend_from_slice(input);
@@ -288,15 +290,16 @@ impl Parser {
     }
 }
 
-const NO_CHUNK: &str = "the chunks of the body are malformed";
+const MALFORMED_CHUNKS: &str = "the chunks of the body are malformed";
 
-/// The data of the chunk that begins at `at`, and where the next one begins; after the last, which is empty, where the message ends.
+/// Parses the chunk at offset `at`; none if it is incomplete. Returns the range of its data and the offset after the
+/// chunk. The last chunk has no data, and its offset is the end of the message.
 pub(crate) fn chunk(bytes: &[u8], at: usize) -> Result<Option<(Range<usize>, usize)>, &'static str> {
     let rest = bytes.get(at..).unwrap_or_default();
     let (line, size) = match httparse::parse_chunk_size(rest) {
         Ok(Status::Complete(found)) => found,
         Ok(Status::Partial) => return Ok(None),
-        Err(_) => return Err(NO_CHUNK),
+        Err(_) => return Err(MALFORMED_CHUNKS),
     };
     let start = at + line;
     if size == 0 {
@@ -305,12 +308,12 @@ pub(crate) fn chunk(bytes: &[u8], at: usize) -> Result<Option<(Range<usize>, usi
     let end = start.saturating_add(usize::try_from(size).unwrap_or(usize::MAX));
     match bytes.get(end..end.saturating_add(2)) {
         Some(b"\r\n") => Ok(Some((start..end, end + 2))),
-        Some(_) => Err(NO_CHUNK),
+        Some(_) => Err(MALFORMED_CHUNKS),
         None => Ok(None),
     }
 }
 
-/// The end of the lines from `at` on, of which the last is empty.
+/// The offset after the empty line that ends the trailers, which begin at `at`.
 fn end_of_trailers(bytes: &[u8], mut at: usize) -> Option<usize> {
     loop {
         let length = bytes[at..].iter().position(|byte| *byte == b'\n')?;
@@ -331,7 +334,8 @@ fn interpret_head(
 ) -> Result<(Message, Ending), &'static str> {
     let status = head.code.unwrap_or(0);
     let mut length = None;
-    let mut coding = None;
+    let mut transfer_coding = None;
+    // `version` is the minor version: HTTP/1.1 keeps connections open by default, and HTTP/1.0 does not.
     let mut keep_alive = head.version == Some(1);
     let mut retry_after = None;
     let mut content_coding = Coding::Identity;
@@ -347,7 +351,7 @@ fn interpret_head(
                 }
             }
         } else if name.eq_ignore_ascii_case("transfer-encoding") {
-            coding = value.rsplit(|byte| *byte == b',').next().map(<[u8]>::trim_ascii);
+            transfer_coding = value.rsplit(|byte| *byte == b',').next().map(<[u8]>::trim_ascii);
         } else if name.eq_ignore_ascii_case("connection") {
             for option in value.split(|byte| *byte == b',').map(<[u8]>::trim_ascii) {
                 if option.eq_ignore_ascii_case(b"close") {
@@ -365,9 +369,9 @@ fn interpret_head(
         }
     }
 
-    let ending = match (coding, length) {
+    let ending = match (transfer_coding, length) {
         _ if is_head_request || matches!(status, 100..=199 | 204 | 304) => Ending::Length(0),
-        (Some(coding), _) if coding.eq_ignore_ascii_case(b"chunked") => Ending::Chunked,
+        (Some(transfer_coding), _) if transfer_coding.eq_ignore_ascii_case(b"chunked") => Ending::Chunked,
         (None, Some(length)) => Ending::Length(length),
         _ => Ending::Close,
     };
@@ -380,7 +384,7 @@ fn interpret_head(
         end: body,
         trailers: 0,
         chunked: ending == Ending::Chunked,
-        encoded: content_coding != Coding::Identity || coding.is_some(),
+        encoded: content_coding != Coding::Identity || transfer_coding.is_some(),
         keep_alive: keep_alive && ending != Ending::Close && status != 101,
         retry_after,
         discarded: 0,

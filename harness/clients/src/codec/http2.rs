@@ -24,7 +24,7 @@ use super::{Codec, DecodeError, Decoded, Event, Link, Message};
 /// The most streams on one connection, if the server allows more.
 const MAX_STREAMS: usize = 1_024;
 /// The largest flow-control window, so that the client never slows a response down.
-const WINDOW: u32 = 0x7fff_ffff;
+const MAX_WINDOW_BYTES: u32 = 0x7fff_ffff;
 /// The length of a frame header.
 const FRAME_HEADER_BYTES: usize = 9;
 /// Connection-specific headers, which HTTP/2 does not allow (section 8.2.2).
@@ -56,14 +56,14 @@ impl Http2 {
         let (pipe, mut builder) = (Pipe::default(), Builder::new());
         builder
             .enable_push(false)
-            .initial_window_size(WINDOW)
-            .initial_connection_window_size(WINDOW)
+            .initial_window_size(MAX_WINDOW_BYTES)
+            .initial_connection_window_size(MAX_WINDOW_BYTES)
             // Until the server's settings arrive, only one stream is sure to be accepted.
             .initial_max_send_streams(1)
             // Late responses to requests that timed out count against this limit.
             .max_local_error_reset_streams(None);
         let Poll::Ready(Ok((sender, connection))) =
-            pin!(builder.handshake(pipe.clone())).poll(&mut no_wake())
+            pin!(builder.handshake(pipe.clone())).poll(&mut noop_context())
         else {
             unreachable!("the handshake only writes the preface, and the pipe accepts every write");
         };
@@ -83,9 +83,9 @@ impl Http2 {
         let Some(connection) = &mut self.connection else {
             return Ok(());
         };
-        let polled = Pin::new(connection).poll(&mut no_wake());
+        let polled = Pin::new(connection).poll(&mut noop_context());
         out.append(&mut self.pipe.lock().output);
-        self.capacity = match self.sender.poll_ready(&mut no_wake()) {
+        self.capacity = match self.sender.poll_ready(&mut noop_context()) {
             Poll::Ready(Ok(())) => self.sender.current_max_send_streams().min(MAX_STREAMS),
             // After a GOAWAY, or when the stream ids are used up.
             Poll::Ready(Err(_)) | Poll::Pending => 0,
@@ -95,13 +95,13 @@ impl Http2 {
         };
         (self.connection, self.capacity) = (None, 0);
         match result {
-            Err(error) if error.is_library() => Err(VIOLATION),
+            Err(error) if error.is_library() => Err(PROTOCOL_VIOLATION),
             _ => Ok(()),
         }
     }
 }
 
-const VIOLATION: &str = "the server violates the HTTP/2 protocol";
+const PROTOCOL_VIOLATION: &str = "the server violates the HTTP/2 protocol";
 
 impl Codec for Http2 {
     fn open(&mut self, out: &mut Vec<u8>) {
@@ -114,10 +114,13 @@ impl Codec for Http2 {
     }
 
     fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
-        const UNFIT: &str = "the request cannot be sent over HTTP/2";
-        let (head, body) = parse_http1_request(request, self.link.is_secure).ok_or(UNFIT)?;
+        const UNSENDABLE: &str = "the request cannot be sent over HTTP/2";
+        let (head, body) = parse_http1_request(request, self.link.is_secure).ok_or(UNSENDABLE)?;
         let has_upload = !body.is_empty();
-        let (response, mut upload) = self.sender.send_request(head, !has_upload).map_err(|_| UNFIT)?;
+        let (response, mut upload) = self
+            .sender
+            .send_request(head, !has_upload)
+            .map_err(|_| UNSENDABLE)?;
         if has_upload {
             // `h2` holds the body back for as long as flow control requires. This fails only if the stream is already closed,
             // which its response reports.
@@ -154,7 +157,7 @@ impl Codec for Http2 {
 
     fn decode(&mut self, input: &[u8], decoded: &mut Decoded, out: &mut Vec<u8>) -> Result<(), DecodeError> {
         self.frames.pass(input, &mut self.pipe.lock().input)?;
-        let result = self.drive(out);
+        let mut result = self.drive(out);
         let (limit, mut has_cancelled) = (self.link.response_limit, false);
         self.streams.retain_mut(|stream| {
             if !stream.woken.0.load(Ordering::Relaxed) {
@@ -178,11 +181,11 @@ impl Codec for Http2 {
             has_cancelled |= stream.cancel();
             false
         });
-        Ok(if has_cancelled {
-            result.and(self.drive(out))
-        } else {
-            result
-        }?)
+        if has_cancelled {
+            // Writes the RST_STREAM frames.
+            result = result.and(self.drive(out));
+        }
+        Ok(result?)
     }
 
     fn eof(&mut self, _: &mut Decoded) -> Option<&'static str> {
@@ -202,7 +205,7 @@ impl Codec for Http2 {
 }
 
 /// A context whose waker does nothing. None is needed, because the connection is polled after every input and request.
-fn no_wake() -> Context<'static> {
+fn noop_context() -> Context<'static> {
     Context::from_waker(Waker::noop())
 }
 
@@ -328,7 +331,7 @@ fn event_for_error_before_response(error: h2::Error) -> Event {
 
 fn event_for_error(error: h2::Error) -> Event {
     if error.is_library() {
-        Event::Invalid(VIOLATION.into())
+        Event::Invalid(PROTOCOL_VIOLATION.into())
     } else {
         Event::Reset
     }
@@ -426,7 +429,7 @@ impl FrameFilter {
     }
 }
 
-/// What `h2` takes for its socket.
+/// In-memory buffers that `h2` uses in place of a socket.
 #[derive(Clone, Debug, Default)]
 struct Pipe(Arc<Mutex<Buffers>>);
 

@@ -1,7 +1,8 @@
-//! PostgreSQL's extended query protocol. Each statement is prepared once per connection, unless a pooler loses it.
+//! PostgreSQL's extended query protocol. Each statement is prepared once per connection, unless a connection pooler
+//! such as PgBouncer switches sessions and so loses it.
 //!
-//! A statement is sent when the one before has completed, as an application does it, so that transactions interleave. Only the
-//! last is followed by Sync, which makes statements without `BEGIN` one implicit transaction.
+//! A statement is sent when the one before has completed, as an application does it, so that transactions interleave.
+//! Only the last is followed by Sync, which makes statements without `BEGIN` one implicit transaction.
 
 mod auth;
 mod rows;
@@ -33,9 +34,20 @@ const MAX_PREPARED: usize = 256;
 /// internal errors.
 const INDEFINITE_SQLSTATES: [&str; 5] = ["08", "40003", "57", "58", "XX"];
 /// The SQLSTATE of a prepared statement whose result type has changed. Only a new connection helps.
-const OUTDATED: &str = "0A000";
+const RESULT_TYPE_CHANGED: &str = "0A000";
 /// The SQLSTATE of a prepared statement that the session does not have.
 const NOT_PREPARED: &str = "26000";
+/// The SQLSTATE of a failed login.
+const INVALID_AUTHORIZATION: &str = "28000";
+/// Makes a Close or Describe message refer to a prepared statement, not to a portal.
+const STATEMENT: u8 = b'S';
+
+// The fields of an error or a notice.
+const SQLSTATE_FIELD: u8 = b'C';
+const MESSAGE_FIELD: u8 = b'M';
+const ROUTINE_FIELD: u8 = b'R';
+const SEVERITY_FIELD: u8 = b'V';
+const TRANSLATED_SEVERITY_FIELD: u8 = b'S';
 
 #[derive(Debug, Default)]
 struct Prepared {
@@ -77,7 +89,7 @@ pub(super) struct Postgres {
     /// Whether the result of [`Server::STANDBY_QUERY`] is awaited, which follows the login.
     awaits_standby_setting: bool,
     /// The process id and secret key that a CancelRequest needs.
-    key: Option<(i32, i32)>,
+    cancel_key: Option<(i32, i32)>,
     is_closing: bool,
     input: BytesMut,
     output: BytesMut,
@@ -124,10 +136,10 @@ impl Postgres {
             if may_prepare && self.prepared.len() < MAX_PREPARED {
                 name = self.server.statement_name(sql);
                 // Behind a pooler, another connection may have prepared it in this session.
-                frontend::close(b'S', &name, out)?;
+                frontend::close(STATEMENT, &name, out)?;
             }
             frontend::parse(&name, &String::from_utf8_lossy(sql), [], out)?;
-            frontend::describe(b'S', &name, out)?;
+            frontend::describe(STATEMENT, &name, out)?;
             self.preparing = (sql.to_vec(), name);
             &self.preparing.1
         };
@@ -167,10 +179,12 @@ impl Postgres {
     fn on_message(&mut self, message: Message, decoded: &mut Decoded) -> io::Result<()> {
         match (message, &mut self.authentication) {
             (Message::NotificationResponse(_) | Message::ParameterStatus(_), _) => {}
-            (Message::BackendKeyData(body), _) => self.key = Some((body.process_id(), body.secret_key())),
+            (Message::BackendKeyData(body), _) => {
+                self.cancel_key = Some((body.process_id(), body.secret_key()));
+            }
             (Message::NoticeResponse(body), _) => self.on_notice(|kind| field(body.fields(), kind))?,
             (Message::ErrorResponse(body), _) => self.on_error(&body, decoded)?,
-            (Message::ReadyForQuery(_), Some(_)) if self.server.needs_inquiry() => {
+            (Message::ReadyForQuery(_), Some(_)) if self.server.needs_standby_query() => {
                 (self.authentication, self.awaits_standby_setting) = (None, true);
                 frontend::query(Server::STANDBY_QUERY, &mut self.output)?;
             }
@@ -193,7 +207,10 @@ impl Postgres {
             _ if self.awaits_standby_setting => {}
             (message, Some(authentication)) => {
                 if let Err(why) = authentication.reply(&message, &mut self.output) {
-                    self.close_with(&ErrorReply::new("28000", why.to_string(), true), decoded);
+                    self.close_with(
+                        &ErrorReply::new(INVALID_AUTHORIZATION, why.to_string(), true),
+                        decoded,
+                    );
                 }
             }
             (
@@ -244,19 +261,21 @@ impl Postgres {
     /// A commit whose wait for the standby is cancelled still succeeds, with only a warning. Its text may be translated, so it is
     /// recognised by the function that raises it, in `syncrep.c`.
     fn on_notice(&mut self, field: impl Fn(u8) -> io::Result<String>) -> io::Result<()> {
-        if field(b'R')? == "SyncRepWaitForLSN" && field(b'V')? == "WARNING" {
+        if field(ROUTINE_FIELD)? == "SyncRepWaitForLSN" && field(SEVERITY_FIELD)? == "WARNING" {
             self.progress.may_have_committed = true;
-            self.progress.error = Some(ErrorReply::new("UNCONFIRMED", field(b'M')?, false));
+            self.progress.error = Some(ErrorReply::new("UNCONFIRMED", field(MESSAGE_FIELD)?, false));
         }
         Ok(())
     }
 
-    /// The outcome rule: an error rolls its transaction back, unless it is about the server or the connection.
+    /// Handles an error, and decides whether the request certainly had no effect. An error rolls its transaction back,
+    /// so that holds unless something may have been committed already, or the error is about the server or the
+    /// connection.
     fn on_error(&mut self, body: &ErrorResponseBody, decoded: &mut Decoded) -> io::Result<()> {
         let field = |kind| field(body.fields(), kind);
         let is_unsent = self.is_starting();
-        let mut error = ErrorReply::new(&field(b'C')?, field(b'M')?, is_unsent);
-        let is_fatal = [field(b'V')?, field(b'S')?]
+        let mut error = ErrorReply::new(&field(SQLSTATE_FIELD)?, field(MESSAGE_FIELD)?, is_unsent);
+        let is_fatal = [field(SEVERITY_FIELD)?, field(TRANSLATED_SEVERITY_FIELD)?]
             .iter()
             .any(|severity| severity == "FATAL" || severity == "PANIC");
         if self.authentication.is_some() || is_fatal {
@@ -276,6 +295,7 @@ impl Postgres {
                 .iter()
                 .any(|class| error.code.starts_with(class));
         self.progress.error.get_or_insert(error);
+        // After an error, the server discards all messages until it gets Sync.
         if !std::mem::replace(&mut self.progress.is_synced, true) {
             frontend::sync(&mut self.output);
         }
@@ -299,7 +319,7 @@ impl Postgres {
                 self.send_statement()?;
             }
             Some(error) => {
-                self.is_closing = error.code == OUTDATED;
+                self.is_closing = error.code == RESULT_TYPE_CHANGED;
                 error.report(id, decoded);
             }
             None if progress.is_left_open => decoded.event(
@@ -317,8 +337,7 @@ impl Postgres {
     }
 }
 
-/// A field of an error or a notice; empty if it is missing. The kinds used here are `C` (SQLSTATE), `M` (message), `R` (the
-/// routine that raised it), `S` (severity) and `V` (severity, untranslated).
+/// A field of an error or a notice; empty if it is missing.
 fn field(mut fields: ErrorFields<'_>, kind: u8) -> io::Result<String> {
     let found = fields.find(|field| Ok(field.type_() == kind))?;
     Ok(found
@@ -387,7 +406,7 @@ impl Codec for Postgres {
         if self.progress.id.is_none() || self.is_starting() || may_await_standby {
             return None;
         }
-        let ((process, secret), mut request) = (self.key?, BytesMut::new());
+        let ((process, secret), mut request) = (self.cancel_key?, BytesMut::new());
         frontend::cancel_request(process, secret, &mut request);
         Some(request.to_vec())
     }

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use super::commands::{ASKED, Arguments, Commands, ErrorReply, Login, push_string};
+use super::commands::{ASK_MARKER, Arguments, Commands, ErrorReply, Login, push_string};
 use super::{Codec, DecodeError, Decoded, Event};
 
 const MALFORMED: &str = "the response is not RESP2";
@@ -47,7 +47,7 @@ const REJECTIONS: [&str; 29] = [
 
 /// What a command's reply means for the outcome of its request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum CommandKind {
     Plain,
     /// An `ASKING` that Tally has added. Its reply is no part of the response.
     Asking,
@@ -59,11 +59,12 @@ enum Kind {
     Exec,
     /// It may fail after it has written.
     Script,
-    /// `WAIT` and `WAITAOF`, with the least that each number of the reply must be.
+    /// `WAIT` or `WAITAOF`, with its first two arguments. Each count in the reply must reach the argument at its
+    /// position.
     Wait([i64; 2]),
 }
 
-impl Kind {
+impl CommandKind {
     fn of(command: Arguments<'_>, in_multi: &mut bool) -> Self {
         let mut words = command.map(Option::unwrap_or_default);
         let name = words.next().unwrap_or_default();
@@ -72,7 +73,7 @@ impl Kind {
                 .iter()
                 .any(|known| name.eq_ignore_ascii_case(known.as_bytes()))
         };
-        let mut number = || words.next().and_then(integer).unwrap_or(0);
+        let mut number = || words.next().and_then(parse_integer).unwrap_or(0);
         // `MULTI` opens a transaction, which stays open until `EXEC` or `DISCARD`.
         *in_multi = is_one_of(&["MULTI"]) || *in_multi && !is_one_of(&["EXEC", "DISCARD"]);
         if *in_multi && is_one_of(&["WAIT", "WAITAOF"]) {
@@ -109,7 +110,7 @@ pub(super) struct Resp {
     /// The request in flight.
     id: Option<u32>,
     /// The kind of each command of that request.
-    kinds: Vec<Kind>,
+    kinds: Vec<CommandKind>,
     /// How many commands have their reply, and how many bytes have come for the request.
     replied_commands: usize,
     received_bytes: usize,
@@ -131,7 +132,7 @@ enum Element<'a> {
     Null,
 }
 
-fn integer(digits: &[u8]) -> Option<i64> {
+fn parse_integer(digits: &[u8]) -> Option<i64> {
     str::from_utf8(digits).ok()?.parse().ok()
 }
 
@@ -154,7 +155,7 @@ fn parse(input: &[u8], limit: usize) -> Result<Parsed<'_>, DecodeError> {
     let ([kind, line @ .., b'\r', _], mut rest) = input.split_at(end + 1) else {
         return Err(MALFORMED.into());
     };
-    let element = match (kind, integer(line)) {
+    let element = match (kind, parse_integer(line)) {
         (b'+', _) => Element::Text(line),
         (b'-', _) => Element::Error(line),
         (b':', Some(number)) => Element::Integer(number),
@@ -222,15 +223,18 @@ impl Resp {
         match (element, self.id) {
             _ if self.is_connection_rejected => {}
             (Element::Array(_), _) if self.open_arrays.len() == MAX_DEPTH => return Err(TOO_DEEP),
-            (_, Some(_)) if self.login_replies == 0 && self.kinds[self.replied_commands] == Kind::Asking => {
+            (_, Some(_))
+                if self.login_replies == 0 && self.kinds[self.replied_commands] == CommandKind::Asking =>
+            {
                 self.kinds.remove(self.replied_commands);
             }
             (_, Some(id)) if self.login_replies == 0 => {
-                self.judge(element);
-                if self.append(element) {
+                self.update_outcome(element);
+                if self.append_json(element) {
                     self.finish(id, decoded);
                 }
             }
+            // An error during the login, or without a request, means that the server rejects the connection.
             (Element::Error(line), _) => {
                 self.is_connection_rejected = true;
                 if let Some(id) = self.id.take() {
@@ -252,17 +256,18 @@ impl Resp {
         Ok(())
     }
 
-    /// The outcome rule: a request has failed only if none of its commands can have written.
-    fn judge(&mut self, element: Element<'_>) {
+    /// Records the request's first error, and whether the current command may have written. A request has definitely
+    /// failed only if none of its commands can have written.
+    fn update_outcome(&mut self, element: Element<'_>) {
         let kind = self.kinds[self.replied_commands];
         let error = match (element, kind) {
             (Element::Error(line), _) => Some(error_reply(line)),
-            (Element::Null, Kind::Exec) if self.open_arrays.is_empty() => {
+            (Element::Null, CommandKind::Exec) if self.open_arrays.is_empty() => {
                 Some(ErrorReply::new("ABORTED", "a watched key has changed", true))
             }
-            (Element::Integer(confirmed), Kind::Wait(least)) => {
+            (Element::Integer(confirmed), CommandKind::Wait(required)) => {
                 // `WAITAOF` replies with an array of two numbers. With one element left, this is the second.
-                let wanted = least[usize::from(self.open_arrays == [1])];
+                let wanted = required[usize::from(self.open_arrays == [1])];
                 (confirmed < wanted).then(|| {
                     ErrorReply::new(
                         "UNCONFIRMED",
@@ -275,15 +280,17 @@ impl Resp {
         };
         self.may_have_written |= match kind {
             // If `MULTI` itself was rejected, the commands after it are executed instead of queued.
-            Kind::Preparation => {
+            CommandKind::Preparation => {
                 self.error.is_some() && error.is_none() && !matches!(element, Element::Text(b"QUEUED"))
             }
-            Kind::Wait(_) | Kind::QueuedWait | Kind::Watch | Kind::Asking => false,
+            CommandKind::Wait(_) | CommandKind::QueuedWait | CommandKind::Watch | CommandKind::Asking => {
+                false
+            }
             // Unlike other errors, these come before a script starts.
-            Kind::Script => !error.as_ref().is_some_and(|error| {
+            CommandKind::Script => !error.as_ref().is_some_and(|error| {
                 matches!(&*error.code, "ASK" | "LOADING" | "MOVED" | "NOAUTH" | "NOSCRIPT")
             }),
-            Kind::Plain | Kind::Exec => !error.as_ref().is_some_and(|error| error.is_definite),
+            CommandKind::Plain | CommandKind::Exec => !error.as_ref().is_some_and(|error| error.is_definite),
         };
         if self.error.is_none() {
             self.error = error;
@@ -291,7 +298,7 @@ impl Resp {
     }
 
     /// Appends an element to the JSON; returns whether that completes the response.
-    fn append(&mut self, element: Element<'_>) -> bool {
+    fn append_json(&mut self, element: Element<'_>) -> bool {
         match element {
             Element::Text(text) | Element::Error(text) => push_string(text, &mut self.json),
             Element::Integer(number) => self
@@ -305,11 +312,12 @@ impl Resp {
                 return false;
             }
         }
-        while self.open_arrays.pop_if(|left| *left == 1).is_some() {
+        // Closes each array that this element completes.
+        while self.open_arrays.pop_if(|remaining| *remaining == 1).is_some() {
             self.json.push(b']');
         }
         match self.open_arrays.last_mut() {
-            Some(left) => *left -= 1,
+            Some(remaining) => *remaining -= 1,
             None => self.replied_commands += 1,
         }
         let is_complete = self.replied_commands == self.kinds.len();
@@ -324,6 +332,7 @@ impl Resp {
                 ..error
             }
             .report(id, decoded),
+            // The result of a single command is not wrapped in an array.
             None if self.replied_commands == 1 => decoded.response(id, &self.json[1..self.json.len() - 1]),
             None => decoded.response(id, &self.json),
         }
@@ -360,12 +369,12 @@ impl Codec for Resp {
     }
 
     fn encode(&mut self, id: u32, request: &[u8], out: &mut Vec<u8>) -> Result<(), &'static str> {
-        let asked = request.strip_prefix(&ASKED);
+        let asked = request.strip_prefix(&ASK_MARKER);
         let request = asked.unwrap_or(request);
         let mut in_multi = false;
         self.kinds.clear();
         self.kinds
-            .extend(Commands(request).map(|command| Kind::of(command, &mut in_multi)));
+            .extend(Commands(request).map(|command| CommandKind::of(command, &mut in_multi)));
 
         if self.kinds.is_empty() {
             return Err("a request has no command");
@@ -373,15 +382,15 @@ impl Codec for Resp {
         if in_multi {
             return Err("a request has `MULTI` without `EXEC`");
         }
-        if self.kinds.contains(&Kind::QueuedWait) {
+        if self.kinds.contains(&CommandKind::QueuedWait) {
             return Err("`WAIT` confirms nothing inside `MULTI`; put it after `EXEC`");
         }
         // The keys would stay watched, and abort the transaction of another request.
         let last_watch_or_exec = self
             .kinds
             .iter()
-            .rfind(|kind| matches!(kind, Kind::Watch | Kind::Exec));
-        if last_watch_or_exec == Some(&Kind::Watch) {
+            .rfind(|kind| matches!(kind, CommandKind::Watch | CommandKind::Exec));
+        if last_watch_or_exec == Some(&CommandKind::Watch) {
             return Err("a request has `WATCH` without `EXEC`");
         }
 
@@ -393,9 +402,9 @@ impl Codec for Resp {
         let mut at = 0_usize;
         for command in Commands(request) {
             // `ASKING` holds for one command, or for a whole transaction.
-            if asked.is_some() && (at == 0 || self.kinds[at - 1] != Kind::Preparation) {
+            if asked.is_some() && (at == 0 || self.kinds[at - 1] != CommandKind::Preparation) {
                 push_command([&b"ASKING"[..]].into_iter(), out);
-                self.kinds.insert(at, Kind::Asking);
+                self.kinds.insert(at, CommandKind::Asking);
                 at += 1;
             }
             at += 1;

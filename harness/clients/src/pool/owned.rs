@@ -1,4 +1,5 @@
-//! The connections that belong to one user each, and carry no other's requests.
+//! Connections that are reserved for one virtual user, their *owner*; see [`crate::Options::connects_per_user`]. A
+//! *slot* is an index into the pool's table of connections.
 
 use super::{Choice, List, Pool};
 
@@ -25,7 +26,7 @@ impl Pool {
     pub(crate) fn choose_owned(&mut self, owner: u32, address: Option<usize>, now: u64) -> Option<Choice> {
         while let Some(slot) = self.owned_with_room(owner, address) {
             if self.listed[slot as usize] == Some(List::Shared) || !self.is_stale(slot, now) {
-                self.relist(slot, None);
+                self.move_to_list(slot, None);
                 return Some(Choice::Open(slot));
             }
             self.close(slot);
@@ -76,7 +77,7 @@ impl Pool {
                 self.close(slot);
             } else {
                 self.slots[slot as usize].is_draining = true;
-                self.relist(slot, None);
+                self.move_to_list(slot, None);
             }
         }
     }

@@ -1,4 +1,7 @@
 //! Starts the requests that are due, as far as the rate limit and the connections allow.
+//!
+//! Times are nanoseconds since the start of the run. An `id` names a request, and a `slot` number names a connection in
+//! the pool. A *follow-up* is a retry or a redirect. *Lag* is how long after its due time a request is sent.
 
 use super::{MAX_BURST, READ_COST_NS, Sender};
 use crate::connection::InFlight;
@@ -84,7 +87,8 @@ impl Sender<'_> {
                     break;
                 }
             } else if self.supply.is_scripted() && self.ready_at(Priority::FollowUp) > now {
-                // Only the arrivals of a script are known to be within the limit. The wait is lag.
+                // Only a script's arrival rate was checked against the limit beforehand, not the requests that each
+                // arrival makes. So they may have to wait, which counts as lag.
                 self.next_batch = self.ready_at(Priority::FollowUp);
                 self.blocked_since = None;
                 self.counters.mark_throttled(id);
@@ -140,22 +144,24 @@ impl Sender<'_> {
             self.charge_rate_limit(now);
         } else {
             self.counters.mark_starved(id);
-            self.supply.slot_mut(id).continues = true;
+            self.supply.slot_mut(id).continues_attempt = true;
             self.retries.push(now, id);
         }
     }
 
-    /// Sends or gives up one retry or redirect, unless a scheduled request is due within the time that takes; returns whether it did.
+    /// Sends the next due retry or redirect, or gives it up if its deadline has passed. Returns whether it did either.
     fn send_follow_up(&mut self) -> bool {
         let Some((due, id)) = self.retries.peek().filter(|(due, _)| *due <= self.clock.now()) else {
             return false;
         };
         let now = self.clock.now();
-        let is_near = self.next_due().is_some_and(|due| due < now + READ_COST_NS);
-        if is_near && self.pool.room() < 2 && self.blocked_since.is_none() {
+        let is_send_near = self.next_due().is_some_and(|due| due < now + READ_COST_NS);
+        // Leaves the last free connection to the scheduled request.
+        if is_send_near && self.pool.room() < 2 && self.blocked_since.is_none() {
             return false;
         }
 
+        // Past its deadline, the request gets no connection and is given up below.
         let choice = if now >= self.deadline(id) {
             None
         } else if self.ready_at(Priority::FollowUp) > now {
@@ -243,7 +249,7 @@ impl Sender<'_> {
         slot.sent.indeterminate = slot.exposed;
         slot.sent.first_byte_ns = 0;
         slot.sent.events = None;
-        if std::mem::take(&mut slot.continues) {
+        if std::mem::take(&mut slot.continues_attempt) {
             return;
         }
         let record = &mut slot.sent;
@@ -262,14 +268,14 @@ impl Sender<'_> {
             Choice::Open(slot) => {
                 let connection = &mut self.pool.slots[slot as usize];
                 let is_idle = connection.in_flight.is_empty();
-                let idled = if is_idle {
+                let idle_before_ns = if is_idle {
                     now.saturating_sub(connection.idle_since)
                 } else {
                     0
                 };
                 connection
                     .in_flight
-                    .push_back(InFlight::new(id, now, Some(idled)));
+                    .push_back(InFlight::new(id, now, Some(idle_before_ns)));
                 self.encode(slot, now);
             }
             Choice::New(address) => self.open_for(address, id, now),

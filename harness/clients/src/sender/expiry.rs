@@ -1,8 +1,11 @@
 //! Ends the requests whose time is up: with a timeout, or as a stream of events that has lasted as long as it should.
+//!
+//! Times are nanoseconds since the start of the run. An `id` names a request, and a `slot` number names a connection in
+//! the pool. A request is *exposed* once it may have reached the server, so that a failure leaves its outcome unknown.
 
 use super::Sender;
 use crate::codec::Message;
-use crate::connection::{Connection, InFlight, Phase, UNSCHEDULED};
+use crate::connection::{Connection, InFlight, Phase, WARM_UP_ID};
 use crate::response::Response;
 use crate::sent::Failure;
 use crate::supply::Supply;
@@ -12,7 +15,7 @@ const RESET_DELAY_NS: u64 = 250_000_000;
 
 impl Sender<'_> {
     /// Ends attempts that take too long and requests past their deadline.
-    pub(super) fn sweep(&mut self, now: u64) {
+    pub(super) fn expire_attempts(&mut self, now: u64) {
         for slot in 0..self.pool.slots.len() as u32 {
             let connection = &self.pool.slots[slot as usize];
             match connection.phase {
@@ -45,12 +48,12 @@ impl Sender<'_> {
     fn find_expired(&self, connection: &Connection, now: u64) -> Option<usize> {
         connection.in_flight.iter().position(|request| {
             // A stream with a duration of its own times out only by falling silent.
-            if let Some(ends) = request.ends {
-                return now >= ends || self.is_timed_out(request.heard, now);
+            if let Some(stream_ends_at) = request.stream_ends_at {
+                return now >= stream_ends_at || self.is_timed_out(request.last_progress, now);
             }
 
             self.is_timed_out(request.started, now)
-                || (request.id != UNSCHEDULED && now >= self.deadline(request.id))
+                || (request.id != WARM_UP_ID && now >= self.deadline(request.id))
         })
     }
 
@@ -68,20 +71,25 @@ impl Sender<'_> {
             }
 
             connection.in_flight.remove(index);
-            // A connection that was silent all that time may lead nowhere. Its other requests keep their time.
+            // A connection that was silent for the whole attempt may be dead, so it gets no new requests. The requests
+            // already on it keep their own timeouts.
             connection.is_draining |= !is_cancelled || connection.last_read < request.started;
             // A lost connection is reported by an epoll event.
             let _ = connection.flush();
             self.pool.update(slot, now);
 
-            if request.id != UNSCHEDULED {
+            if request.id != WARM_UP_ID {
                 self.on_expired(&request, partial, now);
             }
         }
     }
 
+    /// A stream that has lasted its full duration and delivered an event ends as a response. Anything else is a
+    /// timeout.
     fn on_expired(&mut self, request: &InFlight, mut partial: Option<(Message, Vec<u8>)>, now: u64) {
-        if request.ends.is_some_and(|ends| now >= ends)
+        if request
+            .stream_ends_at
+            .is_some_and(|stream_ends_at| now >= stream_ends_at)
             && let Some((message, bytes)) = &mut partial
             && let Some(events) = message.events.as_mut().filter(|events| events.count > 0)
         {
@@ -97,12 +105,16 @@ impl Sender<'_> {
 
         // Even output that is still queued may be sent later.
         self.supply.slot_mut(request.id).exposed = true;
-        self.note_partial(request, partial);
+        self.record_partial_response(request, partial);
         self.attempt_failed(request.id, Failure::Timeout);
     }
 
     /// Keeps what had arrived for an attempt that failed.
-    pub(super) fn note_partial(&mut self, request: &InFlight, partial: Option<(Message, Vec<u8>)>) {
+    pub(super) fn record_partial_response(
+        &mut self,
+        request: &InFlight,
+        partial: Option<(Message, Vec<u8>)>,
+    ) {
         let Some((message, bytes)) = partial else { return };
         let sent = &mut self.supply.slot_mut(request.id).sent;
         sent.first_byte_ns = request.first_byte.unwrap_or(0);

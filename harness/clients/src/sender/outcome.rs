@@ -34,7 +34,7 @@ impl Sender<'_> {
         if self.follow_redirect(id, &message, bytes).is_some() {
             return self.retries.push(now, id);
         }
-        if let Some(at) = self.follow_slot(id, &message, bytes, now) {
+        if let Some(at) = self.follow_cluster_redirect(id, &message, bytes, now) {
             return self.retries.push(at, id);
         }
 

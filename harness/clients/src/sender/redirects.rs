@@ -11,7 +11,7 @@ use crate::supply::Supply;
 pub(super) struct Redirected {
     /// What is sent in its place.
     pub(super) request: Vec<u8>,
-    /// The other origin that this goes to.
+    /// The index in [`crate::Origins`] of the server that gets `request`; none for the target.
     pub(super) origin: Option<usize>,
     /// See [`Response::trail`].
     pub(super) trail: Vec<String>,
@@ -20,7 +20,7 @@ pub(super) struct Redirected {
 }
 
 impl Sender<'_> {
-    /// The other origin that the next attempt of `id` goes to.
+    /// The index in [`crate::Origins`] of the server that gets the next attempt of request `id`; none for the target.
     pub(super) fn origin(&self, id: u32) -> Option<usize> {
         match self.redirects.get(&id) {
             Some(redirected) => redirected.origin,
@@ -30,9 +30,9 @@ impl Sender<'_> {
 
     fn max_redirects(&self, id: u32) -> u8 {
         if let Supply::Scripted(scripted) = &self.supply
-            && let Some(own) = scripted.script.max_redirects(id)
+            && let Some(script_limit) = scripted.script.max_redirects(id)
         {
-            return own;
+            return script_limit;
         }
         self.options.redirects
     }
@@ -91,7 +91,7 @@ impl Sender<'_> {
         // A redirect shows that the server has processed the original request.
         let slot = self.supply.slot_mut(id);
         slot.exposed = true;
-        slot.continues = true;
+        slot.continues_attempt = true;
         slot.sent.redirects = hops + 1;
         Some(())
     }

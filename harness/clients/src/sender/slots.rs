@@ -3,7 +3,7 @@
 use super::Sender;
 use super::redirects::Redirected;
 use crate::codec::Message;
-use crate::codec::commands::{ASKED, CommandError};
+use crate::codec::commands::{ASK_MARKER, CommandError};
 use crate::response::Response;
 use crate::shards::Shards;
 
@@ -28,13 +28,20 @@ impl<'a> Sender<'a> {
     pub(super) fn shard_owner(&self, id: u32) -> Option<usize> {
         let shards = self.shards()?;
         match self.moved.get(&id) {
-            Some(moved) if self.supply.slot(id).continues => Some(moved.node),
+            Some(moved) if self.supply.slot(id).continues_attempt => Some(moved.node),
             _ => shards.owner(self.supply.bytes(id)),
         }
     }
 
-    /// If `message` sends `id` to another node, and none of its commands has had an effect: when to go there.
-    pub(super) fn follow_slot(&mut self, id: u32, message: &Message, bytes: &[u8], now: u64) -> Option<u64> {
+    /// Prepares to resend request `id` if `message` is a `MOVED` or `ASK` and none of the request's commands has had an
+    /// effect. Returns when to resend it.
+    pub(super) fn follow_cluster_redirect(
+        &mut self,
+        id: u32,
+        message: &Message,
+        bytes: &[u8],
+        now: u64,
+    ) -> Option<u64> {
         let shards = self.shards()?;
         if message.error != Some(CommandError::Definite) {
             return None;
@@ -53,14 +60,14 @@ impl<'a> Sender<'a> {
             },
         );
         self.redirects.remove(&id);
-        if redirect.is_once {
+        if redirect.is_ask {
             let asked = Redirected {
-                request: [&ASKED, self.supply.bytes(id)].concat(),
+                request: [&ASK_MARKER, self.supply.bytes(id)].concat(),
                 ..Redirected::default()
             };
             self.redirects.insert(id, asked);
         }
-        self.supply.slot_mut(id).continues = true;
+        self.supply.slot_mut(id).continues_attempt = true;
         Some(at)
     }
 

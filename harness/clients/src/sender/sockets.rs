@@ -1,4 +1,7 @@
 //! Opens connections, and moves bytes between their sockets and their codecs.
+//!
+//! Times are nanoseconds since the start of the run. An `id` names a request, and a `slot` number names a connection in
+//! the pool. A request is *exposed* once it may have reached the server, so that a failure leaves its outcome unknown.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -10,7 +13,7 @@ use super::Sender;
 use super::redirects::Redirected;
 use crate::arrival::read_timestamped;
 use crate::codec::{DecodeError, Event};
-use crate::connection::{InFlight, Phase, UNSCHEDULED};
+use crate::connection::{InFlight, Phase, WARM_UP_ID};
 use crate::endpoint::is_self_connected;
 use crate::options::Options;
 use crate::realtime::run_delay;
@@ -48,7 +51,7 @@ impl Sender<'_> {
         let now = self.clock.now();
         let is_routed = self.options.routing.is_some() && address < self.pool.endpoint_address_count;
         if !is_routed && self.pool.avoid(address, now) && now < self.deadline(id) {
-            self.supply.slot_mut(id).continues = true;
+            self.supply.slot_mut(id).continues_attempt = true;
             self.retries.push(now, id);
         } else {
             self.attempt_failed(id, Failure::Refused);
@@ -73,7 +76,7 @@ impl Sender<'_> {
     }
 
     /// Takes back the connections whose handshakes have finished.
-    pub(super) fn take_secured(&mut self) {
+    pub(super) fn take_finished_handshakes(&mut self) {
         while let Some((token, outcome)) = self.pool.handshakes.as_ref().and_then(Handshakes::next) {
             // If there is no such connection, it was closed during the handshake.
             let Some(slot) = self.pool.slot_of(token) else {
@@ -109,7 +112,7 @@ impl Sender<'_> {
         if connection.in_flight.is_empty() && !self.started && options.warm_up.is_some() {
             connection
                 .in_flight
-                .push_back(InFlight::new(UNSCHEDULED, now, None));
+                .push_back(InFlight::new(WARM_UP_ID, now, None));
         }
         self.encode(slot, now);
         self.flush_held();
@@ -118,7 +121,7 @@ impl Sender<'_> {
     }
 
     /// The bytes of a request that is not resolved.
-    pub(super) fn bytes<'b>(
+    pub(super) fn request_bytes<'b>(
         options: &'b Options,
         supply: &'b Supply<'_>,
         redirects: &'b BTreeMap<u32, Redirected>,
@@ -126,7 +129,7 @@ impl Sender<'_> {
     ) -> &'b [u8] {
         match redirects.get(&id) {
             Some(redirected) => &redirected.request,
-            None if id == UNSCHEDULED => options.warm_up.as_deref().unwrap_or_default(),
+            None if id == WARM_UP_ID => options.warm_up.as_deref().unwrap_or_default(),
             None => supply.bytes(id),
         }
     }
@@ -136,7 +139,7 @@ impl Sender<'_> {
         let server = self.pool.server(slot);
         let connection = &mut self.pool.slots[slot as usize];
         if let Some(id) = connection.in_flight.back().map(|request| request.id) {
-            let encoded = match Self::bytes(self.options, &self.supply, &self.redirects, id) {
+            let encoded = match Self::request_bytes(self.options, &self.supply, &self.redirects, id) {
                 [] => Err("the request cannot be built from its values"),
                 bytes => {
                     let addressed = self.options.endpoint.addressed(bytes, server);
@@ -145,7 +148,7 @@ impl Sender<'_> {
                 }
             };
             match encoded {
-                Ok(_) if id == UNSCHEDULED => {}
+                Ok(_) if id == WARM_UP_ID => {}
                 Ok(length) => {
                     let sent = &mut self.supply.slot_mut(id).sent;
                     sent.bytes_sent = sent.bytes_sent.saturating_add(length);
@@ -160,8 +163,8 @@ impl Sender<'_> {
                 }
                 Err(reason) => {
                     connection.in_flight.pop_back();
-                    let failure = self.reject(reason);
-                    if id != UNSCHEDULED {
+                    let failure = self.count_unusable(reason);
+                    if id != WARM_UP_ID {
                         self.attempt_failed(id, failure);
                     }
                 }
@@ -246,7 +249,7 @@ impl Sender<'_> {
         let arrived = timestamp.map_or(now, |timestamp| self.arrivals.time(timestamp, moment, run_delay));
         // Timestamps are out of order if segments were.
         let arrived = arrived.max(connection.last_read);
-        let input = match connection.decrypt(&self.read_buffer[..count], &mut self.plain) {
+        let input = match connection.decrypt(&self.read_buffer[..count], &mut self.plain_text) {
             Ok(input) => input,
             Err(error) => {
                 self.counters.malformed(tls::explain(&error));
@@ -279,7 +282,7 @@ impl Sender<'_> {
 
         self.on_decoded(slot, arrived, now);
         if let Err(reason) = result {
-            let failure = self.reject(reason);
+            let failure = self.count_unusable(reason);
             return self.disconnect(slot, false, failure);
         }
 
@@ -288,7 +291,7 @@ impl Sender<'_> {
         self.pool.update(slot, now);
     }
 
-    /// Acts on what a codec has reported of the bytes that `arrived` then.
+    /// Handles the events that the codec decoded from bytes received at the time `arrived`.
     fn on_decoded(&mut self, slot: u32, arrived: u64, now: u64) {
         let mut decoded = std::mem::take(&mut self.decoded);
         for &(id, event) in &decoded.events {
@@ -301,7 +304,7 @@ impl Sender<'_> {
             let arrived = arrived.max(connection.in_flight[index].started);
             let first_byte = *connection.in_flight[index].first_byte.get_or_insert(arrived);
             if event == Event::Partial {
-                connection.in_flight[index].heard = now;
+                connection.in_flight[index].last_progress = now;
                 continue;
             }
 
@@ -312,11 +315,11 @@ impl Sender<'_> {
             connection.is_draining |= is_old || is_upload_cut_off || server_will_close;
 
             let failure = match event {
-                Event::Invalid(reason) => self.reject(reason),
+                Event::Invalid(reason) => self.count_unusable(reason),
                 _ => Failure::Reset,
             };
             match event {
-                _ if id == UNSCHEDULED => {}
+                _ if id == WARM_UP_ID => {}
                 Event::Response(message) => {
                     self.on_response(id, message, &decoded.bytes, first_byte..arrived, now);
                 }
@@ -337,10 +340,8 @@ impl Sender<'_> {
         let now = self.clock.now();
         let connection = &mut self.pool.slots[slot as usize];
         // Over TLS, a close without `close_notify` could come from anyone, so it does not complete a response.
-        if let (Some(codec), true) = (
-            &mut connection.codec,
-            connection.tls.is_none() || connection.tls_closed,
-        ) {
+        let is_close_trusted = connection.tls.is_none() || connection.tls_closed;
+        if is_close_trusted && let Some(codec) = &mut connection.codec {
             codec.eof(&mut self.decoded);
             self.on_decoded(slot, now, now);
         }
@@ -348,11 +349,10 @@ impl Sender<'_> {
         let last = connection
             .in_flight
             .back()
-            .filter(|last| !connection.is_blocked && connection.is_last_word(last));
+            .filter(|last| !connection.is_blocked && connection.is_last_and_unanswered(last));
         let is_unread = last.is_some()
-            && (connection.was_closed_before() || self.raced_with_close(slot, MIN_KEEP_ALIVE_NS));
-        let is_last_attempt =
-            last.is_some_and(|last| last.id != UNSCHEDULED && self.is_last_attempt(last.id));
+            && (connection.was_closed_before_last_write() || self.raced_with_close(slot, MIN_KEEP_ALIVE_NS));
+        let is_last_attempt = last.is_some_and(|last| last.id != WARM_UP_ID && self.is_last_attempt(last.id));
         if is_last_attempt && !is_unread && connection.in_flight.len() == 1 {
             // Wait before failing the request: a reset may still follow, and show that the server never read it.
             self.pool.slots[slot as usize].phase = Phase::HalfClosed(now);
@@ -361,18 +361,23 @@ impl Sender<'_> {
         self.disconnect(slot, is_unread, Failure::Reset);
     }
 
-    /// Whether the last request raced with the close of a connection that had been idle for `min_idle_ns` nanoseconds or more, as far as
-    /// timing can tell. That is no proof, so it applies only to safe requests (RFC 9110, section 9.2.2). A reset shows unread
-    /// bytes. An orderly close usually means that the server read the request and dropped it; only after a keep-alive timeout can
-    /// it be a proxy passing on the server's close.
+    /// Whether the timing suggests that the server closed an idle connection just as the last request was sent. The
+    /// connection must have been idle for at least `min_idle_ns`. Timing is no proof, so this applies only to safe
+    /// requests (RFC 9110, section 9.2.2).
+    ///
+    /// After a reset, any idle time will do, because a reset shows that bytes were left unread. An orderly close
+    /// usually means that the server read the request and dropped it. It counts as a race only if the idle time could
+    /// be a keep-alive timeout: then a proxy may be passing on the server's close.
     fn raced_with_close(&self, slot: u32, min_idle_ns: u64) -> bool {
         let connection = &self.pool.slots[slot as usize];
         let (Some(request), Some(codec)) = (connection.in_flight.back(), &connection.codec) else {
             return false;
         };
-        request.idled.is_some_and(|idled| idled >= min_idle_ns)
+        request
+            .idle_before_ns
+            .is_some_and(|idle_before_ns| idle_before_ns >= min_idle_ns)
             && self.clock.now() <= request.started + connection.round_trip + CLOSE_RACE_WINDOW_NS
-            && codec.is_safe(Self::bytes(
+            && codec.is_safe(Self::request_bytes(
                 self.options,
                 &self.supply,
                 &self.redirects,
@@ -381,7 +386,7 @@ impl Sender<'_> {
     }
 
     /// Counts a request or response that cannot be used.
-    fn reject(&mut self, error: impl Into<DecodeError>) -> Failure {
+    fn count_unusable(&mut self, error: impl Into<DecodeError>) -> Failure {
         let error = error.into();
         self.counters.malformed(error.reason());
         match error {
@@ -392,7 +397,7 @@ impl Sender<'_> {
 
     /// Handles a lost connection; its requests are retried if the policy allows.
     pub(super) fn on_connection_lost(&mut self, slot: u32, failure: Failure) {
-        let is_unread = self.pool.slots[slot as usize].was_closed_before();
+        let is_unread = self.pool.slots[slot as usize].was_closed_before_last_write();
         self.disconnect(slot, is_unread, failure);
     }
 
@@ -406,20 +411,22 @@ impl Sender<'_> {
         for request in connection
             .in_flight
             .iter()
-            .filter(|request| request.id != UNSCHEDULED)
+            .filter(|request| request.id != WARM_UP_ID)
         {
-            let is_exposed = connection.has_sent(request) && !(is_unread && connection.is_last_word(request));
+            let is_exposed =
+                connection.has_sent(request) && !(is_unread && connection.is_last_and_unanswered(request));
             self.supply.slot_mut(request.id).exposed |= is_exposed;
             let partial = codec
                 .as_mut()
                 .and_then(|codec| codec.take_partial(request.id, self.clock.now()));
-            self.note_partial(request, partial);
+            self.record_partial_response(request, partial);
 
             match failure {
                 Failure::Stopped => self.give_up(request.id, failure, self.clock.now()),
                 Failure::Refused => self.connect_failed(connection.address, request.id),
-                // A server that closes a new connection is not closing an idle one.
-                Failure::Reset if !is_exposed && request.idled.is_some() => self.resend(request.id),
+                // The server closed a reused connection without reading the request, so resending is safe. On a new
+                // connection, the close cannot be an idle timeout and counts as a failure.
+                Failure::Reset if !is_exposed && request.idle_before_ns.is_some() => self.resend(request.id),
                 _ => self.attempt_failed(request.id, failure),
             }
         }

@@ -1,4 +1,5 @@
-//! The hash slot of a request. Its key is found by convention; if that errs, the request is redirected once.
+//! The Redis Cluster hash slot of a request. The key is assumed to be a command's first argument, with the exceptions
+//! below. A wrong guess only costs a redirect.
 
 use super::SLOTS;
 use crate::codec::commands::Commands;

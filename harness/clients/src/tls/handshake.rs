@@ -48,9 +48,18 @@ pub(crate) struct HandshakeWorker {
     _new_socket_event: Arc<OwnedFd>,
     /// Wakes the sending thread.
     done_event: Arc<OwnedFd>,
-    /// By token: the socket, its TLS session, the TLS settings, whether the server has agreed to start TLS, and the
-    /// deadline.
-    in_progress: BTreeMap<u64, (TcpStream, Box<ClientConnection>, Arc<Tls>, bool, Instant)>,
+    /// The unfinished handshakes, by token.
+    in_progress: BTreeMap<u64, PendingHandshake>,
+}
+
+#[derive(Debug)]
+struct PendingHandshake {
+    stream: TcpStream,
+    connection: Box<ClientConnection>,
+    security: Arc<Tls>,
+    /// Whether the server has agreed to start TLS. Only a protocol that begins in plain text has to wait for that.
+    is_started: bool,
+    deadline: Instant,
 }
 
 /// Both ends, for at most `max_connections` connections at once.
@@ -142,7 +151,7 @@ impl HandshakeWorker {
         let mut events = [empty; 64];
         loop {
             // Find the earliest deadline by a linear scan; there are few open handshakes.
-            let deadline = self.in_progress.values().map(|(.., deadline)| *deadline).min();
+            let deadline = self.in_progress.values().map(|pending| pending.deadline).min();
             let time_left = deadline.map(|deadline| deadline.saturating_duration_since(Instant::now()));
             let time_left = time_left.map(|time_left| timespec(time_left.as_nanos() as u64 + 1_000_000));
             let count = epoll::wait(&self.epoll, &mut events, time_left.as_ref()).unwrap_or(0);
@@ -160,7 +169,7 @@ impl HandshakeWorker {
             let timed_out: Vec<u64> = self
                 .in_progress
                 .iter()
-                .filter(|(_, (.., deadline))| *deadline <= now)
+                .filter(|(_, pending)| pending.deadline <= now)
                 .map(|(token, _)| *token)
                 .collect();
             for token in timed_out {
@@ -191,8 +200,14 @@ impl HandshakeWorker {
             match connection.and_then(|connection| watched.map(|()| connection)) {
                 Ok(connection) => {
                     let deadline = Instant::now() + self.timeout;
-                    self.in_progress
-                        .insert(token, (stream, Box::new(connection), security, false, deadline));
+                    let pending = PendingHandshake {
+                        stream,
+                        connection: Box::new(connection),
+                        security,
+                        is_started: false,
+                        deadline,
+                    };
+                    self.in_progress.insert(token, pending);
                     self.advance(token);
                 }
                 Err(reason) => self.report(token, Err(reason)),
@@ -202,29 +217,40 @@ impl HandshakeWorker {
 
     /// Advances the handshake of `token` as far as possible without blocking.
     fn advance(&mut self, token: u64) {
-        let Some((mut stream, mut connection, security, mut is_started, deadline)) =
-            self.in_progress.remove(&token)
+        let Some(PendingHandshake {
+            mut stream,
+            mut connection,
+            security,
+            mut is_started,
+            deadline,
+        }) = self.in_progress.remove(&token)
         else {
             return;
         };
         let outcome = loop {
             if !connection.is_handshaking() && !connection.wants_write() {
-                if let Some(reason) = security.disagrees(&connection) {
+                if let Some(reason) = security.alpn_mismatch(&connection) {
                     break Err(reason.to_owned());
                 }
                 break Ok(Some(connection));
             }
-            let step = if is_started {
+            let uses_tls = if is_started {
                 connection.complete_io(&mut stream).map(|_| true)
             } else {
                 security.confirm_start(&mut stream)
             };
-            match step {
+            match uses_tls {
                 Ok(true) => is_started = true,
                 Ok(false) => break Ok(None),
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                    self.in_progress
-                        .insert(token, (stream, connection, security, is_started, deadline));
+                    let pending = PendingHandshake {
+                        stream,
+                        connection,
+                        security,
+                        is_started,
+                        deadline,
+                    };
+                    self.in_progress.insert(token, pending);
                     return;
                 }
                 Err(error) => break Err(cause(&error)),

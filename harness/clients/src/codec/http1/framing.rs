@@ -2,7 +2,7 @@
 
 use httparse::Status;
 
-use super::{Ending, NO_CHUNK};
+use super::{Ending, MALFORMED_CHUNKS};
 use crate::codec::DecodeError;
 use crate::codec::body::Incoming;
 
@@ -48,7 +48,7 @@ impl Framing {
     pub(super) fn read(&mut self, mut input: &[u8], now: u64) -> Result<bool, DecodeError> {
         while !input.is_empty() && self.state != State::Done {
             let used = match self.state {
-                State::Data(left) => self.read_data(input, left, now)?,
+                State::Data(remaining) => self.read_data(input, remaining, now)?,
                 _ => self.read_line(input)?,
             };
             input = &input[used..];
@@ -56,18 +56,19 @@ impl Framing {
 
         let is_over = self.state == State::Done || self.incoming.has_reached_end();
         if is_over {
+            // The connection can be reused only if the body was read to its end and no bytes follow it.
             self.incoming.message.keep_alive &= self.state == State::Done && input.is_empty();
         }
         Ok(is_over)
     }
 
-    fn read_data(&mut self, input: &[u8], left: usize, now: u64) -> Result<usize, DecodeError> {
-        let used = left.min(input.len());
+    fn read_data(&mut self, input: &[u8], remaining: usize, now: u64) -> Result<usize, DecodeError> {
+        let used = remaining.min(input.len());
         self.incoming.push(&input[..used], now)?;
-        self.state = match (left - used, self.ending) {
+        self.state = match (remaining - used, self.ending) {
             (0, Ending::Chunked) => State::ChunkEnd,
             (0, _) => State::Done,
-            (left, _) => State::Data(left),
+            (remaining, _) => State::Data(remaining),
         };
         Ok(used)
     }
@@ -78,7 +79,7 @@ impl Framing {
         self.line.extend_from_slice(&input[..used]);
         if end.is_none() {
             return if self.line.len() > MAX_LINE {
-                Err(NO_CHUNK)
+                Err(MALFORMED_CHUNKS)
             } else {
                 Ok(used)
             };
@@ -88,12 +89,12 @@ impl Framing {
             (State::ChunkSize, line) => match httparse::parse_chunk_size(line) {
                 Ok(Status::Complete((_, 0))) => State::Trailer,
                 Ok(Status::Complete((_, size))) => State::Data(size as usize),
-                _ => return Err(NO_CHUNK),
+                _ => return Err(MALFORMED_CHUNKS),
             },
             (State::ChunkEnd, b"\r\n") => State::ChunkSize,
             (State::Trailer, b"\r\n" | b"\n") => State::Done,
             (State::Trailer, _) => State::Trailer,
-            _ => return Err(NO_CHUNK),
+            _ => return Err(MALFORMED_CHUNKS),
         };
         self.line.clear();
         Ok(used)

@@ -1,4 +1,6 @@
 //! Converts the results of statements to JSON: `{"rows":[{"v":1}],"value":1,"count":1}`.
+//!
+//! `value` is the first column of the first row, and `count` is the number of rows affected or returned.
 
 use std::io;
 use std::ops::Range;
@@ -30,8 +32,11 @@ impl Column {
             // The fixed OIDs of `pg_type`.
             let (kind, is_array) = match field.type_oid() {
                 16 => (Type::Bool, false),
+                // int8, int2, int4, oid, float4, float8 and numeric.
                 20 | 21 | 23 | 26 | 700 | 701 | 1700 => (Type::Number, false),
+                // json and jsonb.
                 114 | 3802 => (Type::Json, false),
+                // The array types.
                 1000 => (Type::Bool, true),
                 1005 | 1007 | 1016 | 1021 | 1022 | 1231 => (Type::Number, true),
                 199 | 3807 => (Type::Json, true),

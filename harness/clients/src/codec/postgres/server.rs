@@ -1,4 +1,6 @@
-//! What the connections to a database have found out about it. Each finding holds for all its nodes, and for good.
+//! Facts about a database that its connections discover and share: whether it is behind a connection pooler such as
+//! PgBouncer, and whether commits wait for a synchronous standby. Once found true, a fact is assumed for all nodes and
+//! never reset.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -34,7 +36,7 @@ impl Server {
     /// Whether a new connection sends [`Self::STANDBY_QUERY`]. A cluster manager may change the setting at any time, so
     /// every connection asks until a standby is found. Behind a pooler the first answer has to do, because the query would
     /// make a connection's first request queue twice.
-    pub(super) fn needs_inquiry(&self) -> bool {
+    pub(super) fn needs_standby_query(&self) -> bool {
         !(self.has_standby() || self.is_pooled() && self.was_standby_queried.load(Ordering::Relaxed))
     }
 
