@@ -1,0 +1,59 @@
+//! The state of one acknowledged write while it is being read back. A *miss* is a read that did not find the write as
+//! expected, and a *hit* is a read that did.
+
+use tally_request::Values;
+
+use crate::recorder::Recorder;
+use crate::requests::{BoundLoads, ReadBackCheck};
+use crate::scenario::read_back as scenario;
+
+/// A write whose read-back is still open, and what the history has of it from this pass.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Pending {
+    /// The index of the write, in the order of acknowledgement.
+    pub(super) write: u32,
+    /// Whether the last recorded miss is provisional (not yet proof of a loss); `None` if no miss is recorded.
+    pub(super) miss_is_provisional: Option<bool>,
+    /// The node that has to be asked, because it lacked the write.
+    pub(super) node: Option<u16>,
+    /// How often it has been found since the last miss.
+    pub(super) hits: u8,
+    /// The last read has to be confirmed at once: by another hit, or under another name.
+    pub(super) needs_follow_up: bool,
+    /// The reply is empty but passes the check. Only the reply for an item that was never written can show whether
+    /// that means "missing".
+    pub(super) is_undecided: bool,
+    /// The history already has an inconclusive read of this write.
+    pub(super) has_recorded_unknown: bool,
+    /// See [`tally_history::ReadBack::unreadable`].
+    pub(super) is_unreadable: bool,
+    /// See [`tally_history::ReadBack::server_errors`].
+    pub(super) server_errors: u32,
+    /// How many reads of a renamed item have missed it; see [`Pending::with_values`].
+    pub(super) names_tried: u8,
+    /// The write was read in the current round.
+    pub(super) was_read: bool,
+    /// The write needs no further read.
+    pub(super) is_settled: bool,
+}
+
+impl Pending {
+    /// Calls `use_values` with the template values for the next read. If a renamed item is missing under its latest
+    /// name, its other names are tried, and then the latest again: the service may have kept the write and lost only
+    /// the rename.
+    pub(super) fn with_values<T>(
+        self,
+        loads: &BoundLoads,
+        recorder: &Recorder,
+        check: &ReadBackCheck,
+        use_values: impl FnOnce(&Values<'_>) -> T,
+    ) -> T {
+        let (write, captured) = recorder.acked(self.write);
+        if let Some(index) = self.names_tried.checked_sub(1)
+            && let Some(session) = scenario::other_names(loads, write.position, check).get(usize::from(index))
+        {
+            return use_values(&session.values(&loads.load(write.position.load).rows));
+        }
+        loads.values_after(write.position, &captured, use_values)
+    }
+}

@@ -1,0 +1,119 @@
+//! Writes the result of a read-back to the trial's history, with the evidence and the faults that may be to blame.
+//!
+//! A write may be read many times, so only results that say something new are recorded. A miss is *provisional* while
+//! the write still has time to appear, or while the miss proves nothing. A check is *shared* if several writes go to
+//! the item that it reads.
+
+use tally_clients::Exchange;
+use tally_history::{Found, ReadBack, Transcript};
+
+use super::pending::Pending;
+use super::{Pass, Reader, blame};
+use crate::outcome::{describe, outage};
+use crate::scenario::read_back as scenario;
+
+impl Reader<'_> {
+    /// Judges a response, and records it if it adds something to what the history has of the write.
+    pub(super) fn record(&self, pass: &Pass<'_>, pending: &mut Pending, exchange: &Exchange) -> Found {
+        if self.is_before_routing(pass, exchange) {
+            // It is read again like a miss, but shows neither a loss nor a deletion.
+            pending.needs_follow_up = false;
+            return Found::Gone;
+        }
+
+        // `judge` may move on to another name of the item, but the evidence has to show the request that was sent.
+        let as_requested = *pending;
+        let (found, why) = self.judge(pass, pending, exchange);
+        let is_unproven = self.is_unproven(pass, pending.write, exchange, found);
+        if pending.is_undecided || pending.needs_follow_up {
+            return found;
+        }
+
+        let (write, _) = self.recorder.acked(pending.write);
+        let check = pass.check;
+        let sent = exchange.sent.sent_ns;
+        let overwritten_in_scenario = scenario::is_overwritten(self.loads, write.position, check);
+        let is_shared = check.is_shared && overwritten_in_scenario.is_none();
+        let overwritten = overwritten_in_scenario.unwrap_or_else(|| {
+            is_shared
+                && pass
+                    .overwrites
+                    .borrow_mut()
+                    .is_overwritten(self, check, pending.write)
+        });
+
+        // After a fault the service gets `within` again, to catch up.
+        let due = write.at.max(self.last_fault_end().unwrap_or(0)) + check.within.as_nanos() as u64;
+        let provisional = is_unproven || (found.is_miss() && sent < Some(due));
+        let adds_to_history = match found {
+            // A shared item may be overwritten before the final read.
+            Found::Kept => !pass.early || write.missed.is_some() || (is_shared && !overwritten),
+            // A result that repeats the recorded one is left out.
+            Found::Unknown => !pass.early && !std::mem::replace(&mut pending.has_recorded_unknown, true),
+            _ => pending.miss_is_provisional.replace(provisional) != Some(provisional),
+        };
+        if !adds_to_history {
+            return found;
+        }
+
+        let mut line = ReadBack {
+            n: u64::from(write.position.n),
+            check: pass.index,
+            node: pass.pace.node,
+            at: exchange.sent.last_byte_ns,
+            found,
+            outage: if found == Found::Unknown {
+                outage(&check.request, exchange)
+            } else {
+                None
+            },
+            provisional,
+            unreadable: pending.is_unreadable && found == Found::Unknown,
+            server_errors: if found == Found::Unknown {
+                0
+            } else {
+                pending.server_errors
+            },
+            early: pass.early,
+            overwritten,
+            ..ReadBack::default()
+        };
+        if found != Found::Kept || write.missed.is_some() {
+            line.sent = sent;
+            line.transcript = Some(Transcript {
+                request: as_requested.with_values(self.loads, self.recorder, check, |values| {
+                    check.request.transcript(values)
+                }),
+                response: describe(exchange, &check.request),
+            });
+        }
+        if found != Found::Kept {
+            let suspects = blame::suspects(if found.is_miss() { self.faults } else { &[] }, write);
+            let node = exchange
+                .sent
+                .node
+                .and_then(|node| self.loads.nodes.get(usize::from(node)));
+            let on = node.map(|node| format!(" on `{node}`")).unwrap_or_default();
+            line.detail = format!(
+                "`{}`{on}: {why}; acknowledged {}",
+                check.name,
+                blame::moment(write, &suspects)
+            );
+            match &suspects[..] {
+                [only] => line.fault = Some(only.name.clone()),
+                all => line.suspects = all.iter().map(|fault| fault.name.clone()).collect(),
+            }
+            line.write = Some(self.loads.as_sent(write.position));
+        }
+        self.recorder.writer.write(|writer| writer.read_back(line));
+        found
+    }
+
+    /// Whether a read got "not found" from a service that may not be serving yet.
+    fn is_before_routing(&self, pass: &Pass<'_>, exchange: &Exchange) -> bool {
+        let response = exchange.response.as_ref();
+        response.is_some_and(|response| pass.check.request.protocol.status(response).is_gone())
+            && (self.routing_deadline(pass.load, pass.timeout))
+                .is_some_and(|deadline| pass.early || exchange.sent.sent_ns < Some(deadline))
+    }
+}

@@ -1,0 +1,254 @@
+//! Sends the reads of a *pass*, which runs one read-back check on a set of writes.
+//!
+//! Each *round* reads every open write once. A write is *settled* when it needs no further read, normally because it
+//! was found or is still missing at the deadline. A response is *conclusive* if it shows whether the write is there.
+//! Reading gives up when no response has been conclusive for the timeout of the pass.
+
+use std::cell::{Cell, RefCell};
+
+use tally_clients::{Exchange, Failure};
+use tally_history::{Found, ReadBack};
+use tally_trial::TrialError;
+
+use super::pending::Pending;
+use super::{Pass, Reader, Round, Writes};
+use crate::scenario::read_back as scenario;
+use crate::transport::Pace;
+
+/// The most writes whose read-back is open at once. A debug build is too slow to reach many, so its batches are small.
+const MAX_OPEN_WRITES: usize = if cfg!(debug_assertions) { 1 << 12 } else { 1 << 18 };
+/// By how many the server errors have to outnumber the other inconclusive responses, to show that the reads no longer work.
+const MIN_EXCESS_SERVER_ERRORS: i64 = 3;
+
+/// How far a pass has come.
+#[derive(Debug, Default)]
+struct Progress {
+    total: usize,
+    settled: Cell<usize>,
+    /// The time of the last conclusive response.
+    last_conclusive_at: Cell<u64>,
+    /// The server errors since then, less the other responses.
+    excess_server_errors: Cell<i64>,
+    /// All server errors since then.
+    server_errors: Cell<u32>,
+    /// Whether new logins have reset `last_conclusive_at`. They do so only once, because each pause may cause more logins.
+    is_timeout_extended: Cell<bool>,
+    /// The writes that were found.
+    kept: RefCell<Writes>,
+}
+
+impl Reader<'_> {
+    /// Returns the writes that were found, on every node if the check demands that.
+    pub(super) fn run_on_nodes(&self, pass: &mut Pass<'_>, writes: &Writes) -> Result<Writes, TrialError> {
+        if !pass.check.on_all_nodes {
+            return self.read_in_batches(pass, writes);
+        }
+        let mut everywhere = writes.clone();
+        for node in self.remaining_nodes() {
+            pass.pace.node = Some(node);
+            everywhere.keep_common(&self.read_in_batches(pass, writes)?);
+        }
+        Ok(everywhere)
+    }
+
+    /// Reads `writes` in batches, the newest first. Returns those that were found.
+    fn read_in_batches(&self, pass: &Pass<'_>, writes: &Writes) -> Result<Writes, TrialError> {
+        let progress = Progress {
+            total: writes.count(),
+            last_conclusive_at: Cell::new(self.transport.now()),
+            ..Progress::default()
+        };
+        let readable = writes
+            .newest_first()
+            .filter(|write| self.can_be_read(pass, *write));
+        let mut waiting = readable.map(|write| {
+            let lacking_node = self.recorder.acked(write).0.lacking_node;
+            Pending {
+                write,
+                node: if pass.pace.node.is_none() {
+                    lacking_node
+                } else {
+                    None
+                },
+                ..Pending::default()
+            }
+        });
+
+        while !self.cx.is_cancelled() {
+            let batch: Vec<Pending> = waiting.by_ref().take(MAX_OPEN_WRITES).collect();
+            if batch.is_empty() {
+                break;
+            }
+            self.settle(pass, batch, &progress)?;
+        }
+        Ok(progress.kept.take())
+    }
+
+    /// Reads the `open` writes in rounds, until each is settled or the time is up.
+    fn settle(&self, pass: &Pass<'_>, mut open: Vec<Pending>, progress: &Progress) -> Result<(), TrialError> {
+        let stop = || self.must_stop(pass, progress);
+        self.in_rounds(
+            &|| (pass.progress)(progress.settled.get(), progress.total),
+            || {
+                // Follow-ups are sent at once, in a round of their own.
+                let is_follow_up_round = open.iter().any(|pending| pending.needs_follow_up);
+                let mut has_timed_out = !is_follow_up_round;
+                for group in
+                    open.chunk_by_mut(|a, b| (a.node, a.needs_follow_up) == (b.node, b.needs_follow_up))
+                {
+                    if group[0].needs_follow_up == is_follow_up_round && !stop() {
+                        has_timed_out &= self.read_group(pass, group, progress)?;
+                    }
+                }
+
+                let has_read_nothing = open.iter().all(|pending| !pending.was_read);
+                open.retain(|pending| !pending.is_settled);
+                // A round that was cut short goes on where it stopped.
+                open.sort_by_key(|pending| (pending.node, pending.needs_follow_up, pending.was_read));
+                for pending in &mut open {
+                    pending.was_read = false;
+                }
+
+                // Reads that an expired session may have spoiled are repeated at once.
+                if scenario::log_in_again(self.loads, self.transport, self.cx)? {
+                    if !progress.is_timeout_extended.replace(true) {
+                        progress.last_conclusive_at.set(self.transport.now());
+                        has_timed_out = false;
+                    }
+                    if !has_timed_out {
+                        return Ok(Round::Again);
+                    }
+                }
+                let now = self.transport.now();
+                if open.is_empty() || ((has_timed_out || has_read_nothing) && now >= pass.deadline) {
+                    Ok(Round::Done)
+                } else if has_read_nothing || open.iter().all(|pending| !pending.needs_follow_up) {
+                    scenario::age_sessions(self.loads);
+                    Ok(Round::Wait {
+                        deadline: pass.deadline,
+                    })
+                } else {
+                    Ok(Round::Again)
+                }
+            },
+        )
+    }
+
+    /// Reports progress, and returns whether the trial is cancelled.
+    fn must_stop(&self, pass: &Pass<'_>, progress: &Progress) -> bool {
+        (pass.progress)(progress.settled.get(), progress.total);
+        self.cx.is_cancelled()
+    }
+
+    /// Reads each of `group` once, from the node that they share. Returns whether responses have been inconclusive for too long.
+    fn read_group(
+        &self,
+        pass: &Pass<'_>,
+        group: &mut [Pending],
+        progress: &Progress,
+    ) -> Result<bool, TrialError> {
+        // Requests are made from a copy, because `on_response` changes `group` meanwhile.
+        let requested = group.to_vec();
+        let pace = Pace {
+            node: pass.pace.node.or(group[0].node),
+            ..pass.pace
+        };
+        let loads = self.loads;
+        let recorder = self.recorder;
+        let check = pass.check;
+        let request = &check.request;
+        let write_request = |index: usize, bytes: &mut Vec<u8>| {
+            requested[index].with_values(loads, recorder, check, |values| request.write(values, bytes));
+        };
+
+        let has_timed_out = Cell::new(false);
+        let mut on_response = |exchange: &Exchange| {
+            // A read that Tally stopped, or never sent, says nothing about the service.
+            if exchange.sent.failure == Some(Failure::Stopped) {
+                return;
+            }
+            let Some(sent) = exchange.sent.sent_ns else {
+                return;
+            };
+
+            let pending = &mut group[exchange.sent.n as usize];
+            let position = recorder.acked(pending.write).0.position;
+            let at = exchange.sent.last_byte_ns;
+            let give_up_at = progress.last_conclusive_at.get() + pass.timeout.as_nanos() as u64;
+            // After the timeout an inconclusive read is recorded again, so that the history shows how long Tally tried.
+            pending.has_recorded_unknown &= sent < give_up_at;
+            let is_malfunction = (exchange.response.as_ref())
+                .is_some_and(|response| request.status(response).is_malfunction())
+                && self.unseen_request(pass.check, position).is_none();
+            let excess_server_errors =
+                progress.excess_server_errors.get() + if is_malfunction { 1 } else { -1 };
+            progress.excess_server_errors.set(excess_server_errors);
+            // An early pass has no timeout, so it cannot show that the errors last.
+            pending.is_unreadable = !pass.early
+                && is_malfunction
+                && excess_server_errors >= MIN_EXCESS_SERVER_ERRORS
+                && sent >= give_up_at;
+            pending.server_errors = progress.server_errors.get() + u32::from(is_malfunction);
+            progress.server_errors.set(pending.server_errors);
+
+            let found = scenario::masked(loads, position, || self.record(pass, pending, exchange));
+            if found != Found::Unknown {
+                progress.last_conclusive_at.set(at);
+                progress.excess_server_errors.set(0);
+                progress.server_errors.set(0);
+                progress.is_timeout_extended.set(false);
+            }
+            has_timed_out.set(!pass.early && found == Found::Unknown && sent >= give_up_at);
+
+            pending.was_read = true;
+            pending.is_settled = match found {
+                Found::Kept => !pending.needs_follow_up,
+                Found::Unknown => pass.early && pending.miss_is_provisional.is_none(),
+                // A missing write may still appear until the deadline.
+                _ => sent >= pass.deadline,
+            };
+            progress
+                .settled
+                .set(progress.settled.get() + usize::from(pending.is_settled));
+            if pending.is_settled && found == Found::Kept {
+                let list = if pending.is_undecided {
+                    &pass.undecided
+                } else {
+                    &progress.kept
+                };
+                list.borrow_mut().insert(pending.write);
+            }
+        };
+
+        let stop = || self.must_stop(pass, progress) || has_timed_out.get();
+        self.transport
+            .send(requested.len(), &write_request, pace, &mut on_response, &stop)?;
+        Ok(has_timed_out.get())
+    }
+
+    /// Whether a request can be made of the write's captured value; if not, that is recorded.
+    fn can_be_read(&self, pass: &Pass<'_>, index: u32) -> bool {
+        let (write, captured) = self.recorder.acked(index);
+        if captured.is_empty() {
+            return !scenario::is_changing(self.loads, write.position);
+        }
+        let checked = self.loads.values_after(write.position, &captured, |values| {
+            pass.check.request.bound.check(values)
+        });
+        if !pass.early
+            && let Err(error) = &checked
+        {
+            let line = ReadBack {
+                n: u64::from(write.position.n),
+                check: pass.index,
+                at: self.transport.now(),
+                found: Found::Unknown,
+                detail: format!("`{}`: {}", pass.check.name, error.message),
+                write: Some(self.loads.as_sent(write.position)),
+                ..ReadBack::default()
+            };
+            self.recorder.writer.write(|writer| writer.read_back(line));
+        }
+        checked.is_ok()
+    }
+}
