@@ -1,4 +1,8 @@
 //! Loads with a `model`: generates their operations, sends them in the service's protocol, and records what they returned.
+//!
+//! A *model* is a data type whose consistency Tally checks, such as a register, a queue or a lock. Its *generator*
+//! chooses each operation (a [`Call`]) and is told the result. The experiment supplies a request template for each
+//! kind of operation.
 
 mod behavior;
 mod final_reads;
@@ -37,7 +41,7 @@ pub(crate) struct ModelLoad<'a> {
     plan: &'a Plan,
     service: &'a Service,
     spec: &'a ModelSpec,
-    /// For each operation.
+    /// For each operation, how to read its result from a response.
     extractors: Vec<Extractors>,
     /// The prefix of this load's keys. No other load, trial or run has it, so the keys start empty.
     prefix: String,
@@ -74,7 +78,8 @@ fn spread_nodes(service: &Service) -> u16 {
     }
 }
 
-fn offered(spec: &ModelSpec, load: &RequestSpec) -> Vec<Offered> {
+/// Describes to the generator which operations the experiment defines, and which placeholders their requests use.
+fn offered_operations(spec: &ModelSpec, load: &RequestSpec) -> Vec<Offered> {
     let all = spec.functions().zip(&spec.operations).zip(&load.requests);
     all.map(|((function, operation), request)| Offered {
         name: function.name,
@@ -85,6 +90,7 @@ fn offered(spec: &ModelSpec, load: &RequestSpec) -> Vec<Offered> {
     .collect()
 }
 
+/// Fails if a read-back check applies to the load `name`, which has a model.
 pub(crate) fn refuse_read_backs(service: &Service, name: &str) -> Result<(), TrialError> {
     if let Some(check) = service.checks_of(name, true).next() {
         return Err(TrialError::input(
@@ -118,7 +124,7 @@ impl<'a> ModelLoad<'a> {
             let Some(spec) = &load_spec.model else { continue };
             let generator = spec.model.generator(&Workload {
                 name: name.clone(),
-                operations: offered(spec, load_spec),
+                operations: offered_operations(spec, load_spec),
                 keys: spec.keys,
                 writes_per_key: spec.writes_per_key,
                 values: spec.values,
@@ -148,7 +154,7 @@ impl<'a> ModelLoad<'a> {
                 bound.map_err(|error| flawed(&format!("`{}` of the load `{name}`", function.name), error))
             });
 
-            let timeline = timeline::of(plan, load, load_spec.think, nanos(spec.hold));
+            let timeline = timeline::for_load(plan, load, load_spec.think, nanos(spec.hold));
             models.push(Self {
                 plan,
                 service,
@@ -174,16 +180,17 @@ impl<'a> ModelLoad<'a> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Asks the generator on behalf of `user`. The time never goes back, so 0 stands for the latest one.
-    fn ask<T>(
+    /// Calls `use_generator` with the locked generator and the current moment of `user`. The generator's time never
+    /// goes back, so a `now` of 0 leaves it as it is.
+    fn with_generator<T>(
         &self,
         user: Option<u32>,
         now: u64,
-        ask: impl FnOnce(&mut dyn Generator, Moment<'_>) -> T,
+        use_generator: impl FnOnce(&mut dyn Generator, Moment<'_>) -> T,
     ) -> T {
         let state = &mut *self.state();
         state.now = state.now.max(now);
-        ask(
+        use_generator(
             &mut *state.generator,
             Moment {
                 timeline: &state.timeline,
@@ -215,24 +222,26 @@ impl<'a> ModelLoad<'a> {
         self.loads.request(self.position(call, 0))
     }
 
-    /// The operations whose commands make up the request of `call`.
+    /// The operations whose commands make up the request of `call`: the call itself if it has a template, and
+    /// otherwise `begin`, the steps of the transaction and `commit`.
     fn parts(&self, call: &Call) -> Vec<Call> {
         if self.spec.position(call.function.name).is_some() {
             return vec![call.clone()];
         }
-        let frame = |name| {
+        let bare_call = |name| {
             self.spec
                 .functions()
                 .find(|function| function.name == name)
                 .map(Call::bare)
         };
-        frame("begin")
+        bare_call("begin")
             .into_iter()
             .chain(call.steps.iter().cloned())
-            .chain(frame("commit"))
+            .chain(bare_call("commit"))
             .collect()
     }
 
+    /// Calls `use_values` with the template values of `call`, as request number `n`.
     fn with_values<T>(&self, call: &Call, n: u32, use_values: impl FnOnce(&Values<'_>) -> T) -> T {
         let key = |key| format!("{}-{key}", self.prefix);
         let cell = |name: &&str| {
@@ -261,15 +270,16 @@ impl<'a> ModelLoad<'a> {
         }
     }
 
-    /// What the request would have ended as without the [grace](Self::grace), if it used any of that.
+    /// If the request ended only in the [grace period](Self::grace) after its timeout: the timeout that an ordinary
+    /// client would have seen.
     fn timed_out(&self, sent: &Sent) -> Option<Exchange> {
-        let gave_up = sent.sent_ns? + nanos(self.service.connection.timeout);
+        let timeout_at = sent.sent_ns? + nanos(self.service.connection.timeout);
         let is_late = !self.grace.is_zero()
-            && sent.last_byte_ns > gave_up
+            && sent.last_byte_ns > timeout_at
             && matches!(sent.error, None | Some(SendError::Unknown));
         is_late.then_some(Exchange {
             sent: Sent {
-                last_byte_ns: gave_up,
+                last_byte_ns: timeout_at,
                 status: 0,
                 error: Some(SendError::Unknown),
                 failure: Some(Failure::Timeout),
@@ -292,14 +302,14 @@ impl<'a> ModelLoad<'a> {
         state.next_number = state.next_number.max(n + 1);
         state.was_last_unanswered = ended.reply.is_none();
         drop(state);
-        self.ask(client, now, |generator, at| {
+        self.with_generator(client, now, |generator, at| {
             let (next, pause) = generator.observe(at, call, ended)?;
             // The generator counts a pause from its own time, which may be later.
             Some((next, if pause > 0 { pause + (at.now - now) } else { 0 }))
         })
     }
 
-    /// The record of request `n`, and what its response shows.
+    /// The record of request `n`, and what its response shows. `client` is the user, or `None` after the load.
     fn complete(&self, call: &Call, n: u32, client: Option<u32>, exchange: &Exchange) -> Attempt {
         let loads = self.loads;
         let sent = &exchange.sent;
@@ -320,6 +330,7 @@ impl<'a> ModelLoad<'a> {
             .as_ref()
             .map(|response| result::reply(self, call, n, response, done))
         {
+            // A result that the model understands is a success whatever the status, such as a 404 for an empty key.
             Some(Ok(Some(reply))) => {
                 done.outcome = Outcome::Ok;
                 done.cause = None;
@@ -350,7 +361,11 @@ impl<'a> ModelLoad<'a> {
         let reply = ended.reply;
 
         // For metrics a late completion is a timeout; only the model learns its result.
-        let timed_out = client.and_then(|_| self.timed_out(sent));
+        let timed_out = if client.is_some() {
+            self.timed_out(sent)
+        } else {
+            None
+        };
         if let Some(timed_out) = &timed_out {
             (*done, _) = self.with_values(call, n, |values| {
                 completion(

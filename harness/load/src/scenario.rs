@@ -1,4 +1,7 @@
 //! Takes the users of a load through its scenario: the login, then the steps of each iteration.
+//!
+//! A *lane* carries one of the requests that a user has in flight at once. An iteration is *stuck* if Tally cannot go
+//! on with it, for example because a step needs a variable that has no value.
 
 mod cursor;
 mod denials;
@@ -22,13 +25,13 @@ use denials::HeldDenials;
 pub(crate) use step::Steps;
 use user::User;
 
-/// The pause after an iteration that could not begin, which no response slows down.
-const AFTER_STUCK: Think = Think::fixed(Duration::from_secs(1));
+/// The pause after an iteration that could not begin. It waits for no response, so the user would otherwise spin.
+const PAUSE_AFTER_STUCK: Think = Think::fixed(Duration::from_secs(1));
 
 /// The users of a scenario.
 pub(crate) struct ScenarioUsers<'a> {
     steps: Steps<'a>,
-    /// The load's pause.
+    /// The load's think time.
     think: Think,
     users: Vec<User>,
     denials: HeldDenials,
@@ -126,13 +129,13 @@ impl Behavior for ScenarioUsers<'_> {
         let sent = &exchange.sent;
         let position = turn.position;
         let (mut done, is_complete) = steps.complete(step, &mut user.session, exchange);
-        let next = if let Some(why) = &user.iteration.stuck {
+        let next = if let Some(why) = &user.iteration.stuck_reason {
             done.reason = Some(why.clone());
-            Next::End(Some(AFTER_STUCK))
+            Next::End(Some(PAUSE_AFTER_STUCK))
         } else {
             user.note_effect(steps, turn, exchange, &mut done);
             let next = user.next(steps, turn.lane, exchange, &mut done, is_complete, self.think);
-            user.time_groups(steps, (step, is_complete), sent, next);
+            user.time_groups(steps, step, is_complete, sent, next);
             next
         };
 
@@ -179,15 +182,23 @@ impl Behavior for ScenarioUsers<'_> {
         self.denials.release().for_each(record);
     }
 
-    fn ending(&mut self, user: u32, is_cut: bool, last: &mut Completion) -> Ending {
-        self.users[user as usize].ending(self.steps, is_cut, last)
+    fn ending(&mut self, user: u32, is_cut_off: bool, last: &mut Completion) -> Ending {
+        self.users[user as usize].ending(self.steps, is_cut_off, last)
     }
 
     fn end(&mut self, user: u32) {
-        let (User { first, iteration, .. }, scenario) = (&mut self.users[user as usize], self.steps.scenario);
+        let User {
+            first_turn,
+            iteration,
+            ..
+        } = &mut self.users[user as usize];
+        let scenario = self.steps.scenario;
         let versions = std::mem::take(&mut iteration.versions);
-        scenario
-            .items
-            .insert(first.position.ordinal, first.global_user, versions, &scenario.key);
+        scenario.items.insert(
+            first_turn.position.ordinal,
+            first_turn.global_user,
+            versions,
+            &scenario.key,
+        );
     }
 }

@@ -3,6 +3,10 @@
 //! In an open loop an iteration begins at each arrival, with a new user until every account has one, and then with the user that has
 //! been idle longest. In a closed loop each user iterates while the stages include it. Iterations begin until the end of the measure
 //! phase, and may finish in the drain.
+//!
+//! The *engine* is the client that sends the requests. A *turn* is one request of a user, and a *lane* carries one of
+//! its parallel requests. *Overtime* is extra load after the planned end, sent while it is still open whether the
+//! service has recovered. Times are in nanoseconds since the start of the trial.
 
 mod behavior;
 mod outbox;
@@ -84,7 +88,7 @@ struct User {
     is_prepared: bool,
     is_active: bool,
     /// The nanoseconds by which the user's start is delayed, so that users do not send in waves.
-    offset: u64,
+    start_offset: u64,
     /// When its latest iteration began.
     began: u64,
     iterations: u32,
@@ -92,6 +96,7 @@ struct User {
     random: Random,
 }
 
+/// The scheduler of one load's users in this process.
 struct Users<'a> {
     requests: &'a Requests<'a>,
     load: u16,
@@ -102,18 +107,19 @@ struct Users<'a> {
     outbox: &'a Outbox,
     think: Think,
     seed: u64,
-    is_open: bool,
+    is_open_loop: bool,
     users: Vec<User>,
-    /// By id: what had arrived for a failed attempt.
+    /// By id: the part of a response that had arrived when its attempt failed.
     partial: BTreeMap<u32, Response>,
     /// The ids of the users that are thinking, by the due time of their next request.
     due: BinaryHeap<Reverse<(u64, u32)>>,
-    /// In an open loop: the users without an iteration, and the next arrival.
+    /// In an open loop: the users without an iteration, the longest idle first.
     idle: VecDeque<u32>,
     /// How many users an open loop has before any is used again: one for each row that its login takes.
     accounts: usize,
     /// The user whose connections are to be closed.
     departed: Option<u32>,
+    /// In an open loop: the next arrival.
     arrival: Option<Arrival>,
     arrivals: Generated,
     /// No request is due from then on.
@@ -144,8 +150,9 @@ impl<'a> Users<'a> {
         let rows = bound
             .max_iterations()
             .map_or(u64::MAX, |rows| requests.share.len(rows));
-        // The iterations are divided among agents as their users are. Those of an open load are in its schedule.
-        let fixed = match requests.overtime {
+        // The total numbers of iterations and users, if both are fixed. The iterations are divided among agents as
+        // their users are. Those of an open load are in its schedule.
+        let fixed_totals = match requests.overtime {
             Some(_) => None,
             None => bound
                 .iterations
@@ -154,7 +161,7 @@ impl<'a> Users<'a> {
         };
         let first_ordinal = requests.overtime.map_or(0, |overtime| overtime.first_ordinal);
         behavior.skip_iterations(first_ordinal);
-        let assigned = fixed.map_or(u64::MAX, |(count, users)| {
+        let assigned_iterations = fixed_totals.map_or(u64::MAX, |(count, users)| {
             count / users * requests.share.len(users) + requests.share.len(count % users)
         });
 
@@ -171,7 +178,7 @@ impl<'a> Users<'a> {
             outbox,
             think: think.unwrap_or(Think::fixed(Duration::from_nanos(requests.think))),
             seed: Stream::new(plan.seed, &plan.loads[usize::from(load)].name, "users").word(),
-            is_open: requests.mode() == Loop::Open,
+            is_open_loop: requests.mode() == Loop::Open,
             users: Vec::new(),
             partial: BTreeMap::new(),
             due: BinaryHeap::new(),
@@ -192,8 +199,8 @@ impl<'a> Users<'a> {
                 |overtime| overtime.until.saturating_add(nanos(plan.phases.drain)),
             ),
             iterations: first_ordinal.into(),
-            max_iterations: rows.min(assigned),
-            is_short_of_rows: rows < assigned,
+            max_iterations: rows.min(assigned_iterations),
+            is_short_of_rows: rows < assigned_iterations,
             lacked_rows: false,
             numbers_used: 0,
             max_numbers: requests.len(),
@@ -202,20 +209,20 @@ impl<'a> Users<'a> {
         match requests.mode() {
             Loop::Open => users.find_arrival(users.iterations),
             Loop::Closed { users: count, .. } => {
-                let all = pattern.users().unwrap_or(count);
-                let iterations = fixed.map(|(iterations, _)| iterations);
-                let spread = start::spread(bound, users.think, all, iterations, plan.measure_end());
+                let total_users = pattern.users().unwrap_or(count);
+                let iterations = fixed_totals.map(|(iterations, _)| iterations);
+                let spread = start::spread(bound, users.think, total_users, iterations, plan.measure_end());
                 for user in 0..count {
                     users.add_user();
                     let start = users.users[user as usize].random.up_to(spread);
-                    users.users[user as usize].offset = start;
+                    users.users[user as usize].start_offset = start;
                     let start = match requests.overtime {
                         // The first user begins at once, because the time until its success counts as time to recover.
                         Some(overtime) if user == 0 => overtime.from,
                         Some(overtime) => overtime.from + start,
                         None => start,
                     };
-                    users.begin_from(user, start);
+                    users.schedule_iteration(user, start);
                 }
             }
         }
@@ -228,7 +235,7 @@ impl<'a> Users<'a> {
             turn: None,
             is_prepared: false,
             is_active: false,
-            offset: 0,
+            start_offset: 0,
             began: 0,
             iterations: 0,
             random,
@@ -245,13 +252,13 @@ impl<'a> Users<'a> {
     }
 
     /// Schedules the next iteration of a closed loop's user, at `earliest` or when the stages next include it.
-    fn begin_from(&mut self, user: u32, earliest: u64) {
+    fn schedule_iteration(&mut self, user: u32, earliest: u64) {
         let plan = self.requests.numbers.plan;
         let due = start::next_start(
             &plan.loads[usize::from(self.load)].pattern,
             self.requests.share.nth(user.into()) as u32,
             earliest,
-            self.users[user as usize].offset,
+            self.users[user as usize].start_offset,
         );
         let is_done = self.bound.iterations.per_user == Some(self.users[user as usize].iterations);
         let mut due = match self.requests.overtime {
@@ -259,7 +266,8 @@ impl<'a> Users<'a> {
             None => due.filter(|due| *due < plan.measure_end() && !is_done),
         };
         if self.iterations >= self.max_iterations {
-            self.lacked_rows |= due.take().is_some() && self.is_short_of_rows;
+            self.lacked_rows |= due.is_some() && self.is_short_of_rows;
+            due = None;
         }
         if due != Some(earliest) {
             self.set_active(user, false);
@@ -269,10 +277,8 @@ impl<'a> Users<'a> {
     }
 
     fn set_active(&mut self, user: u32, is_active: bool) {
-        match (
-            std::mem::replace(&mut self.users[user as usize].is_active, is_active),
-            is_active,
-        ) {
+        let was_active = std::mem::replace(&mut self.users[user as usize].is_active, is_active);
+        match (was_active, is_active) {
             (false, true) => _ = self.bound.active_users.fetch_add(1, Ordering::Relaxed),
             (true, false) => _ = self.bound.active_users.fetch_sub(1, Ordering::Relaxed),
             _ => {}
@@ -282,7 +288,7 @@ impl<'a> Users<'a> {
     /// Retires the users that are waiting to begin an iteration, after the last one has begun.
     fn retire_waiting_users(&mut self) {
         for Reverse((due, id)) in std::mem::take(&mut self.due) {
-            let (user, _) = self.split(id);
+            let (user, _) = self.user_and_lane(id);
             if self.users[user as usize].turn.is_some() {
                 self.due.push(Reverse((due, id)));
             } else {
@@ -300,6 +306,7 @@ impl<'a> Users<'a> {
         self.retire_waiting_users();
     }
 
+    /// Moves the requests for which the behavior has a new due time.
     fn reschedule(&mut self) {
         while let Some((user, due)) = self.behavior.reschedule() {
             let id = user << self.lane_bits;
@@ -309,7 +316,7 @@ impl<'a> Users<'a> {
     }
 
     /// The user and the lane of an id.
-    const fn split(&self, id: u32) -> (u32, usize) {
+    const fn user_and_lane(&self, id: u32) -> (u32, usize) {
         (id >> self.lane_bits, (id & ((1 << self.lane_bits) - 1)) as usize)
     }
 
@@ -329,7 +336,8 @@ impl<'a> Users<'a> {
         let share = self.requests.share;
         let ordinal = share.nth(self.iterations);
         let global_user = share.nth(user.into());
-        let index = if self.is_open {
+        // Selects the random numbers of the iteration, independently of timing.
+        let index = if self.is_open_loop {
             ordinal
         } else if self.requests.overtime.is_some() {
             // Its users count their iterations from 0 again, and must not draw the values of the load's.
@@ -379,11 +387,11 @@ impl<'a> Users<'a> {
         let free_at = pause_end.max(state.began + self.bound.iterations.pace.map_or(0, nanos));
         state.turn = None;
         self.behavior.end(user);
-        if self.is_open {
+        if self.is_open_loop {
             self.set_active(user, false);
             self.idle.push_back(user);
         } else {
-            self.begin_from(user, free_at);
+            self.schedule_iteration(user, free_at);
         }
         free_at
     }
@@ -453,17 +461,17 @@ impl Script for Users<'_> {
     }
 
     fn origin(&self, id: u32) -> Option<usize> {
-        let (user, lane) = self.split(id);
+        let (user, lane) = self.user_and_lane(id);
         self.behavior.origin(user, lane)
     }
 
     fn max_redirects(&self, id: u32) -> Option<u8> {
-        let (user, lane) = self.split(id);
+        let (user, lane) = self.user_and_lane(id);
         self.behavior.max_redirects(user, lane)
     }
 
     fn follows_url(&self, id: u32) -> bool {
-        let (user, lane) = self.split(id);
+        let (user, lane) = self.user_and_lane(id);
         self.behavior.follows_url(user, lane)
     }
 
@@ -478,7 +486,7 @@ impl Script for Users<'_> {
     fn client(&self, id: u32) -> u64 {
         let share = self.requests.share;
         let user = id >> self.lane_bits;
-        if !self.is_open {
+        if !self.is_open_loop {
             return self.seed / 2 + share.nth(user.into());
         }
         // Which user gets an iteration depends on timing, and at a low rate it is always the same.
@@ -493,7 +501,7 @@ impl Script for Users<'_> {
         let Some(Reverse((due, id))) = self.due.pop() else {
             unreachable!("`peek` showed a request")
         };
-        let (user, lane) = self.split(id);
+        let (user, lane) = self.user_and_lane(id);
         let state = &mut self.users[user as usize];
         let Some(mut turn) = state.turn else {
             unreachable!("its iteration has begun")
@@ -515,7 +523,7 @@ impl Script for Users<'_> {
     }
 
     fn stream_end(&self, id: u32) -> Option<tally_clients::StreamEnd> {
-        let (user, lane) = self.split(id);
+        let (user, lane) = self.user_and_lane(id);
         self.behavior.stream_end(user, lane)
     }
 
@@ -524,14 +532,14 @@ impl Script for Users<'_> {
     }
 
     fn on_redirect(&mut self, id: u32, hop: Hop<'_>) {
-        self.behavior.on_redirect(self.split(id), hop);
+        self.behavior.on_redirect(self.user_and_lane(id), hop);
     }
 
     fn on_resolved(&mut self, id: u32, request: &[u8], exchange: Exchange) {
-        let ((user, lane), now) = (self.split(id), exchange.sent.last_byte_ns);
+        let ((user, lane), now) = (self.user_and_lane(id), exchange.sent.last_byte_ns);
         // Without a pause, the next request is due when this response has been read, not when it arrived. Otherwise Tally's
         // delay in reading it would count as the next request's latency.
-        let at_once = exchange.sent.resolved_ns();
+        let due_without_pause = exchange.sent.resolved_ns();
         let User {
             turn: Some(mut turn),
             began,
@@ -556,10 +564,10 @@ impl Script for Users<'_> {
         self.reschedule();
         match next {
             Next::Wait => {}
-            Next::Beside => self.due.push(Reverse((at_once, id))),
+            Next::Beside => self.due.push(Reverse((due_without_pause, id))),
             Next::Step(think) | Next::End(think) => {
                 let due = match self.pause(user, think) {
-                    0 => at_once,
+                    0 => due_without_pause,
                     pause => now.saturating_add(pause),
                 };
                 let goes_on = matches!(next, Next::Step(_));
@@ -572,7 +580,7 @@ impl Script for Users<'_> {
                     if self.bound.connect == Connect::PerIteration || !self.users[user as usize].is_active {
                         self.departed = Some(user);
                     }
-                    let took = if self.is_open { now } else { free_at }.saturating_sub(began);
+                    let took = if self.is_open_loop { now } else { free_at }.saturating_sub(began);
                     done.iteration = self.bound.records_iterations.then_some(Iteration {
                         user: turn.global_user,
                         began,

@@ -47,27 +47,32 @@ impl<'a> ModelUsers<'a> {
         let mut random = Random::new(turn.draw, 1);
         let mut later = (u64::from(turn.position.n) + 1..).map_while(|n| model.plan.schedule.get(n));
         let arrival = later.find(|arrival| arrival.load == u32::from(model.load))?;
-        let [own, rival] = model.ask(None, now, |generator, at| {
-            (at.now < arrival.due).then(|| generator.race(self.races + 1, &mut |max| random.up_to(max)))?
+        let [user_call, rival] = model.with_generator(None, now, |generator, moment| {
+            if moment.now >= arrival.due {
+                return None;
+            }
+            generator.race(self.races + 1, &mut |max| random.up_to(max))
         })?;
         self.races += 1;
         self.rival = Some(rival);
-        Some((own, arrival.due - now))
+        Some((user_call, arrival.due - now))
     }
 }
 
 impl Behavior for ModelUsers<'_> {
     fn write(&mut self, turn: Turn, out: &mut Vec<u8>) {
-        self.model.ask(Some(turn.user), turn.due, |generator, at| {
-            if turn.is_first {
-                let mut random = Random::new(turn.draw, 0);
-                let rival = self.rival.take().map(|call| (call, true));
-                let call = rival.unwrap_or_else(|| (generator.next(at, &mut |max| random.up_to(max)), false));
-                self.calls.insert(turn.user, call);
-            } else {
-                generator.resume(at, Some(&self.calls[&turn.user].0));
-            }
-        });
+        self.model
+            .with_generator(Some(turn.user), turn.due, |generator, moment| {
+                if turn.is_first {
+                    let mut random = Random::new(turn.draw, 0);
+                    let rival = self.rival.take().map(|call| (call, true));
+                    let call = rival
+                        .unwrap_or_else(|| (generator.next(moment, &mut |max| random.up_to(max)), false));
+                    self.calls.insert(turn.user, call);
+                } else {
+                    generator.resume(moment, Some(&self.calls[&turn.user].0));
+                }
+            });
         self.model.write(&self.calls[&turn.user].0, turn.position.n, out);
     }
 
@@ -77,14 +82,14 @@ impl Behavior for ModelUsers<'_> {
             self.model
                 .complete(call, turn.position.n, Some(turn.user), exchange);
         // One race does not lead to the next, so that they are spread out.
-        let races = reply.is_some() && next.is_none() && !was_racing;
-        let next = if races {
+        let may_race = reply.is_some() && next.is_none() && !was_racing;
+        let next = if may_race {
             self.race(turn, exchange.sent.last_byte_ns)
         } else {
             next
         };
         let next = next.map_or(Next::End(None), |(next, pause)| {
-            self.calls.insert(turn.user, (next, races));
+            self.calls.insert(turn.user, (next, may_race));
             Next::Step(Some(Think::fixed(Duration::from_nanos(pause))))
         });
         (
@@ -100,11 +105,12 @@ impl Behavior for ModelUsers<'_> {
     }
 
     fn reschedule(&mut self) -> Option<(u32, u64)> {
-        self.model.ask(None, 0, |generator, at| generator.reschedule(at))
+        self.model
+            .with_generator(None, 0, |generator, moment| generator.reschedule(moment))
     }
 
     fn end(&mut self, user: u32) {
         self.model
-            .ask(Some(user), 0, |generator, at| generator.resume(at, None));
+            .with_generator(Some(user), 0, |generator, moment| generator.resume(moment, None));
     }
 }

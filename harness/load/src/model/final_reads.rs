@@ -1,4 +1,7 @@
-//! After the load: reads every key of a model, or drains its queues. Missing elements get the drain phase to appear.
+//! Reads the final state of a consistency model after the load: every key is read, or every queue is emptied.
+//!
+//! A key that lacks elements is read again, until nothing new has appeared for the length of the drain phase. The
+//! read that the checker may take as the final state is marked `final` in the history.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,10 +20,13 @@ use crate::transport::{Pace, Transport};
 
 /// The most dequeues from one queue in a round; their acks wait for its end.
 const MAX_DEQUEUES_PER_ROUND: usize = 64;
+/// The fewest dequeues in a round from a queue that still returns elements.
+const MIN_DEQUEUES_PER_ROUND: usize = 4;
 
-/// Reads until everything is found, or nothing new has been for the drain phase. `progress` gets the settled keys and their total.
+/// Returns the records of the final reads. `progress` gets the number of finished keys and their total.
 ///
-/// One node that has everything says nothing about the others. So if the load was spread over several, each is then read too.
+/// One node that has everything says nothing about the others. So if the load was spread over several, each is then
+/// read too.
 pub(crate) fn read_final_state(
     model: &ModelLoad<'_>,
     reader: &Reader<'_>,
@@ -41,7 +47,8 @@ pub(crate) fn read_final_state(
         }
         let node_records;
         (node_records, is_complete) = read_keys(model, reader, Some(node), progress)?;
-        // A dequeue counts whatever became of it.
+        // Every dequeue is recorded, because it may have removed an element. Other reads count only if they are
+        // final.
         let belongs_in_history = |record: &RequestRecord| {
             model.spec.consumes()
                 || record
@@ -114,12 +121,13 @@ fn read_keys(
 
     reader.in_rounds(&|| {}, || {
         progress(total - pending.len(), total);
-        let is_last = transport.now()
-            >= if fewest_missing.is_empty() {
-                outage_end
-            } else {
-                deadline
-            };
+        // Until the first reply, the service may still be down.
+        let give_up_at = if fewest_missing.is_empty() {
+            outage_end
+        } else {
+            deadline
+        };
+        let is_last_round = transport.now() >= give_up_at;
         let calls = pending.iter().flat_map(|call| {
             let reply = latest.get(&call.key).and_then(|attempt| attempt.reply.as_ref());
             let has_more = is_queue && reply.is_some_and(|reply| !reply.elements().is_empty());
@@ -128,7 +136,7 @@ fn read_keys(
                     .state()
                     .generator
                     .missing(call.key, &Reply::default())
-                    .clamp(4, MAX_DEQUEUES_PER_ROUND)
+                    .clamp(MIN_DEQUEUES_PER_ROUND, MAX_DEQUEUES_PER_ROUND)
             } else {
                 1
             };
@@ -160,12 +168,13 @@ fn read_keys(
             let fewest_missing = fewest_missing.entry(call.key).or_insert(usize::MAX);
             has_progress |= missing < *fewest_missing;
             *fewest_missing = missing.min(*fewest_missing);
-            !((missing == 0 || may_lose) && mark_final(record, reply, is_queue))
+            let is_settled = (missing == 0 || may_lose) && mark_final(record, reply, is_queue);
+            !is_settled
         });
 
         if has_progress {
             deadline = transport.now() + nanos(drain);
-        } else if is_last && !cx.is_cancelled() {
+        } else if is_last_round && !cx.is_cancelled() {
             is_complete = false;
             for call in pending.drain(..) {
                 if let Some(Attempt {
@@ -190,7 +199,8 @@ fn read_keys(
     Ok((records, is_complete))
 }
 
-/// Declares that a read shows the final state, unless it is of a queue that is not empty yet.
+/// Marks a successful read as showing the final state, unless its queue is not empty yet. Returns whether it is
+/// final.
 fn mark_final(record: &mut RequestRecord, reply: &Reply, is_queue: bool) -> bool {
     let is_final = reply.is_applied && (!is_queue || reply.elements().is_empty());
     if is_final && let Some(input) = record.op.input.as_mut() {
@@ -202,7 +212,8 @@ fn mark_final(record: &mut RequestRecord, reply: &Reply, is_queue: bool) -> bool
     is_final
 }
 
-/// Ends early after several requests without a response, each of which may take a timeout.
+/// Sends `calls`, and returns each with its result. Ends early after several requests in a row without a response,
+/// because each may take a whole timeout.
 fn send<'a>(
     model: &ModelLoad<'_>,
     calls: &'a [Call],
@@ -211,13 +222,13 @@ fn send<'a>(
     cx: &dyn Context,
 ) -> Result<Vec<(&'a Call, Attempt)>, TrialError> {
     const READERS: u32 = 4;
-    let first = model.state().next_number;
+    let first_number = model.state().next_number;
     let mut attempts = Vec::new();
     let unanswered_in_a_row = std::cell::Cell::new(0);
     if !calls.is_empty() {
         transport.send(
             calls.len(),
-            &|index, out| model.write(&calls[index], first + index as u32, out),
+            &|index, out| model.write(&calls[index], first_number + index as u32, out),
             // One consumer sees the order of a queue.
             Pace {
                 readers: if model.spec.consumes() { 1 } else { READERS },
@@ -226,7 +237,7 @@ fn send<'a>(
             },
             &mut |exchange| {
                 let call = &calls[exchange.sent.n as usize];
-                let attempt = model.complete(call, first + exchange.sent.n as u32, None, exchange);
+                let attempt = model.complete(call, first_number + exchange.sent.n as u32, None, exchange);
                 unanswered_in_a_row.set(if exchange.response.is_some() {
                     0
                 } else {

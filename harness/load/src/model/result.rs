@@ -1,4 +1,5 @@
-//! Reads the result of an operation from its response. Tally writes only numbers, so anything else cannot be evaluated.
+//! Reads the result of a consistency model's operation, such as a read or a compare-and-set, from its response. Tally
+//! writes only numbers, so any other value cannot be evaluated.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ use tally_request::{
 use super::ModelLoad;
 use crate::transcript::excerpt;
 
-/// See [`OperationSpec`].
+/// The expressions that read an operation's result from a response; see [`OperationSpec`].
 #[derive(Debug)]
 pub(super) struct Extractors {
     value: Option<BoundCheck>,
@@ -25,6 +26,8 @@ pub(super) struct Extractors {
 }
 
 impl Extractors {
+    /// Binds the expressions of `spec`, with a default `value` for reads. `commands` is the number of commands in the
+    /// request.
     pub(super) fn bind(
         spec: &OperationSpec,
         function: &Function,
@@ -32,10 +35,8 @@ impl Extractors {
         commands: usize,
         scope: &Scope,
     ) -> Result<Self, ParseError> {
-        let value = match (
-            &spec.value,
-            function.is_read() || function.returns == Returns::Steps,
-        ) {
+        let needs_value = function.is_read() || function.returns == Returns::Steps;
+        let value = match (&spec.value, needs_value) {
             (None, true) if commands > 1 => {
                 let help = "say which one has the result: `value = \"json('$[1]')\"`".to_owned();
                 return Err(ParseError {
@@ -62,7 +63,9 @@ impl Extractors {
     }
 }
 
-/// None if the response is an error, whose outcome `done` has. The error says why the response cannot be evaluated.
+/// The result of `call`. `Reply::default()` means that the service declined the operation, as for a failed
+/// comparison. `None` means that the request failed, as `done` describes. An error says why the response cannot be
+/// evaluated.
 pub(super) fn reply(
     model: &ModelLoad<'_>,
     call: &Call,
@@ -73,6 +76,7 @@ pub(super) fn reply(
     let parts = model.parts(call);
     let request = model.request(call);
     let status = request.try_status(response)?;
+    // Whether `applied` names this 4xx status as a refusal, as in `status != 409`.
     let applied_excludes_status = || {
         let applied = &model.spec.operations[model.index(call)].applied;
         let (Some(applied), Status::Http(code @ 400..500)) = (applied, status) else {
@@ -105,7 +109,7 @@ pub(super) fn reply(
         }
         _ => request
             .decode(response, Duration::ZERO, |view| match &parts[..] {
-                [one] => single_reply(model, one, n, view),
+                [only] => single_reply(model, only, n, view),
                 parts => transaction_reply(model, parts, n, view),
             })?
             .map(Some),
@@ -146,10 +150,9 @@ fn single_reply(
             (Some(text), _) => reply.reads = vec![parse_numbers(text)?],
         }
 
-        match (
-            returns,
-            text.map(|_| reply.elements().len() + reply.amounts.len()),
-        ) {
+        // `None` if the operation has no `value` expression.
+        let numbers_found = text.map(|_| reply.elements().len() + reply.amounts.len());
+        match (returns, numbers_found) {
             (Returns::List | Returns::Steps | Returns::Amounts, _) => {}
             (Returns::Token, Some(0)) => return Err("`value` finds no fencing token".to_owned()),
             (_, Some(count @ 2..)) => {
@@ -178,21 +181,21 @@ fn transaction_reply(
     view: &ResponseView<'_>,
 ) -> Result<Reply, String> {
     let commands = |part: &Call| model.request(part).bound.commands().len();
-    let begin = commands(&parts[0]);
+    let start = commands(&parts[0]);
     let steps = &parts[1..parts.len() - 1];
-    let end = begin + steps.iter().map(commands).sum::<usize>();
+    let end = start + steps.iter().map(commands).sum::<usize>();
     let results = view
         .json()
         .and_then(Value::as_array)
-        .and_then(|all| match all.get(begin..end)? {
+        .and_then(|all| match all.get(start..end)? {
             // Redis returns the results of queued commands in the reply to EXEC.
             [first, ..] if first == "QUEUED" => {
                 let executed = all[end..].iter().find_map(Value::as_array)?;
                 executed
-                    .get(all[..begin].iter().filter(|reply| *reply == "QUEUED").count()..)?
-                    .get(..end - begin)
+                    .get(all[..start].iter().filter(|reply| *reply == "QUEUED").count()..)?
+                    .get(..end - start)
             }
-            own => Some(own),
+            direct_results => Some(direct_results),
         });
     let mut results = results.ok_or("the response does not have a result for each step")?;
 
@@ -201,8 +204,8 @@ fn transaction_reply(
         let step_results;
         (step_results, results) = results.split_at(commands(step));
         if step.function.is_read() {
-            let body = if let [one] = step_results {
-                one.to_string()
+            let body = if let [only] = step_results {
+                only.to_string()
             } else {
                 json!(step_results).to_string()
             };

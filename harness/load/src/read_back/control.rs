@@ -1,5 +1,8 @@
-//! The negative control of a read-back: a check that finds every write proves something only if it misses an item that was never
-//! written. Where no such item can be named, the check is evaluated on the protocol's empty reply.
+//! The negative control of a read-back check: reads an item that was never written, which the check has to miss.
+//!
+//! A check that finds every write proves nothing if it would find anything, as `status == 200` does on a service that
+//! answers 200 for every id. So a control with the result `Found::Kept` has failed. If no unused key can be made up,
+//! the check is evaluated on the empty reply of the protocol instead.
 
 use tally_clients::Exchange;
 use tally_history::{Found, ReadBack, Transcript};
@@ -13,7 +16,8 @@ use crate::requests::sample_replies::{holds_only_if_absent, passes};
 use crate::requests::{BoundLoad, ReadBackCheck, RequestPosition};
 use crate::scenario::read_back as scenario;
 
-/// The `n` of the control: the largest value of a 32-bit column, which a load reaches only after a day at 25,000 requests per second.
+/// The request number (`{{ n }}`) of the item that was never written: the largest value of a 32-bit column, which a
+/// load reaches only after a day at 25,000 requests per second.
 pub(super) const UNWRITTEN: u64 = i32::MAX as u64;
 /// How many characters at the end of a random id are changed.
 const CHANGED_SUFFIX_CHARS: usize = 8;
@@ -266,7 +270,8 @@ pub(super) fn demands_absence(load: &BoundLoad, check: &ReadBackCheck, values: &
     (removes_old_items && passes(check, values, None)) || holds_only_if_absent(check, values)
 }
 
-/// A control that is denied or gets no answer is no miss. The check must then have missed before, or fail on a success without content.
+/// Judges a control that got no conclusive reply. The check is then trusted only if it has missed an item before,
+/// counts items, or fails for a successful reply without content.
 fn judge_unanswered(check: &ReadBackCheck, values: &Values<'_>, record: ReadBack) -> (ReadBack, EmptyReply) {
     let has_seen_absence = check.observed().has_seen_absence;
     if has_seen_absence || check.count.is_some() || !passes(check, values, Some("{}")) {

@@ -1,4 +1,7 @@
-//! Measures a listing. One that does not name the item may be a full page, and then a miss in it proves nothing.
+//! Recognises and measures *listings*: replies to a read-back that contain many items, as for `GET /orders`.
+//!
+//! An item that is missing from a listing may only be on the next page. The number of entries shows whether the page
+//! may be full.
 
 use std::collections::BTreeMap;
 
@@ -14,14 +17,15 @@ use crate::scenario::read_back as scenario;
 const SAMPLED_WRITES: usize = 1_000;
 
 impl Reader<'_> {
-    /// Notes whether `check` sends one request for several items. A placeholder in it need not name just one.
+    /// Notes whether `check` sends the same request for different items, as a search by category does. Its replies
+    /// are then treated as listings.
     pub(super) fn note_shared_requests(&self, load: u16, check: &ReadBackCheck, writes: &Writes) {
-        // If the service gives one key to two items, it has lost the first.
+        // A key that the service assigned is no search term: if two items share it, the service has lost the first.
         if !check.may_be_search || check.is_listing || scenario::reads_assigned_key(self.loads, load, check) {
             return;
         }
 
-        let mut items = BTreeMap::new();
+        let mut iteration_by_request = BTreeMap::new();
         for write in writes.newest_first().take(SAMPLED_WRITES) {
             let position = self.recorder.acked(write).0.position;
             if scenario::is_changing(self.loads, position) {
@@ -30,7 +34,7 @@ impl Reader<'_> {
             let mut request = Vec::new();
             self.loads
                 .values(position, |values| check.request.write(values, &mut request));
-            if *items.entry(request).or_insert(position.ordinal) != position.ordinal {
+            if *iteration_by_request.entry(request).or_insert(position.ordinal) != position.ordinal {
                 check.observed().shares_requests = true;
                 return;
             }

@@ -21,6 +21,7 @@ const READER_START_INTERVAL: Duration = Duration::from_millis(8);
 /// Capacity of the channel for responses to be judged.
 const RESPONSE_QUEUE_CAPACITY: usize = 4_096;
 
+/// The [`Transport`] with real sockets and the real clock.
 pub(crate) struct Network {
     pub(crate) options: Options,
     /// The timeout of the load's requests.
@@ -46,7 +47,7 @@ impl Transport for Network {
     }
 
     fn run_script(&self, users: u32, script: &mut dyn Script) -> Result<(), TrialError> {
-        let options = untimed::patient(&self.options, self.timeout);
+        let options = untimed::client_options(&self.options, self.timeout);
         Ok(untimed::send(&options, users, script)?)
     }
 
@@ -61,6 +62,7 @@ impl Transport for Network {
         let (sender, exchanges) = sync_channel::<Exchange>(RESPONSE_QUEUE_CAPACITY);
         let control = Control::new(pace.readers as usize).map_err(tally_clients::LoadError::from)?;
         let start = Instant::now();
+        // The client counts time from `start`. Adding this offset gives the time since the start of the trial.
         let offset = start.saturating_duration_since(self.start).as_nanos() as u64;
         let options = Options {
             mode: Loop::Closed {

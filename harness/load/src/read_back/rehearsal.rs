@@ -1,7 +1,8 @@
-//! Sees each read-back check work on real items before the load, so that nothing has to be guessed from a request's method or path.
+//! The *rehearsal*: tries each read-back check on real items before the load, to learn which requests create, change
+//! or delete what the check reads. Nothing then has to be guessed from a request's method or path.
 //!
-//! Tally sends a few extra iterations, one request at a time, and reads the item after each request. They have numbers, ids and
-//! rows that the load does not use.
+//! Tally sends a few extra iterations, one request at a time, and reads the item after each request. These iterations
+//! have numbers, ids and data rows that the load does not use. A check *holds* when the reply passes it.
 
 mod item;
 mod witness;
@@ -32,7 +33,7 @@ use crate::scenario::walk::{Place, Walk};
 
 /// How many iterations are repeated because a check did not show what it should. A broken service may lose some writes without
 /// any fault, and an update may happen to send the value that the item has.
-const RETRIES: usize = 4;
+const MAX_RETRIES: usize = 4;
 /// The pause before an iteration is repeated for a busy service.
 const BACK_OFF: Duration = Duration::from_millis(200);
 
@@ -40,12 +41,12 @@ const BACK_OFF: Duration = Duration::from_millis(200);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Ending {
     Completed,
-    /// A request failed in a way that may pass, as with a rate limit or an expired login.
-    Deferred,
+    /// A request failed for a reason that may be temporary, such as a rate limit or an expired login.
+    Retryable,
     /// A request was refused, or the flow could not go on.
     Refused,
     /// No further iteration can be sent.
-    Final,
+    Aborted,
 }
 
 /// The rehearsal of one load.
@@ -56,7 +57,7 @@ struct Rehearsal<'a> {
     load: &'a BoundLoad,
     /// How long to read again while no reply says anything about the item.
     timeout: Duration,
-    /// One for each check.
+    /// For each check, what it has detected so far.
     witnesses: Vec<Witness<'a>>,
     /// The user of a scenario, and its session once it has logged in.
     user: Option<u32>,
@@ -64,9 +65,9 @@ struct Rehearsal<'a> {
     /// How often each branch of a choice has been taken.
     branches: BTreeMap<usize, u32>,
     /// The steps that have succeeded.
-    reached: BTreeSet<usize>,
+    succeeded_steps: BTreeSet<usize>,
     /// The requests so far, apart from the reads.
-    sent: usize,
+    steps_sent: usize,
 }
 
 impl Reader<'_> {
@@ -148,6 +149,7 @@ impl Reader<'_> {
         Ok(exchange)
     }
 
+    /// Records a request of the rehearsal in the history, apart from the measured requests.
     fn record_extra(&self, position: RequestPosition, mut request: RequestRecord) {
         // Before the load, the trial's clock stands at zero.
         request.op.id = position.n.into();
@@ -174,8 +176,8 @@ impl<'a> Rehearsal<'a> {
             user,
             login: None,
             branches: BTreeMap::new(),
-            reached: BTreeSet::new(),
-            sent: 0,
+            succeeded_steps: BTreeSet::new(),
+            steps_sent: 0,
         }
     }
 
@@ -219,21 +221,21 @@ impl<'a> Rehearsal<'a> {
                 None => self.send_request(position)?,
             };
             has_completed |= ending == Ending::Completed;
-            if ending == Ending::Final || self.reader.cx.is_cancelled() {
+            if ending == Ending::Aborted || self.reader.cx.is_cancelled() {
                 break;
             }
 
             let has_untried_paths =
                 self.branches.values().any(|taken| *taken == 0) || iteration + 1 < self.load.request_count();
-            if has_untried_paths && ending != Ending::Deferred {
+            if has_untried_paths && ending != Ending::Retryable {
                 continue;
             }
             let is_done = ending == Ending::Refused || (ending == Ending::Completed && self.has_seen_all());
-            if is_done || retries == RETRIES {
+            if is_done || retries == MAX_RETRIES {
                 break;
             }
             retries += 1;
-            if ending == Ending::Deferred {
+            if ending == Ending::Retryable {
                 self.branches = branches_before;
                 self.login = None;
                 self.reader
@@ -241,7 +243,10 @@ impl<'a> Rehearsal<'a> {
                     .sleep(BACK_OFF, &|| self.reader.cx.is_cancelled());
             }
         }
-        Ok(has_completed && self.writing_steps().all(|step| self.reached.contains(&step)))
+        Ok(has_completed
+            && self
+                .writing_steps()
+                .all(|step| self.succeeded_steps.contains(&step)))
     }
 
     /// The steps that declare an effect, or all requests of a load without steps.
@@ -275,14 +280,14 @@ impl<'a> Rehearsal<'a> {
             return None;
         }
 
-        let earlier = load.extra_iterations.fetch_add(1, Ordering::Relaxed);
+        let earlier_iterations = load.extra_iterations.fetch_add(1, Ordering::Relaxed);
         // With a login, rows belong to users, and every iteration has the same one.
         let ordinal = if load.has_login() {
-            load.rows.last_ordinal() - earlier
+            load.rows.last_ordinal() - earlier_iterations
         } else {
-            load.rows.spare(earlier)?
+            load.rows.spare(earlier_iterations)?
         };
-        // The controls use the two largest numbers.
+        // The two largest numbers are reserved for reading items that were never written.
         let offset = 2 + self.reader.loads.extra_numbers.fetch_add(1, Ordering::Relaxed);
         Some(RequestPosition {
             load: self.index,
@@ -291,21 +296,21 @@ impl<'a> Rehearsal<'a> {
         })
     }
 
-    /// An iteration of a load without steps.
+    /// Rehearses one iteration of a load without steps.
     fn send_request(&mut self, position: RequestPosition) -> Result<Ending, TrialError> {
         let loads = self.reader.loads;
         let step = self.load.request_index(position);
         let mut item = Item::new(self.reader, position, None, self.timeout);
         let mut values = Snapshot::of_request(loads, position);
         for witness in &mut self.witnesses {
-            witness.begin();
+            witness.begin_item();
             witness.read_before(&item, &values)?;
         }
 
         let mut request = Vec::new();
         loads.write(position, &mut request);
         let Some(exchange) = self.reader.send_one(&request)? else {
-            return Ok(Ending::Final);
+            return Ok(Ending::Aborted);
         };
         let (record, captured) = outcome::complete(loads, position, &exchange);
         let done = record.done.clone();
@@ -315,19 +320,19 @@ impl<'a> Rehearsal<'a> {
         }
 
         values.captured = captured;
-        item.add(step, Some(Effect::Write), values, &done, loads.as_sent(position));
-        self.reached.insert(step);
+        item.add_action(step, Some(Effect::Write), values, &done, loads.as_sent(position));
+        self.succeeded_steps.insert(step);
         for witness in &mut self.witnesses {
             witness.read_after(&mut item)?;
         }
         Ok(Ending::Completed)
     }
 
-    /// An iteration of a scenario.
+    /// Rehearses one iteration of a scenario.
     fn send_steps(&mut self, steps: Steps<'a>, position: RequestPosition) -> Result<Ending, TrialError> {
         let reader = self.reader;
         let Some((user, login)) = self.log_in(steps, position)? else {
-            return Ok(Ending::Final);
+            return Ok(Ending::Aborted);
         };
         let mut walk = Walk::of_iteration(steps, login, position, std::mem::take(&mut self.branches));
         let mut item = Item::new(
@@ -336,26 +341,26 @@ impl<'a> Rehearsal<'a> {
             self.load.has_login().then_some(user),
             self.timeout,
         );
-        self.witnesses.iter_mut().for_each(Witness::begin);
+        self.witnesses.iter_mut().for_each(Witness::begin_item);
 
         let ending = loop {
             let step = match walk.next(reader.transport, reader.cx) {
-                Place::Step(_) if self.sent == REHEARSED_REQUESTS => break Ending::Final,
+                Place::Step(_) if self.steps_sent == REHEARSED_REQUESTS => break Ending::Aborted,
                 Place::Step(step) => step,
                 Place::End => break Ending::Completed,
                 Place::Stuck => break Ending::Refused,
             };
             let effect = walk.declared_effect(step);
-            if effect.is_some() && item.is_new() {
+            if effect.is_some() && item.has_no_actions() {
                 let values = Snapshot::of_session(&walk.session);
                 for witness in &mut self.witnesses {
                     witness.read_before(&item, &values)?;
                 }
             }
 
-            self.sent += 1;
+            self.steps_sent += 1;
             let Some((record, goes_on)) = walk.send(step, position.load, reader.transport)? else {
-                break Ending::Final;
+                break Ending::Aborted;
             };
             let done = record.done.clone();
             reader.record_extra(position, record);
@@ -363,11 +368,12 @@ impl<'a> Rehearsal<'a> {
                 break ending_of(&done);
             }
 
-            self.reached.insert(step);
-            if effect.is_none() && (item.is_new() || done.is_refused()) {
+            self.succeeded_steps.insert(step);
+            // This step cannot have changed the item: there is none yet, or the request was refused.
+            if effect.is_none() && (item.has_no_actions() || done.is_refused()) {
                 continue;
             }
-            item.add(
+            item.add_action(
                 step,
                 effect,
                 Snapshot::of_session(&walk.session),
@@ -377,7 +383,7 @@ impl<'a> Rehearsal<'a> {
             for witness in &mut self.witnesses {
                 witness.read_after(&mut item)?;
             }
-            if let Some(login) = item.new_login() {
+            if let Some(login) = item.take_new_login() {
                 walk.adopt_login(login);
                 self.login = Some(login.clone());
             }
@@ -386,8 +392,9 @@ impl<'a> Rehearsal<'a> {
         Ok(ending)
     }
 
-    /// The user and its session. A user that the load does not have comes first, because a login may register its account. If that
-    /// fails, the accounts are fixed, and the load's first user lends its own.
+    /// Returns the user's number and session, after logging in if necessary. A user that the load does not have is
+    /// tried first, because a login may register an account. If that fails, the account of the load's first user is
+    /// tried.
     fn log_in(
         &mut self,
         steps: Steps<'a>,
@@ -419,7 +426,7 @@ impl<'a> Rehearsal<'a> {
         Ok(None)
     }
 
-    /// Hands what was seen to the read-back.
+    /// Stores the observations in the checks, where the later read-backs use them.
     fn publish(mut self) {
         self.witnesses.iter_mut().for_each(Witness::finish);
         if let Some(scenario) = &self.load.scenario {
@@ -428,7 +435,7 @@ impl<'a> Rehearsal<'a> {
                 !scenario.steps[*step].sets_compared
                     && witnesses.all(|witness| witness.observed.changes.get(step) == Some(&Change::Unchanged))
             };
-            let steps = self.reached.iter().copied().filter(changes_nothing);
+            let steps = self.succeeded_steps.iter().copied().filter(changes_nothing);
             scenario.harmless_steps.get_or_init(|| steps.collect());
         }
         for witness in self.witnesses {
@@ -441,8 +448,8 @@ impl<'a> Rehearsal<'a> {
 fn ending_of(done: &Completion) -> Ending {
     match done.status {
         // Each further try would take a whole timeout.
-        None if done.cause == Some(Cause::Timeout) => Ending::Final,
+        None if done.cause == Some(Cause::Timeout) => Ending::Aborted,
         Some(status) if !status.leaves_open() && !status.may_be_temporary() => Ending::Refused,
-        _ => Ending::Deferred,
+        _ => Ending::Retryable,
     }
 }

@@ -1,4 +1,7 @@
-//! A store that loses items may give their serial numbers to new ones. A check that looks only at the number then finds them all.
+//! Detects ids that the service assigned twice, which can hide a lost write.
+//!
+//! For example, a store loses order 7 in a crash and gives the id 7 to the next order. A read-back check that looks
+//! only at the id then finds both orders.
 
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
@@ -9,10 +12,11 @@ use super::{Pass, Reader, Writes, blame};
 use crate::scenario::read_back as scenario;
 
 impl Reader<'_> {
-    /// Records a failed control if two of the writes that were `found` got the same id, with a fault between them. If ids also repeat
-    /// without a fault, the writes are upserts.
+    /// Records that the check proves nothing if two of the `found` writes got the same id, with a fault between them.
+    /// If ids also repeat without a fault, the writes are upserts, and nothing is recorded.
     pub(super) fn check_reuse(&self, pass: &Pass<'_>, found: &Writes) -> Result<()> {
         let item = &pass.check.item;
+        // Reuse hides a loss only if the check identifies the item by no value that Tally chose.
         if self.faults.is_empty()
             || item
                 .iter()
@@ -57,11 +61,10 @@ impl Reader<'_> {
         let mut first = None;
         for index in 0..assigned_ids.end() {
             let [id, at, n] = assigned_ids.get(index);
-            let Some(earlier) = repeated
-                .binary_search(&id)
-                .ok()
-                .and_then(|place| latest_row_by_id[place].replace(index as u32))
-            else {
+            let Ok(id_index) = repeated.binary_search(&id) else {
+                continue;
+            };
+            let Some(earlier) = latest_row_by_id[id_index].replace(index as u32) else {
                 continue;
             };
 

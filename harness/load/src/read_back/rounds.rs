@@ -1,4 +1,6 @@
 //! The loop of every read-back, whether it looks for the writes of requests, of scenarios or of a model.
+//!
+//! A *round* reads everything that is still open once. Rounds are repeated with exponential backoff.
 
 use std::time::Duration;
 
@@ -16,7 +18,8 @@ pub(crate) enum Round {
     Done,
     /// There was progress, so the next one follows at once.
     Again,
-    /// The service needs time. A round begins at `deadline`, and from then on the pauses are short.
+    /// The service needs time, so a pause follows. The pause ends at `deadline` at the latest; after the deadline,
+    /// each pause is [`MIN_PAUSE`].
     Wait { deadline: u64 },
 }
 

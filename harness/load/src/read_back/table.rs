@@ -23,7 +23,7 @@ impl Reader<'_> {
                 has_read_backs = true;
                 add_changes(&mut table, load);
                 add_unseen_steps(&mut table, index, load);
-                table.doubts.extend(unread_content(load, self.faults));
+                table.doubts.extend(unread_content_doubt(load, self.faults));
             }
         }
         if has_read_backs {
@@ -34,6 +34,7 @@ impl Reader<'_> {
     }
 }
 
+/// Adds what each request of `load` was seen to do to an item, according to each check.
 fn add_changes(table: &mut Rehearsal, load: &BoundLoad) {
     for check in &load.read_backs {
         for (step, change) in &check.observed().changes {
@@ -76,8 +77,9 @@ fn add_unseen_steps(table: &mut Rehearsal, index: u16, load: &BoundLoad) {
     }
 }
 
-/// A fault of the disk can leave an item that exists but is empty or torn, and a check of the status passes for that.
-fn unread_content(load: &BoundLoad, faults: &[FaultRecord]) -> Option<Doubt> {
+/// A doubt if the trial had a disk fault and no check compares content. Such a fault can leave an item empty or torn,
+/// which a check of the status does not notice.
+fn unread_content_doubt(load: &BoundLoad, faults: &[FaultRecord]) -> Option<Doubt> {
     use RecordedKind::{DiskDegraded, DiskFail, PowerLoss};
     let fault = faults
         .iter()

@@ -1,4 +1,11 @@
-//! A miss proves a loss only if the check has been seen to find such an item, and if the reply had room for it.
+//! Sets aside the read-back misses that do not prove a lost write. A miss is *unproven* in three cases:
+//!
+//! - The check has never been seen to pass after such a request, so the check itself may be wrong.
+//! - The reply is a listing that may have reached its page size, so the item may be on the next page.
+//! - The service may be giving one reply to every request, such as a maintenance page.
+//!
+//! These writes are read again after all others. A miss that is still unproven then becomes a [`Doubt`]: a reason why
+//! Tally cannot tell.
 
 use std::sync::PoisonError;
 
@@ -40,6 +47,7 @@ enum CatchAllReply {
     Untested,
     /// A miss had content, although a missing item got none in the rehearsal.
     Suspected,
+    /// No such reply was seen for an item that was never written.
     Refuted,
     /// An item that was never written now gets this body.
     Body(String),
@@ -106,16 +114,17 @@ fn full_page_doubt(check: &ReadBackCheck) -> Doubt {
 }
 
 impl Reader<'_> {
-    /// Whether the read-back of `write` is a miss that proves nothing.
+    /// Whether the read-back of `write` is a miss that proves nothing. If so, it is kept for
+    /// [`Self::settle_unproven`].
     pub(super) fn is_unproven(&self, pass: &Pass<'_>, write: u32, exchange: &Exchange, found: Found) -> bool {
         let check = pass.check;
         let entries = listing::entries(self.loads, check, exchange);
-        let is_longest = {
+        let is_longest_listing = {
             let mut observed = check.observed();
             observed.longest_listing = observed.longest_listing.max(entries);
             entries > 0 && entries == observed.longest_listing
         };
-        if !found.is_miss() && !is_longest {
+        if !found.is_miss() && !is_longest_listing {
             return false;
         }
 
@@ -135,7 +144,7 @@ impl Reader<'_> {
         }
 
         let unseen = self.unseen_request(check, position);
-        let may_be_full = is_longest && found != Found::Doubled && !unproven.listing_has_grown;
+        let may_be_full = is_longest_listing && found != Found::Doubled && !unproven.listing_has_grown;
         let may_be_catch_all = unproven.catch_all.may_explain(check, exchange);
         if unseen.is_none() && !may_be_full && !may_be_catch_all {
             return false;
@@ -144,7 +153,7 @@ impl Reader<'_> {
         unproven.writes.insert(write);
         unproven.listing_may_be_full |= unseen.is_none() && may_be_full;
         unproven.doubt.get_or_insert_with(|| match unseen {
-            Some(request) => self.never_held(check, write, &request, exchange),
+            Some(request) => self.never_held_doubt(check, write, &request, exchange),
             None if may_be_full => full_page_doubt(check),
             None => catch_all_doubt(check, exchange),
         });
@@ -161,7 +170,13 @@ impl Reader<'_> {
         state.is_none().then(|| self.loads.line(position).to_owned())
     }
 
-    fn never_held(&self, check: &ReadBackCheck, write: u32, request: &str, exchange: &Exchange) -> Doubt {
+    fn never_held_doubt(
+        &self,
+        check: &ReadBackCheck,
+        write: u32,
+        request: &str,
+        exchange: &Exchange,
+    ) -> Doubt {
         let (write, captured) = self.recorder.acked(write);
         let read = self.loads.values_after(write.position, &captured, |values| {
             check.request.transcript(values)

@@ -1,4 +1,8 @@
-//! A user's place in the program of its scenario, and the way from one request to the next.
+//! Interprets the control flow of a scenario.
+//!
+//! A scenario is compiled to a *program* of instructions: requests, pauses, assignments, branches and loops. A
+//! [`Cursor`] is one user's position in that program, and executes it up to the next request. A *pass* is one run
+//! through the body of a loop.
 
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
@@ -18,15 +22,15 @@ const MAX_IDLE_PASSES: u32 = 10_000;
 /// The index of the latest step, and its exchange.
 pub(super) type Latest<'a> = Option<(usize, &'a Exchange)>;
 
-/// Where a cursor comes to rest.
+/// Why a cursor stopped advancing.
 #[derive(Debug)]
 pub(super) enum Stop {
-    /// At these steps, which are sent at once.
+    /// These steps are to be sent, in parallel.
     Send(Range<usize>),
     End,
-    /// Behind a loop whose `until` never held, as the text says.
+    /// A loop reached its limit before its `until` held. Has the message for the user.
     Exhausted(String),
-    /// At a step that needs this variable, which has no value.
+    /// The next step needs the variable with this index, which has no value.
     Unset(usize),
     /// Tally cannot tell how to go on, for this reason.
     Stuck(String),
@@ -36,7 +40,7 @@ pub(super) enum Stop {
 pub(super) struct Cursor {
     /// The index of the next instruction.
     at: usize,
-    /// Selects the choices and the generated values; each pass of a loop has its own.
+    /// The random seed for choices and generated values. Each pass of a loop has its own.
     pub(super) draw: u64,
     /// The loops that it is in, the innermost last.
     frames: Vec<Frame>,
@@ -58,9 +62,9 @@ struct Frame {
 /// What ends a loop, apart from its conditions.
 #[derive(Debug)]
 enum Bound {
-    Nothing,
+    Unbounded,
     Passes(u64),
-    Time(u64),
+    Deadline(u64),
     Range(RangeInclusive<i64>),
     List(std::vec::IntoIter<Cell>),
 }
@@ -101,12 +105,12 @@ impl Cursor {
         }
     }
 
-    /// The condition of a loop that it is in, and that nothing else ends.
+    /// The `until` or `while` condition of the innermost running loop that has no other limit.
     pub(super) fn unbounded_loop_condition<'a>(&self, steps: Steps<'a>) -> Option<&'a str> {
         let frame = self
             .frames
             .iter()
-            .rfind(|frame| matches!(frame.bound, Bound::Nothing))?;
+            .rfind(|frame| matches!(frame.bound, Bound::Unbounded))?;
         let Loop {
             as_long_as, until, ..
         } = &steps.scenario.program.loops[frame.index];
@@ -208,11 +212,11 @@ impl Cursor {
     fn loop_bound(&self, spec: &Loop, steps: Steps<'_>, session: &Session, now: u64) -> Result<Bound, Stop> {
         let Some(each) = &spec.each else {
             return Ok(match spec.repeat {
-                None => Bound::Nothing,
+                None => Bound::Unbounded,
                 Some(Repeat::Times(min_passes, max_passes)) => {
                     Bound::Passes(min_passes + self.random().up_to(max_passes - min_passes))
                 }
-                Some(Repeat::For(time)) => Bound::Time(now.saturating_add(nanos(time))),
+                Some(Repeat::For(time)) => Bound::Deadline(now.saturating_add(nanos(time))),
             });
         };
         let value = each.value(&steps.values(session));
@@ -253,14 +257,14 @@ impl Cursor {
         }
 
         let (has_reached_bound, value) = match bound {
-            Bound::Nothing if *passes == MAX_PASSES => {
+            Bound::Unbounded if *passes == MAX_PASSES => {
                 return Err(Stop::Stuck(format!(
                     "a loop had not ended after {MAX_PASSES} passes"
                 )));
             }
-            Bound::Nothing => (false, None),
+            Bound::Unbounded => (false, None),
             Bound::Passes(max_passes) => (passes == max_passes, None),
-            Bound::Time(end) => (now >= *end, None),
+            Bound::Deadline(end) => (now >= *end, None),
             Bound::Range(range) => (
                 false,
                 range
@@ -299,7 +303,8 @@ impl Cursor {
     }
 }
 
-/// Takes the branch of a choice that has been taken least, unless it has no weight.
+/// Chooses and counts the branch that has been taken least, among those with a weight above 0. `targets` has the
+/// cumulative weight and the first instruction of each branch.
 fn least_taken(targets: &[(u64, usize)], branches: &mut BTreeMap<usize, u32>) -> usize {
     let mut weight_before = 0;
     // The lowest count so far, and the target that has it.
@@ -334,6 +339,6 @@ fn condition_holds(
         }
         Ok(outcome) => outcome == CheckOutcome::Passed,
     };
-    steps.note(false, || format!("{key} {}: {holds}", condition.text()));
+    steps.trace_note(false, || format!("{key} {}: {holds}", condition.text()));
     Ok(holds)
 }

@@ -21,7 +21,7 @@ pub(super) fn is_served(done: &Completion) -> bool {
     !done.is_denial() && done.status.is_some_and(|status| !status.is_error())
 }
 
-/// At most one for each user and lane.
+/// The denials that wait for their probes, by user and lane (the slot of a parallel request).
 #[derive(Debug, Default)]
 pub(super) struct HeldDenials(BTreeMap<(u32, usize), Completed>);
 
@@ -30,27 +30,28 @@ impl HeldDenials {
         self.0.insert((turn.user, turn.lane), denial);
     }
 
-    /// The denial that the request of `turn` has probed, if any.
+    /// If the request of `turn` was a probe, returns the denial that was held for it, updated with what the probe
+    /// showed.
     pub(super) fn settle(&mut self, turn: Turn, probe: &mut Completed) -> Option<Completed> {
         let mut denial = self.0.remove(&(turn.user, turn.lane))?;
-        let (first, second) = (&mut denial.record.done, &mut probe.record.done);
+        let (denial_result, probe_result) = (&mut denial.record.done, &mut probe.record.done);
 
-        if second.is_denial() && second.outcome == Outcome::Fail {
+        if probe_result.is_denial() && probe_result.outcome == Outcome::Fail {
             // No real user would have asked twice, so only the first counts.
             probe.is_denied_probe = true;
-            first.iteration = second.iteration.take();
-            first.samples = std::mem::take(&mut second.samples);
-            if second.session_expired {
-                excuse(first);
+            denial_result.iteration = probe_result.iteration.take();
+            denial_result.samples = std::mem::take(&mut probe_result.samples);
+            if probe_result.session_expired {
+                excuse(denial_result);
             }
-        } else if !is_served(second) {
+        } else if !is_served(probe_result) {
             // Nothing speaks against an expiry, and the probe counts with its own error.
-            excuse(first);
+            excuse(denial_result);
         }
         Some(denial)
     }
 
-    /// Those whose probes the end of the trial has prevented.
+    /// Returns the denials that were not probed before the trial ended. They count as expired logins.
     pub(super) fn release(&mut self) -> impl Iterator<Item = Completed> {
         std::mem::take(&mut self.0).into_values().map(|mut denial| {
             excuse(&mut denial.record.done);

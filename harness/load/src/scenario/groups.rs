@@ -1,4 +1,7 @@
-//! Times the passes of a user through groups of steps, for `group_duration`.
+//! Measures `group_duration`: how long a user takes for a named group of steps.
+//!
+//! A *pass* is one run through a group. It lasts from when its first request was due until its last response has
+//! arrived.
 
 use std::ops::Range;
 
@@ -9,10 +12,14 @@ use tally_history::group_sample;
 /// What follows a step of the iteration.
 #[derive(Clone, Debug)]
 pub(super) enum Sequel {
-    /// Other requests beside it, or a new login and its repetition.
+    /// Not known yet: parallel requests are still running, or the step will be sent again.
     Pending,
-    /// The step with this index, on the way to which a loop over these steps began another pass.
-    Step(usize, Range<usize>),
+    /// The step with the index `next`. If a loop started over on the way there, `repeated` has the steps of that
+    /// loop.
+    Step {
+        next: usize,
+        repeated: Range<usize>,
+    },
     End,
 }
 
@@ -35,7 +42,9 @@ impl Passes {
     pub(super) fn add(
         &mut self,
         groups: &[Group],
-        (step, sent, has_failed): (usize, &Sent, bool),
+        step: usize,
+        sent: &Sent,
+        has_failed: bool,
         sequel: &Sequel,
         samples: &mut Vec<(String, serde_json::Number)>,
     ) {
@@ -67,10 +76,11 @@ fn ends_pass(group: &Group, sequel: &Sequel) -> bool {
     match sequel {
         Sequel::Pending => false,
         Sequel::End => true,
-        Sequel::Step(next, repeated) => {
-            // A loop that is all of a group belongs to a pass, unless it is the group's own or is around it.
-            let is_around = repeated.start <= group.steps.start && group.steps.end <= repeated.end;
-            !group.steps.contains(next) || (is_around && group.is_repeated)
+        Sequel::Step { next, repeated } => {
+            // A loop on or around the group starts a new pass. A loop inside the group does not, even if it covers
+            // all the group's steps.
+            let loop_covers_group = repeated.start <= group.steps.start && group.steps.end <= repeated.end;
+            !group.steps.contains(next) || (loop_covers_group && group.is_repeated)
         }
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! An item has a *version* for each request that may have changed it. A reply is checked with the values of each version
 //! that matters to the check, which shows the version that the service holds.
+//!
+//! For example, an iteration creates an order, updates it, and sends a delete that times out. The updated order and a
+//! missing order are both correct. The order as it was created shows that the update was lost.
 
 use std::collections::BTreeSet;
 
@@ -192,8 +195,9 @@ pub(crate) fn reads_assigned_key(loads: &BoundLoads, load: u16, check: &ReadBack
     Steps::of(loads, load).is_some_and(|steps| steps.scenario.key.iter().any(|key| used.contains(key)))
 }
 
-/// Whether a new login has changed what `check` asks for, as one does that registers an account and captures its id.
-fn reads_elsewhere(
+/// Whether a new login has changed what `check` asks for. That happens if each login registers an account and
+/// captures its id.
+fn has_login_changed_read(
     loads: &BoundLoads,
     position: RequestPosition,
     check: &ReadBackCheck,
@@ -228,7 +232,7 @@ pub(crate) fn masked<T>(loads: &BoundLoads, position: RequestPosition, describe:
     }
 }
 
-/// What `read` shows of a write, and why; none unless it is a scenario's.
+/// What `read` shows of the write at `position`, and why; `None` if its load has no scenario.
 pub(crate) fn found(
     loads: &BoundLoads,
     position: RequestPosition,
@@ -271,7 +275,7 @@ pub(crate) fn found(
         &check.observed(),
     );
     if !read.is_searching {
-        learn(&item, &changes, &results, &mut check.observed());
+        learn_from_read(&item, &changes, &results, &mut check.observed());
         if matches!(found, Found::Gone | Found::Changed)
             && let Some(step) = unanswered_step(scenario, &item, &changes)
         {
@@ -290,7 +294,7 @@ pub(crate) fn found(
         return Some((found, why));
     }
 
-    if found.is_miss() && reads_elsewhere(loads, position, check, scenario, &item) {
+    if found.is_miss() && has_login_changed_read(loads, position, check, scenario, &item) {
         let why = "it was missing, and a new login changed the read: log in to the same account each time";
         return Some((Found::Unknown, why.to_owned()));
     }
@@ -335,18 +339,19 @@ pub(crate) fn found(
     })
 }
 
-/// The name of a last step that got no response, although only that says where the item is or what it should contain.
+/// The name of an unacknowledged step at the end of the iteration, whose response is needed to know where the item is
+/// or what it should contain.
 fn unanswered_step<'a>(
     scenario: &'a BoundScenario,
     item: &Item,
     changes: &[RelevantChange<'_>],
 ) -> Option<&'a str> {
-    let open = changes.iter().find(|change| {
+    let unanswered = changes.iter().find(|change| {
         change.index > item.latest
             && !change.version.is_acknowledged
             && scenario.steps[change.version.step].needs_response
     })?;
-    Some(&scenario.spec.steps[open.version.step].name)
+    Some(&scenario.spec.steps[unanswered.version.step].name)
 }
 
 /// Whether the response shows no version of the item.
@@ -357,7 +362,7 @@ fn is_absent(results: &[(Found, String)]) -> bool {
 }
 
 /// Adds what a read shows about the check, for the flows that the rehearsal did not take.
-fn learn(
+fn learn_from_read(
     item: &Item,
     changes: &[RelevantChange<'_>],
     results: &[(Found, String)],
@@ -383,8 +388,10 @@ fn learn(
     }
 }
 
-/// `results` has the result of the check with the values of each of `changes`, and if it fails with all, `mismatches` says how.
-/// `own_index` is the index of the write in question.
+/// Decides whether the reply shows a state that is allowed after the write `changes[own_index]`, and if not, why.
+///
+/// `results` has the result of the check with the values of each of `changes`. If the check fails with all of them,
+/// `mismatches` says how; otherwise it is empty.
 fn judge(
     steps: Steps<'_>,
     item: &Item,
@@ -411,7 +418,7 @@ fn judge(
         .iter()
         .any(|change| change.effect == Effect::Write && change.version.may_be_late);
     let steps_taken = steps_of(item);
-    let is_alive_after = |last: usize| {
+    let has_reappeared_after = |last: usize| {
         !has_late_write
             && mismatches
                 .iter()
@@ -420,20 +427,20 @@ fn judge(
 
     let mut allowed = (changes.iter().enumerate())
         .filter(|(index, change)| *index >= required || change.version.may_be_late);
-    let is_shown = allowed.any(|(index, change)| match change.effect {
+    let shows_allowed_version = allowed.any(|(index, change)| match change.effect {
         Effect::Write => results[index].0 == Found::Kept,
         Effect::Delete => {
-            (is_absent(results) && !is_alive_after(change.index))
+            (is_absent(results) && !has_reappeared_after(change.index))
                 || scenario.items.is_reused(item, change.version.span.0)
         }
     });
     // An iteration may have ended on its way to the state that the check wants.
     let ended_unfinished = || {
-        let ends = (changes[required].index..steps_taken.len()).filter(|last| !is_alive_after(*last));
+        let ends = (changes[required].index..steps_taken.len()).filter(|last| !has_reappeared_after(*last));
         let mut states = ends.filter_map(|last| observed.state_after(&steps_taken[..=last]));
         is_absent(results) && states.any(|state| state == Found::Gone || state == mismatches[required].state)
     };
-    if is_shown || ended_unfinished() {
+    if shows_allowed_version || ended_unfinished() {
         return (Found::Kept, String::new());
     }
 
@@ -456,7 +463,7 @@ fn judge(
                 name(index)
             ),
         ),
-        (kept, Effect::Delete) if kept.is_some() || is_alive_after(changes[required].index) => (
+        (kept, Effect::Delete) if kept.is_some() || has_reappeared_after(changes[required].index) => (
             Found::Gone,
             format!(
                 "the item is still there, although the step `{}` deleted it",

@@ -1,4 +1,9 @@
-//! One step of one user: its values, its cookies, its outcome and its captures.
+//! Builds the request of a scenario's step, and evaluates its response: outcome, cookies, captured variables and
+//! custom metrics.
+//!
+//! A [`Session`] has one user's variables and cookies. An *origin* is the index of a server other than the service
+//! under test, such as an identity provider; `None` stands for the service itself. *Evidence* is the text of a
+//! request and its response in the history. It is made inside `with_issued`, which masks the given credentials.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -28,12 +33,13 @@ pub(super) const fn has_samples(done: &Completion) -> bool {
     done.timing.sent.is_some() && !matches!(done.cause, Some(Cause::Stopped | Cause::Undecided))
 }
 
-/// A request that timed out has a `duration`. Without it, a metric would leave out the slowest requests.
-fn is_timed_wait(sample: &BoundCheck, exchange: &Exchange) -> bool {
+/// Whether `sample` is the `duration` of a request that timed out. Without such samples, a metric would leave out the
+/// slowest requests.
+fn is_duration_of_timeout(sample: &BoundCheck, exchange: &Exchange) -> bool {
     sample.is_duration() && exchange.sent.failure == Some(tally_clients::Failure::Timeout)
 }
 
-/// The scenario of a load.
+/// A handle to the scenario of one load, with the operations on its steps.
 #[derive(Clone, Copy)]
 pub(crate) struct Steps<'a> {
     pub(super) loads: &'a BoundLoads,
@@ -85,7 +91,8 @@ impl<'a> Steps<'a> {
         )
     }
 
-    /// Sets the first of [`COUNTERS`](tally_config::COUNTERS), as far as they are used.
+    /// Sets `vu`, `iteration` and `vu_iteration` to `numbers`, in that order. Skips those that the scenario does not
+    /// use.
     pub(super) fn set_counters(self, session: &mut Session, numbers: impl IntoIterator<Item = u32>) {
         for (variable, number) in self.scenario.counters.iter().zip(numbers) {
             if let Some(variable) = variable {
@@ -94,7 +101,7 @@ impl<'a> Steps<'a> {
         }
     }
 
-    /// Sets the counters of iterations, and leaves that of the user.
+    /// Sets `iteration` and `vu_iteration` to `number`, and leaves `vu` as it is.
     pub(super) fn set_iteration(self, session: &mut Session, number: u32) {
         for variable in self.scenario.counters[1..].iter().flatten() {
             session.variables[*variable] = Cell::new(number.to_string(), CellType::Json);
@@ -113,7 +120,7 @@ impl<'a> Steps<'a> {
     }
 
     /// Adds a line to the trace, if there is one.
-    pub(super) fn note(self, is_failure: bool, text: impl FnOnce() -> String) {
+    pub(super) fn trace_note(self, is_failure: bool, text: impl FnOnce() -> String) {
         if let Some(trace) = &self.loads.trace {
             trace.add(
                 (&self.scenario.name, usize::MAX),
@@ -123,7 +130,7 @@ impl<'a> Steps<'a> {
         }
     }
 
-    /// Gives a login the same values each time that this user takes it.
+    /// Sets the values for the login of `user`, which are the same for each of its logins.
     pub(super) fn act_as_user(self, session: &mut Session, user: u32) {
         session.id = format!("{}-{user}", self.id());
         self.set_counters(session, [user + 1]);
@@ -156,7 +163,11 @@ impl<'a> Steps<'a> {
     }
 
     /// The request of step `index` as it is sent with the variables of `session`, and the other origin that it goes to.
-    fn addressed(self, index: usize, session: &Session) -> (Cow<'a, PreparedRequest>, Option<usize>) {
+    fn request_and_origin(
+        self,
+        index: usize,
+        session: &Session,
+    ) -> (Cow<'a, PreparedRequest>, Option<usize>) {
         let step = &self.scenario.steps[index];
         if let Some(foreign) = &step.foreign
             && let Some(origin) = step.request().foreign_origin(&self.values(session))
@@ -187,28 +198,32 @@ impl<'a> Steps<'a> {
 
     /// Appends the request of step `index`, and returns the other origin that it goes to.
     pub(super) fn write(self, index: usize, session: &Session, out: &mut Vec<u8>) -> Option<usize> {
-        let (request, origin) = self.addressed(index, session);
+        let (request, origin) = self.request_and_origin(index, session);
         request.write(&self.values_at(origin, session), out);
         origin
     }
 
     /// Step `index` as evidence.
     pub(super) fn transcript(self, index: usize, session: &Session) -> String {
-        let (request, origin) = self.addressed(index, session);
+        let (request, origin) = self.request_and_origin(index, session);
         request.transcript(&self.values_at(origin, session))
     }
 
     /// The request of step `index`, and its values with the cookies of the origin at which `exchange` ended.
-    fn as_answered(
+    fn request_and_final_values(
         self,
         index: usize,
         session: &'a Session,
         exchange: &Exchange,
     ) -> (Cow<'a, PreparedRequest>, Values<'a>) {
         let origin = exchange.sent.origin.map(usize::from);
-        (self.addressed(index, session).0, self.values_at(origin, session))
+        (
+            self.request_and_origin(index, session).0,
+            self.values_at(origin, session),
+        )
     }
 
+    /// Evaluates the assignments of a `set`, and stores the results in `session`.
     pub(super) fn set(self, set: &[Assignment], session: &mut Session) {
         for assignment in set {
             // A variable that is made of itself could otherwise grow without bound.
@@ -259,7 +274,7 @@ impl<'a> Steps<'a> {
         if let Some((index, exchange)) = latest
             && let Some(response) = &exchange.response
         {
-            let (request, values) = self.as_answered(index, session, exchange);
+            let (request, values) = self.request_and_final_values(index, session, exchange);
             return request.decode(response, took, |view| inspect(view, &values));
         }
         let headers: &Headers<'_> = &|_| None;
@@ -363,7 +378,7 @@ impl<'a> Steps<'a> {
                     let is_stale = has_failed && metric.from.names().iter().any(is_captured_by_step);
                     let lacks_response = exchange.response.is_none()
                         && metric.from.asks_response()
-                        && !is_timed_wait(from, exchange);
+                        && !is_duration_of_timeout(from, exchange);
                     if is_stale || lacks_response && !from.is_condition() {
                         continue;
                     }
@@ -407,7 +422,10 @@ impl<'a> Steps<'a> {
             .response
             .as_ref()
             .map(|response| request.status(response));
-        if status.is_none() && !is_timed_wait(from, exchange) && from.asks_response() && !from.is_condition()
+        if status.is_none()
+            && !is_duration_of_timeout(from, exchange)
+            && from.asks_response()
+            && !from.is_condition()
         {
             return Ok(());
         }
@@ -424,7 +442,7 @@ impl<'a> Steps<'a> {
             taken => taken.unwrap_or_default(),
         };
         if let Some(number) = value.and_then(serde_json::Number::from_f64) {
-            self.note(false, || format!("metric.{name} = {number}"));
+            self.trace_note(false, || format!("metric.{name} = {number}"));
             session.samples.push((name.to_owned(), number));
         }
         Ok(())
@@ -439,7 +457,7 @@ impl<'a> Steps<'a> {
         done: &mut Completion,
         why: String,
     ) {
-        self.note(true, || why.clone());
+        self.trace_note(true, || why.clone());
         if done.outcome == Outcome::Ok {
             (done.outcome, done.cause, done.unconfirmed, done.reason) =
                 (Outcome::Unknown, Some(Cause::Check), false, Some(why));
@@ -504,7 +522,7 @@ impl<'a> Steps<'a> {
         let spec = &self.scenario.spec.steps[index];
         let secrets = self.secrets(index, session, captured);
         let mut entry = with_issued(secrets.clone(), || {
-            let (request, values) = self.as_answered(index, session, exchange);
+            let (request, values) = self.request_and_final_values(index, session, exchange);
             Entry::of(&request, &step.load.checks, &values, exchange)
         });
         entry.step = Some(spec.name.clone());
@@ -538,7 +556,7 @@ impl<'a> Steps<'a> {
     fn evaluate(self, index: usize, session: &Session, exchange: &Exchange) -> (Completion, Vec<Captured>) {
         let step = &self.scenario.steps[index];
         let spec = &self.scenario.spec.steps[index];
-        let (request, values) = &self.as_answered(index, session, exchange);
+        let (request, values) = &self.request_and_final_values(index, session, exchange);
         let (mut done, _) = completion(self.loads, &step.load, request, values, exchange);
         if done.cause == Some(Cause::Undecided)
             && let Err(error) = request.bound.check(values)
@@ -589,6 +607,7 @@ impl<'a> Steps<'a> {
             && let Some((capture, value)) = missing
             && let Some(status) = done.status.filter(|status| !status.is_error())
         {
+            // The value may be missing because the service sent the user to a sign-in page.
             if let Some(sign_in) = SignIn::of(self.loads, request, response)
                 && SignIn::intent(&step.load, request, false, || false) == Intent::TurnedAway
             {

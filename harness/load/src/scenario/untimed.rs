@@ -14,11 +14,12 @@ use crate::transport::Transport;
 /// How long one response may take, if the load has a shorter timeout.
 const MIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// For how many nanoseconds these steps may wait in a loop without a bound. No phase ends it.
-const MAX_WAIT_NS: u64 = 60_000_000_000;
+/// The time limit for a loop without a bound of its own. Outside the load, no end of a phase would stop it.
+const UNBOUNDED_LOOP_TIMEOUT_NS: u64 = 60_000_000_000;
 
-/// The options for steps outside the load, whose requests have this `timeout`.
-pub(crate) fn patient(options: &Options, timeout: Duration) -> Options {
+/// The client options for steps outside the load: one attempt each, with the load's `timeout` but at least
+/// [`MIN_TIMEOUT`].
+pub(crate) fn client_options(options: &Options, timeout: Duration) -> Options {
     Options {
         deadline: Duration::from_hours(24),
         retry: RetryPolicy {
@@ -51,7 +52,7 @@ pub(crate) fn set_up(
     timeout: Duration,
     cx: &dyn Context,
 ) -> Result<(), TrialError> {
-    let options = patient(options, timeout);
+    let options = client_options(options, timeout);
     for steps in Steps::all(loads) {
         let scenario = steps.scenario;
         let session = Session {
@@ -126,17 +127,17 @@ pub(super) fn log_in(
 }
 
 /// One user on its way through the setup, the login or the teardown.
-struct Walker {
+struct UntimedUser {
     session: Session,
     cursor: Cursor,
-    /// The current step, and those that a timed user would send beside it.
+    /// The current step and the rest of its parallel block, which is sent one step at a time here.
     steps: std::ops::Range<usize>,
-    /// The other origin that its latest request was written for.
+    /// The index of the server that the latest request goes to; `None` for the service under test.
     origin: Option<usize>,
     failure: Option<String>,
 }
 
-impl Walker {
+impl UntimedUser {
     fn into_result(self) -> Result<Session, String> {
         self.failure.map_or(Ok(self.session), Err)
     }
@@ -146,7 +147,7 @@ impl Walker {
 struct Sequence<'a> {
     steps: Steps<'a>,
     is_cancelled: &'a (dyn Fn() -> bool + Sync),
-    users: Vec<Walker>,
+    users: Vec<UntimedUser>,
     /// The due times of the users without a request in flight, the earliest last.
     ready: Vec<(u64, u32)>,
     /// The longest pause after a user's last request.
@@ -160,7 +161,7 @@ impl<'a> Sequence<'a> {
         sessions: Vec<Session>,
         is_cancelled: &'a (dyn Fn() -> bool + Sync),
     ) -> Self {
-        let walker = |session: Session| Walker {
+        let new_user = |session: Session| UntimedUser {
             cursor: Cursor::new(start, session.draw),
             session,
             steps: 0..0,
@@ -172,7 +173,7 @@ impl<'a> Sequence<'a> {
             is_cancelled,
             ready: Vec::new(),
             last_pause: Duration::ZERO,
-            users: sessions.into_iter().map(walker).collect(),
+            users: sessions.into_iter().map(new_user).collect(),
         };
         for user in 0..script.users.len() as u32 {
             script.advance(user, None, 0);
@@ -183,22 +184,22 @@ impl<'a> Sequence<'a> {
     /// Schedules the next request of `user`, at `now` or after the pauses before it.
     fn advance(&mut self, user: u32, latest: Latest<'_>, now: u64) {
         let steps = self.steps;
-        let walker = &mut self.users[user as usize];
+        let state = &mut self.users[user as usize];
         let mut pauses = Pauses::at(now);
-        let stop = match walker.cursor.unbounded_loop_condition(steps) {
-            Some(condition) if now > MAX_WAIT_NS => Stop::Stuck(format!(
+        let stop = match state.cursor.unbounded_loop_condition(steps) {
+            Some(condition) if now > UNBOUNDED_LOOP_TIMEOUT_NS => Stop::Stuck(format!(
                 "the loop on `{condition}` had not ended after a minute; `repeat` sets another limit"
             )),
-            _ if walker.steps.is_empty() => {
-                walker
+            _ if state.steps.is_empty() => {
+                state
                     .cursor
-                    .advance(steps, &mut walker.session, latest, &mut pauses)
+                    .advance(steps, &mut state.session, latest, &mut pauses)
             }
-            _ => Stop::Send(walker.steps.clone()),
+            _ => Stop::Send(state.steps.clone()),
         };
         let why = match stop {
             Stop::Send(next) => {
-                walker.steps = next;
+                state.steps = next;
                 self.ready.push((pauses.end(), user));
                 return self.ready.sort_unstable_by(|a, b| b.cmp(a));
             }
@@ -210,7 +211,7 @@ impl<'a> Sequence<'a> {
             Stop::Unset(variable) => steps.describe_unset(variable),
             Stop::Exhausted(why) | Stop::Stuck(why) => why,
         };
-        walker.failure = Some(format!("in the load `{}`, {why}", steps.scenario.name));
+        state.failure = Some(format!("in the load `{}`, {why}", steps.scenario.name));
     }
 }
 
@@ -221,8 +222,8 @@ impl Script for Sequence<'_> {
     }
 
     fn origin(&self, user: u32) -> Option<usize> {
-        let walker = &self.users[user as usize];
-        self.steps.origin(walker.steps.start, walker.origin)
+        let state = &self.users[user as usize];
+        self.steps.origin(state.steps.start, state.origin)
     }
 
     fn max_redirects(&self, user: u32) -> Option<u8> {
@@ -241,7 +242,7 @@ impl Script for Sequence<'_> {
     }
 
     fn take(&mut self, bytes: &mut Vec<u8>) -> u64 {
-        if let Some(Walker {
+        if let Some(UntimedUser {
             session,
             steps,
             origin,
@@ -256,18 +257,18 @@ impl Script for Sequence<'_> {
     }
 
     fn on_redirect(&mut self, user: u32, hop: Hop<'_>) {
-        let Walker { session, steps, .. } = &mut self.users[user as usize];
+        let UntimedUser { session, steps, .. } = &mut self.users[user as usize];
         self.steps.on_redirect(steps.start, session, hop);
     }
 
     fn on_resolved(&mut self, user: u32, request: &[u8], exchange: Exchange) {
-        let walker = &mut self.users[user as usize];
+        let state = &mut self.users[user as usize];
         let scenario = self.steps.scenario;
-        let Some(step) = walker.steps.next() else { return };
+        let Some(step) = state.steps.next() else { return };
         self.steps
-            .observe(step, &mut walker.session, request, &exchange, None);
+            .observe(step, &mut state.session, request, &exchange, None);
 
-        let (done, is_complete) = self.steps.complete(step, &mut walker.session, &exchange);
+        let (done, is_complete) = self.steps.complete(step, &mut state.session, &exchange);
         let spec = &scenario.spec.steps[step];
         if is_complete || spec.continues {
             // A login for the read-back does not simulate a user, so it pauses only to wait for something.
@@ -285,7 +286,7 @@ impl Script for Sequence<'_> {
         let evidence = done
             .transcript
             .map(|seen| format!(" ({} -> {})", seen.request, seen.response));
-        walker.failure = Some(format!(
+        state.failure = Some(format!(
             "the step `{}.{}` failed: {why}{}",
             scenario.name,
             spec.name,

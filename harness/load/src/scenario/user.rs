@@ -25,14 +25,16 @@ use crate::users::{LANES, Next, Start, Turn};
 pub(super) struct User {
     pub(super) session: Session,
     is_logged_in: bool,
-    /// The step that was denied its current login, and could not be probed, with the cookies that it had.
+    /// A step that was denied (as with a 401) and was not safe to resend, with the cookies that it was sent with. Its
+    /// next response shows whether the login has expired.
     doubted_step: Option<(usize, Jars)>,
     pub(super) iterations: u32,
     /// The first request of its latest iteration.
-    pub(super) first: Turn,
+    pub(super) first_turn: Turn,
     pub(super) iteration: Iteration,
 }
 
+/// The state of one run of a user through the steps.
 #[derive(Debug, Default)]
 pub(super) struct Iteration {
     /// Its place in the login, while that lasts.
@@ -41,22 +43,24 @@ pub(super) struct Iteration {
     cursor: Option<Cursor>,
     /// The current step of each lane.
     lanes: [u16; LANES],
-    /// The other origin that each lane's request was written for.
+    /// For each lane, the index of the server that its request goes to; `None` for the service under test.
     pub(super) origins: [Option<usize>; LANES],
     /// How many lanes are busy.
-    busy: u32,
+    busy_lanes: u32,
     /// How many of the busy lanes the scheduler has yet to start.
     pub(super) forks: u32,
     /// The parallel steps that wait for a free lane.
     waiting: Range<usize>,
     pub(super) renewal: Renewal,
+    /// The groups of steps that are being timed.
     passes: Passes,
     /// How many of its requests have ended.
-    sent: u32,
+    ended_requests: u32,
     has_failed: bool,
     must_stop: bool,
     /// Why Tally cannot go on.
-    pub(super) stuck: Option<String>,
+    pub(super) stuck_reason: Option<String>,
+    /// The requests that may have changed the iteration's item, for the read-back.
     pub(super) versions: Vec<Version>,
 }
 
@@ -66,8 +70,8 @@ impl Iteration {
     }
 
     fn assign_lanes(&mut self, mut steps: Range<usize>) {
-        self.busy = steps.len().min(LANES) as u32;
-        self.forks = self.busy - 1;
+        self.busy_lanes = steps.len().min(LANES) as u32;
+        self.forks = self.busy_lanes - 1;
         for (lane, step) in self.lanes.iter_mut().zip(&mut steps) {
             *lane = step as u16;
         }
@@ -76,17 +80,18 @@ impl Iteration {
 }
 
 impl User {
-    pub(super) fn new(steps: Steps<'_>, first: Turn) -> Self {
+    pub(super) fn new(steps: Steps<'_>, first_turn: Turn) -> Self {
         Self {
             session: steps.new_session(),
             is_logged_in: false,
             doubted_step: None,
             iterations: 0,
-            first,
+            first_turn,
             iteration: Iteration::default(),
         }
     }
 
+    /// Begins an iteration, with a login first if the user needs one.
     pub(super) fn begin(&mut self, steps: Steps<'_>, turn: Turn) -> Start {
         let scenario = steps.scenario;
         let session = &mut self.session;
@@ -101,7 +106,7 @@ impl User {
             session,
             [turn.global_user + 1, turn.position.ordinal, self.iterations],
         );
-        self.first = turn;
+        self.first_turn = turn;
         self.iteration = Iteration::default();
         self.iterations += 1;
         if !self.is_logged_in {
@@ -112,7 +117,7 @@ impl User {
         let stop = self.advance(steps, None, &mut pauses);
         if self.handle_stop(steps, stop) {
             Start::After(pauses.total.unwrap_or(0))
-        } else if self.iteration.stuck.is_some() {
+        } else if self.iteration.stuck_reason.is_some() {
             // Only a request can record the reason. It is left empty, and so is never sent.
             self.iteration.lanes[0] = scenario.spec.login.end as u16;
             Start::After(0)
@@ -126,7 +131,7 @@ impl User {
     }
 
     fn log_in(&mut self, steps: Steps<'_>) {
-        steps.act_as_user(&mut self.session, self.first.global_user);
+        steps.act_as_user(&mut self.session, self.first_turn.global_user);
         self.doubted_step = None;
         self.iteration.renewal.note_login();
         self.iteration.login = Some(Cursor::new(steps.scenario.program.login, self.session.draw));
@@ -145,21 +150,21 @@ impl User {
         if let Some(cursor) = &iteration.cursor
             && let Some(start) = iteration.renewal.next_repetition()
         {
-            steps.act_in_iteration(session, self.first.position, cursor.draw);
+            steps.act_in_iteration(session, self.first_turn.position, cursor.draw);
             return Stop::Send(Range {
                 start,
                 end: start + 1,
             });
         }
         let cursor = iteration.cursor.get_or_insert_with(|| {
-            steps.act_in_iteration(session, self.first.position, self.first.draw);
+            steps.act_in_iteration(session, self.first_turn.position, self.first_turn.draw);
             steps.set(&steps.scenario.set, session);
-            Cursor::new(steps.scenario.program.iteration, self.first.draw)
+            Cursor::new(steps.scenario.program.iteration, self.first_turn.draw)
         });
         cursor.advance(steps, session, latest, pauses)
     }
 
-    /// Returns whether there is a request to send.
+    /// Acts on where the cursor stopped. Returns whether there is a request to send.
     fn handle_stop(&mut self, steps: Steps<'_>, stop: Stop) -> bool {
         let iteration = &mut self.iteration;
         match stop {
@@ -171,15 +176,16 @@ impl User {
             Stop::Unset(variable) if iteration.has_failed => {
                 // If the login should have captured it, the next iteration tries that again.
                 self.is_logged_in &= !steps.scenario.lasting.contains(&variable);
-                steps.note(false, || steps.describe_unset(variable));
+                steps.trace_note(false, || steps.describe_unset(variable));
             }
-            Stop::Unset(variable) => iteration.stuck = Some(steps.describe_unset(variable)),
-            Stop::Stuck(why) | Stop::Exhausted(why) => iteration.stuck = Some(why),
+            Stop::Unset(variable) => iteration.stuck_reason = Some(steps.describe_unset(variable)),
+            Stop::Stuck(why) | Stop::Exhausted(why) => iteration.stuck_reason = Some(why),
         }
         false
     }
 
-    /// Decides what follows the request of `lane`. It `is_complete` if it succeeded with all its captures. `load_think` is the load's pause.
+    /// Decides what follows the request of `lane`. `is_complete` says that the request succeeded with all its
+    /// captures. `load_think` is the load's think time.
     pub(super) fn next(
         &mut self,
         steps: Steps<'_>,
@@ -191,13 +197,13 @@ impl User {
     ) -> Next {
         let step = self.iteration.step(lane);
         let spec = &steps.scenario.spec.steps[step];
-        let repeats = match self.react(steps, lane, done) {
+        let repeats = match self.react_to_denial(steps, lane, done) {
             Reaction::Probe => return Next::Beside,
             Reaction::Repeat => true,
             Reaction::Accept => false,
         };
         let iteration = &mut self.iteration;
-        iteration.sent += 1;
+        iteration.ended_requests += 1;
         if !is_complete && !repeats {
             iteration.has_failed |= done.outcome != Outcome::Ok || spec.continues;
             iteration.must_stop |= !spec.continues || done.cause == Some(Cause::Stopped);
@@ -207,8 +213,9 @@ impl User {
             iteration.lanes[lane] = waiting as u16;
             return Next::Beside;
         }
-        iteration.busy -= 1;
-        let renews_login = iteration.busy == 0 && !iteration.must_stop && iteration.renewal.needs_login();
+        iteration.busy_lanes -= 1;
+        let renews_login =
+            iteration.busy_lanes == 0 && !iteration.must_stop && iteration.renewal.needs_login();
         if renews_login {
             self.log_in(steps);
         }
@@ -220,7 +227,7 @@ impl User {
         } else {
             spec.think.unwrap_or(load_think)
         };
-        if iteration.busy > 0 {
+        if iteration.busy_lanes > 0 {
             return Next::Wait;
         } else if iteration.must_stop {
             return self.end_early(steps, exchange, pause_after_failure);
@@ -231,6 +238,7 @@ impl User {
         } else {
             spec.think.or(is_login.then_some(Think::NONE))
         };
+        // The scheduler draws the real think time later, so loops with a time limit estimate it by its mean.
         let mean = |think: Think| nanos(think.min).midpoint(nanos(think.max));
         let mut pauses = Pauses {
             default: if step_think.is_some() { 0 } else { mean(load_think) },
@@ -239,6 +247,8 @@ impl User {
 
         let stop = loop {
             match self.advance(steps, Some((step, exchange)), &mut pauses) {
+                // A loop ran out before its `until` held. That fails its last step, unless the step is to be read
+                // back.
                 Stop::Exhausted(why) if !done.needs_read_back => {
                     steps.fail(step, &self.session, exchange, done, why);
                     self.iteration.has_failed = true;
@@ -250,13 +260,16 @@ impl User {
             }
         };
 
-        let think = pauses.total.map(Duration::from_nanos).map_or(step_think, |more| {
-            let Think { min, max } = step_think.unwrap_or(Think::NONE);
-            Some(Think {
-                min: min + more,
-                max: max + more,
-            })
-        });
+        let think = pauses
+            .total
+            .map(Duration::from_nanos)
+            .map_or(step_think, |extra_pause| {
+                let Think { min, max } = step_think.unwrap_or(Think::NONE);
+                Some(Think {
+                    min: min + extra_pause,
+                    max: max + extra_pause,
+                })
+            });
         let is_at_end = matches!(stop, Stop::End);
         if self.handle_stop(steps, stop) {
             Next::Step(think)
@@ -271,7 +284,8 @@ impl User {
     pub(super) fn time_groups(
         &mut self,
         steps: Steps<'_>,
-        (step, is_complete): (usize, bool),
+        step: usize,
+        is_complete: bool,
         sent: &Sent,
         next: Next,
     ) {
@@ -283,19 +297,23 @@ impl User {
         let iteration = &mut self.iteration;
         let is_repeated = iteration.renewal.is_under_way();
         let (sequel, is_cut_short) = match (next, &iteration.cursor) {
-            (Next::End(_), _) => (Sequel::End, iteration.has_failed || iteration.stuck.is_some()),
-            (Next::Step(_), Some(cursor)) if !is_repeated => {
-                (Sequel::Step(iteration.step(0), cursor.repeated.clone()), false)
-            }
+            (Next::End(_), _) => (
+                Sequel::End,
+                iteration.has_failed || iteration.stuck_reason.is_some(),
+            ),
+            (Next::Step(_), Some(cursor)) if !is_repeated => (
+                Sequel::Step {
+                    next: iteration.step(0),
+                    repeated: cursor.repeated.clone(),
+                },
+                false,
+            ),
             _ => (Sequel::Pending, false),
         };
         let has_failed = is_cut_short || !(is_complete || iteration.renewal.sends_again(step));
-        iteration.passes.add(
-            groups,
-            (step, sent, has_failed),
-            &sequel,
-            &mut self.session.samples,
-        );
+        iteration
+            .passes
+            .add(groups, step, sent, has_failed, &sequel, &mut self.session.samples);
     }
 
     /// Ends an iteration before its last entry, with a pause of at least `min_pause`.
@@ -303,8 +321,8 @@ impl User {
     /// Skipping the remaining pauses would flood a failing service, and taking them all would leave it without load when it recovers.
     /// So the user pauses for as long as keeps its usual request rate.
     fn end_early(&self, steps: Steps<'_>, last: &Exchange, min_pause: Think) -> Next {
-        let due = steps.scenario.spec.pauses_for(self.iteration.sent);
-        let spent = Duration::from_nanos(last.sent.last_byte_ns.saturating_sub(self.first.due));
+        let due = steps.scenario.spec.pauses_for(self.iteration.ended_requests);
+        let spent = Duration::from_nanos(last.sent.last_byte_ns.saturating_sub(self.first_turn.due));
 
         Next::End(Some(Think {
             min: min_pause.min.max(due.min.saturating_sub(spent)),
@@ -313,10 +331,10 @@ impl User {
     }
 
     /// See [`Behavior::ending`](crate::users::Behavior::ending).
-    pub(super) fn ending(&mut self, steps: Steps<'_>, is_cut: bool, last: &mut Completion) -> Ending {
+    pub(super) fn ending(&mut self, steps: Steps<'_>, is_cut_off: bool, last: &mut Completion) -> Ending {
         let iteration = &mut self.iteration;
-        let stuck = iteration.stuck.take().or_else(|| {
-            if !is_cut {
+        let stuck_reason = iteration.stuck_reason.take().or_else(|| {
+            if !is_cut_off {
                 return None;
             }
             let mut cursors = iteration.login.iter().chain(&iteration.cursor);
@@ -325,14 +343,14 @@ impl User {
                 "the loop on `{condition}` had not ended by the end of the drain"
             ))
         });
-        if let Some(why) = stuck {
-            steps.note(false, || why.clone());
+        if let Some(why) = stuck_reason {
+            steps.trace_note(false, || why.clone());
             last.reason = Some(match last.reason.take() {
                 Some(earlier) if earlier != why => format!("{earlier}; {why}"),
                 _ => why,
             });
             Ending::Stuck
-        } else if is_cut || last.cause == Some(Cause::Stopped) {
+        } else if is_cut_off || last.cause == Some(Cause::Stopped) {
             Ending::Interrupted
         } else if iteration.has_failed {
             Ending::Failed

@@ -20,20 +20,23 @@ use crate::transport::Transport;
 /// The least pause in a loop that waits for something.
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 
-/// Where a walk has come to.
+/// What a walk has reached.
 pub(crate) enum Place {
-    /// To this step, which is ready to be sent.
+    /// The step with this index, which is ready to be sent.
     Step(usize),
     End,
+    /// The scenario cannot go on, or the trial was cancelled.
     Stuck,
 }
 
+/// A user whose caller drives it, by alternating [`Self::next`] and [`Self::send`].
 pub(crate) struct Walk<'a> {
     steps: Steps<'a>,
     pub(crate) session: Session,
     cursor: Cursor,
-    /// The steps that a timed user would send beside the current one.
+    /// The rest of the current parallel block, which is sent one step at a time here.
     parallel_steps: Range<usize>,
+    /// The index of the step that was sent last, and its exchange.
     latest: Option<(usize, Exchange)>,
     /// The nanoseconds that a timed user would have spent, which end a loop that repeats for a time.
     clock: u64,
@@ -108,7 +111,7 @@ impl<'a> Walk<'a> {
         self.steps.scenario.adopt_login(&mut self.session, login);
     }
 
-    /// Runs up to the next request. It simulates no user, so it pauses only to wait for something.
+    /// Advances to the next request. Think times are skipped, except in a loop that polls for a condition.
     pub(crate) fn next(&mut self, transport: &dyn Transport, cx: &dyn Context) -> Place {
         let steps = self.steps;
         if self.parallel_steps.is_empty() {
@@ -173,7 +176,7 @@ impl<'a> Walk<'a> {
         )))
     }
 
-    /// A step as evidence.
+    /// The text of a step's request, with credentials masked.
     pub(crate) fn as_sent(&self, step: usize) -> String {
         let secrets = self.steps.scenario.secrets(&self.steps.values(&self.session));
         tally_secrets::with_issued(secrets, || self.steps.transcript(step, &self.session))
@@ -186,7 +189,7 @@ struct OneStep<'a> {
     step: usize,
     session: &'a mut Session,
     is_sent: bool,
-    /// The other origin that it was written for.
+    /// The index of the server that the request goes to; `None` for the service under test.
     origin: Option<usize>,
     exchange: Option<Exchange>,
 }

@@ -14,17 +14,17 @@ pub(crate) struct Single<'a> {
     loads: &'a BoundLoads,
     load: u16,
     /// Whether each request is that of a new visitor, whose cookies last only for its redirects.
-    is_open: bool,
+    is_open_loop: bool,
     /// By user.
     cookies: Vec<Jars>,
 }
 
 impl<'a> Single<'a> {
-    pub(crate) const fn new(loads: &'a BoundLoads, load: u16, is_open: bool) -> Self {
+    pub(crate) const fn new(loads: &'a BoundLoads, load: u16, is_open_loop: bool) -> Self {
         Self {
             loads,
             load,
-            is_open,
+            is_open_loop,
             cookies: Vec::new(),
         }
     }
@@ -63,7 +63,7 @@ impl Behavior for Single<'_> {
         let user = turn.user as usize;
         if self.cookies.len() <= user {
             self.cookies.resize_with(user + 1, Jars::default);
-        } else if self.is_open {
+        } else if self.is_open_loop {
             self.cookies[user] = Jars::default();
         }
         Start::After(0)

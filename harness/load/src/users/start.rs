@@ -1,4 +1,7 @@
-//! When the users of a closed loop begin. Users that pause would otherwise send in waves, and measure the queue that they make.
+//! Staggers the starts of the users of a closed loop.
+//!
+//! If 100 users with a think time of 1 s all started together, they would send a burst each second, and measure the
+//! queue that the burst causes. So their starts are spread over that second.
 
 use tally_base::nanos;
 use tally_config::Think;
@@ -6,7 +9,8 @@ use tally_workloads::{Pattern, next_active};
 
 use crate::requests::BoundLoad;
 
-/// The time in which users return to the same pause: its shortest, or half its longest.
+/// The nanoseconds over which to spread users with this think time: its minimum or half its maximum, whichever is
+/// longer.
 fn period(think: Think) -> u64 {
     nanos(think.min.max(think.max / 2))
 }
@@ -24,8 +28,10 @@ pub(super) fn spread(
     let scenario = load.scenario.as_ref().map(|scenario| &scenario.spec);
     let pauses = nanos(scenario.map_or(think.max, |spec| spec.pauses(think.max)));
     // A long pause that is rarely taken does not set the rhythm.
-    let longest = scenario.and_then(|spec| spec.own_pauses().map(period).max());
-    let spread = period(think).max(pace).max(longest.unwrap_or(0).min(pauses));
+    let longest_period = scenario.and_then(|spec| spec.own_pauses().map(period).max());
+    let spread = period(think)
+        .max(pace)
+        .max(longest_period.unwrap_or(0).min(pauses));
 
     match iterations.map(|count| count.div_ceil(users.max(1).into())) {
         None if users == 1 => period(think).min(measure_end / 2),
@@ -39,8 +45,8 @@ pub(super) fn spread(
     }
 }
 
-/// When the user with this number next takes part, from `earliest` on. One that a stage brings in starts at least its `offset`
-/// after that stage has begun, so that a jump is spread like the start of the trial.
+/// When `user` is next active, from `earliest` on; `None` if never. A user that a stage adds starts at least `offset`
+/// after that stage has begun, so that a jump in users is staggered like the start of the trial.
 pub(super) fn next_start(pattern: &Pattern, user: u32, earliest: u64, offset: u64) -> Option<u64> {
     let Pattern::Users { stages } = pattern else {
         return Some(earliest);
@@ -50,12 +56,12 @@ pub(super) fn next_start(pattern: &Pattern, user: u32, earliest: u64, offset: u6
         return Some(due);
     }
 
-    let ends = stages.iter().scan(0_u64, |end, stage| {
+    let stage_ends = stages.iter().scan(0_u64, |end, stage| {
         *end = end.saturating_add(nanos(stage.length));
         Some(*end)
     });
-    let began = ends.take_while(|end| *end <= due).last().unwrap_or(0);
-    let delayed = due.max(began.saturating_add(offset));
+    let stage_start = stage_ends.take_while(|end| *end <= due).last().unwrap_or(0);
+    let delayed = due.max(stage_start.saturating_add(offset));
     let is_still_active = next_active(stages, user, delayed) == Some(delayed);
     Some(if is_still_active { delayed } else { due })
 }

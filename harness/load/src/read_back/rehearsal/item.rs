@@ -1,4 +1,8 @@
-//! The item of one rehearsed iteration: the requests that it has been through, and how to read it.
+//! Tracks and reads the item of one rehearsed iteration.
+//!
+//! Before the load, Tally *rehearses* its read-back checks: it sends a few iterations one request at a time, and
+//! reads what each request did. An *item* is the thing that an iteration stores in the service, such as an order that
+//! it creates, updates and deletes.
 
 use std::time::Duration;
 
@@ -13,10 +17,11 @@ use crate::requests::{BoundLoad, BoundLoads, ReadBackCheck, RequestPosition, Ses
 use crate::scenario::Steps;
 use crate::scenario::walk::Walk;
 
-/// The values of an iteration at one moment.
+/// A copy of the values that fill the request templates, at one moment of an iteration.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Snapshot {
     pub(super) session: Session,
+    /// The value captured from the response, in a load without steps.
     pub(super) captured: String,
 }
 
@@ -28,7 +33,7 @@ impl Snapshot {
         }
     }
 
-    /// For a request of a load without steps.
+    /// The values of the request at `position`, in a load without steps.
     pub(super) fn of_request(loads: &BoundLoads, position: RequestPosition) -> Self {
         loads.values(position, |values| {
             Self::of_session(&Session {
@@ -58,26 +63,31 @@ impl Snapshot {
 /// A request that succeeded.
 #[derive(Clone, Debug)]
 pub(super) struct Action {
+    /// The index of the step, or of the request in a load without steps.
     pub(super) step: usize,
-    pub(super) declares: Option<Effect>,
+    /// The step's `effect` in the experiment. In a load without steps, every request counts as a write.
+    pub(super) declared_effect: Option<Effect>,
     /// The values of the iteration after this request.
     pub(super) values: Snapshot,
-    /// Its status says that the work is still to be done.
+    /// The response was `202 Accepted`, so the effect may appear later.
     pub(super) is_pending: bool,
     /// The request as it was sent, and its status.
     pub(super) evidence: String,
 }
 
+/// An item in the service, with the requests that may have changed it.
 pub(super) struct Item<'a> {
     pub(super) reader: &'a Reader<'a>,
     pub(super) position: RequestPosition,
     /// The requests of the iteration, starting with the first that declares an effect.
     pub(super) actions: Vec<Action>,
-    /// The user, if it can log in again, and its session once it has done so.
+    /// The number of the user that owns the item; `None` if the load has no login.
     user: Option<u32>,
+    /// The newest session, if a read made the user log in again.
     login: Option<Session>,
+    /// Whether [`Self::take_new_login`] has yet to return that session.
     is_login_new: bool,
-    /// How long to read again while no reply says anything about the item.
+    /// How long to retry while the replies are inconclusive, such as a 429.
     pub(super) timeout: Duration,
 }
 
@@ -103,24 +113,25 @@ impl<'a> Item<'a> {
         self.reader.loads.load(self.position.load)
     }
 
-    pub(super) const fn is_new(&self) -> bool {
+    pub(super) const fn has_no_actions(&self) -> bool {
         self.actions.is_empty()
     }
 
-    pub(super) fn add(
+    /// Appends a request that succeeded. `as_sent` is its text, for evidence.
+    pub(super) fn add_action(
         &mut self,
         step: usize,
-        declares: Option<Effect>,
+        declared_effect: Option<Effect>,
         values: Snapshot,
-        done: &Completion,
+        completion: &Completion,
         as_sent: String,
     ) {
-        let status = done.status.map(|status| format!(" -> {status}"));
+        let status = completion.status.map(|status| format!(" -> {status}"));
         self.actions.push(Action {
             step,
-            declares,
+            declared_effect,
             values,
-            is_pending: done.status == Some(Status::Http(202)),
+            is_pending: completion.status == Some(Status::Http(202)),
             evidence: as_sent + &status.unwrap_or_default(),
         });
     }
@@ -129,8 +140,8 @@ impl<'a> Item<'a> {
         self.actions.iter().map(|action| action.step).collect()
     }
 
-    /// The session of a login that a read has needed since the last call.
-    pub(super) fn new_login(&mut self) -> Option<&Session> {
+    /// The new session, if a read has made the user log in again since the last call.
+    pub(super) fn take_new_login(&mut self) -> Option<&Session> {
         if std::mem::take(&mut self.is_login_new) {
             self.login.as_ref()
         } else {
@@ -138,9 +149,13 @@ impl<'a> Item<'a> {
         }
     }
 
-    /// The values to read with. As after the load, they are those of the last declared effect, with the newest credentials.
-    pub(super) fn read_values(&self) -> Snapshot {
-        let declared = self.actions.iter().rfind(|action| action.declares.is_some());
+    /// The values for reading the item: those after the last request that declares an effect, with the newest
+    /// credentials. The read-back after the load chooses them in the same way.
+    pub(super) fn values_for_read(&self) -> Snapshot {
+        let declared = self
+            .actions
+            .iter()
+            .rfind(|action| action.declared_effect.is_some());
         let mut values = declared.map(|action| action.values.clone()).unwrap_or_default();
         if let (Some(scenario), Some(login)) = (&self.load().scenario, &self.login) {
             scenario.adopt_login(&mut values.session, login);
@@ -148,18 +163,21 @@ impl<'a> Item<'a> {
         values
     }
 
-    /// Reads until `judge` finds what is `wanted`, or `wait` is over. Returns the last reply; none if there is none to trust.
+    /// Polls the item until the result of `judge` satisfies `is_wanted`, or `max_wait` has passed. Inconclusive
+    /// replies are retried for `self.timeout`, if that is longer.
+    ///
+    /// Returns the last reply; `None` if there was none, or if the session may have expired and a new login failed.
     pub(super) fn read_until(
         &mut self,
         check: &ReadBackCheck,
-        wait: Duration,
+        max_wait: Duration,
         mut judge: impl FnMut(&Exchange) -> Found,
-        wanted: impl Fn(Found) -> bool,
+        is_wanted: impl Fn(Found) -> bool,
     ) -> Result<Option<Exchange>, TrialError> {
         let reader = self.reader;
         let began = reader.transport.now();
         let mut last_reply = None;
-        let mut is_first = true;
+        let mut is_first_read = true;
         let mut has_just_logged_in = false;
         let report_progress = || {
             reader
@@ -168,44 +186,48 @@ impl<'a> Item<'a> {
         };
 
         reader.in_rounds(&report_progress, || {
-            let values = self.read_values();
-            let sent = reader.transport.now();
+            let values = self.values_for_read();
+            let sent_at = reader.transport.now();
             let Some(exchange) = reader.read_extra(check, self.position, &values.values(self.load()))? else {
                 return Ok(Round::Done);
             };
             let found = judge(&exchange);
             last_reply = Some(exchange);
-            // The request before the first read has shown that the session is valid.
-            let is_first = std::mem::take(&mut is_first);
-            if wanted(found) && (found == Found::Kept || is_first) {
+            // The session is known to be valid if the item is visible, or right after the request that succeeded.
+            let is_session_valid = found == Found::Kept || is_first_read;
+            is_first_read = false;
+            if is_wanted(found) && is_session_valid {
                 return Ok(Round::Done);
             }
 
-            let latest_deadline = began + tally_base::nanos(wait.max(self.timeout));
+            let inconclusive_deadline = began + tally_base::nanos(max_wait.max(self.timeout));
             let deadline = match found {
-                Found::Unknown => latest_deadline,
-                _ => began + tally_base::nanos(wait),
+                Found::Unknown => inconclusive_deadline,
+                _ => began + tally_base::nanos(max_wait),
             };
-            let is_last = wanted(found) || sent >= deadline;
+            let is_last_read = is_wanted(found) || sent_at >= deadline;
 
-            // A service may refuse an expired session, or hide the item from it.
+            // A service may refuse an expired session, or hide the item from it. So an inconclusive or final reply
+            // counts only if it directly follows a login.
             let is_session_fresh = std::mem::take(&mut has_just_logged_in);
-            if self.user.is_some() && !is_session_fresh && (is_last || found == Found::Unknown) {
+            let may_have_expired = self.user.is_some() && !is_session_fresh;
+            if may_have_expired && (is_last_read || found == Found::Unknown) {
                 has_just_logged_in = self.log_in_again()?;
                 if has_just_logged_in {
                     return Ok(Round::Again);
                 }
+                // The login failed, so the reply cannot be trusted.
                 last_reply = None;
-                let is_over = sent >= latest_deadline;
-                return Ok(if is_over {
+                let has_timed_out = sent_at >= inconclusive_deadline;
+                return Ok(if has_timed_out {
                     Round::Done
                 } else {
                     Round::Wait {
-                        deadline: latest_deadline,
+                        deadline: inconclusive_deadline,
                     }
                 });
             }
-            Ok(if is_last {
+            Ok(if is_last_read {
                 Round::Done
             } else {
                 Round::Wait { deadline }

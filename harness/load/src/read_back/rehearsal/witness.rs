@@ -1,4 +1,5 @@
-//! Learns what a request does from one check's results before and after it.
+//! Learns what a request does to a stored item, from the results of one read-back check before and after it. This is
+//! part of the *rehearsal*, a few iterations that Tally sends before the load. A check *holds* when it is true.
 //!
 //! | the check, around a request | the request is |
 //! |---|---|
@@ -32,10 +33,11 @@ use crate::scenario::read_back::item_variables;
 const SHORT_WAIT: Duration = Duration::from_millis(200);
 /// How often a check waits to see whether a step without an `effect` removes the item some time later.
 const MAX_IDLE_WAITS: u32 = 3;
-/// How often a missing item is read if the reply says nothing, as one to a rate limit does.
-const ABSENCE_TRIES: usize = 2;
+/// How often a missing item is read while the replies are inconclusive, such as a 429.
+const MAX_ABSENCE_READS: usize = 2;
 
-/// A state in which the check was false. That is the state to expect there only if the service was working as it should.
+/// A result with which the check failed after `steps`. It becomes the expected result after those steps only once the
+/// service is known to have worked correctly.
 #[derive(Debug)]
 struct Miss {
     steps: Vec<usize>,
@@ -47,7 +49,9 @@ struct Miss {
 /// What the check has seen of the current item.
 #[derive(Debug, Default)]
 struct ItemView {
+    /// The latest reply.
     reply: Option<Exchange>,
+    /// The check's result for that reply.
     state: Option<Found>,
     /// The values of the last change.
     values: Option<Snapshot>,
@@ -55,7 +59,7 @@ struct ItemView {
     missing: Option<Empty>,
     is_deleted: bool,
     /// The state is unknown, so later steps show nothing.
-    is_blind: bool,
+    is_state_unknown: bool,
     misses: Vec<Miss>,
     /// The ways in which the item failed the check before any step deleted it.
     unfinished: Vec<Mismatch>,
@@ -69,22 +73,23 @@ pub(super) struct Witness<'a> {
     pub(super) observed: Observations,
     view: ItemView,
     /// The misses of earlier items, after which the check did not hold.
-    open_misses: Vec<Miss>,
-    /// The paths at whose end the check has waited in vain.
+    unconfirmed_misses: Vec<Miss>,
+    /// The sequences of steps after which the expected result did not appear in time.
     timed_out_paths: BTreeSet<Path>,
+    /// See [`MAX_IDLE_WAITS`].
     idle_waits: u32,
     /// Changes may take time to appear.
-    lags: bool,
+    may_lag: bool,
     has_held: bool,
     /// How the service reports a missing item is still to be learnt.
-    needs_absence: bool,
+    must_learn_absence: bool,
     /// The steps seen so far that declare a write. The check should hold at or after each of them.
     declared_writes: BTreeSet<usize>,
     /// The steps at or after which the check has held.
     confirmed_steps: BTreeSet<usize>,
     /// The steps without an `effect` that set a compared variable to the value that it had.
-    coincidences: BTreeSet<usize>,
-    /// A request and its read, for the case that it never holds.
+    same_value_steps: BTreeSet<usize>,
+    /// Describes a write and the read that missed it. Reported if the check never holds.
     evidence: Option<String>,
 }
 
@@ -97,32 +102,33 @@ impl<'a> Witness<'a> {
         let observed = check.observed().clone();
         Self {
             check,
-            needs_absence: check.reads_content && !check.is_listing && observed.changes.is_empty(),
+            must_learn_absence: check.reads_content && !check.is_listing && observed.changes.is_empty(),
             observed,
             view: ItemView::default(),
-            open_misses: Vec::new(),
+            unconfirmed_misses: Vec::new(),
             timed_out_paths: BTreeSet::new(),
             idle_waits: 0,
-            lags: check.is_eventual,
+            may_lag: check.is_eventual,
             has_held: false,
             declared_writes: BTreeSet::new(),
             confirmed_steps: BTreeSet::new(),
-            coincidences: BTreeSet::new(),
+            same_value_steps: BTreeSet::new(),
             evidence: None,
         }
     }
 
     /// Turns to a new item.
-    pub(super) fn begin(&mut self) {
-        self.open_misses.extend(std::mem::take(&mut self.view).misses);
+    pub(super) fn begin_item(&mut self) {
+        self.unconfirmed_misses
+            .extend(std::mem::take(&mut self.view).misses);
     }
 
-    /// Whether it has held at or after every write, so that another iteration would show no more.
+    /// Whether the check has held at or after every write, so that another iteration would show nothing new.
     pub(super) fn is_satisfied(&self) -> bool {
         let seems_unchanged = |step: &usize| self.observed.changes.get(step) == Some(&Change::Unchanged);
         self.has_held
             && self.declared_writes.is_subset(&self.confirmed_steps)
-            && !self.coincidences.iter().any(seems_unchanged)
+            && !self.same_value_steps.iter().any(seems_unchanged)
     }
 
     /// The doubt to report if the check failed after a declared write and held at no other time.
@@ -135,8 +141,8 @@ impl<'a> Witness<'a> {
 
     /// Accepts the misses after steps that promise no write, if they began in the state that is expected.
     pub(super) fn finish(&mut self) {
-        self.begin();
-        for Miss { steps, state, before } in std::mem::take(&mut self.open_misses) {
+        self.begin_item();
+        for Miss { steps, state, before } in std::mem::take(&mut self.unconfirmed_misses) {
             if before.is_some() && self.observed.state_after(&steps[..steps.len() - 1]) == before {
                 self.observed.note_state(&steps, state);
             }
@@ -157,13 +163,13 @@ impl<'a> Witness<'a> {
             .scenario
             .as_ref()
             .is_some_and(|scenario| !scenario.key.is_empty());
-        let is_named = !check.names_captured
+        let is_key_known = !check.names_captured
             && !service_assigns_key
             && keys
                 .iter()
                 .all(|key| request_values.variables[*key].kind() != CellType::Unset)
             && check.request.bound.check(&request_values).is_ok();
-        if !is_named {
+        if !is_key_known {
             return Ok(());
         }
         let Some(reply) = item.reader.read_extra(check, item.position, &request_values)? else {
@@ -189,7 +195,7 @@ impl<'a> Witness<'a> {
         let (check, reader) = (self.check, item.reader);
         let mut reply = self.view.reply.clone();
         let judge = |reply: &Exchange| self.judge(item, reply, &action.values);
-        for _ in 0..ABSENCE_TRIES {
+        for _ in 0..MAX_ABSENCE_READS {
             if reply.as_ref().is_some_and(|reply| judge(reply) != Found::Unknown) {
                 break;
             }
@@ -222,28 +228,28 @@ impl<'a> Witness<'a> {
         let Some(action) = item.actions.last().cloned() else {
             return Ok(());
         };
-        if self.view.is_blind {
+        if self.view.is_state_unknown {
             return Ok(());
         }
-        if std::mem::take(&mut self.needs_absence) {
+        if std::mem::take(&mut self.must_learn_absence) {
             self.learn_absence(item, &action)?;
         }
         let old = self.view.values.clone().unwrap_or_else(|| action.values.clone());
         let Some(reply) = self.settled_reply(item, &action, &old)? else {
-            self.view.is_blind = true;
+            self.view.is_state_unknown = true;
             return Ok(());
         };
 
         let entries = listing::entries(item.reader.loads, self.check, &reply);
         self.observed.longest_listing = self.observed.longest_listing.max(entries);
-        if action.declares == Some(Effect::Write) {
+        if action.declared_effect == Some(Effect::Write) {
             self.declared_writes.insert(action.step);
         }
 
         // One reply is judged twice: with the values from before the request, and with those after it.
         let with_old = self.judge(item, &reply, &old);
         let with_new = self.judge(item, &reply, &action.values);
-        let is_write = match action.declares {
+        let is_write = match action.declared_effect {
             Some(effect) => effect == Effect::Write,
             None => with_new == Found::Kept && self.view.state != Some(Found::Kept),
         };
@@ -252,7 +258,7 @@ impl<'a> Witness<'a> {
             if with_new == Found::Kept
                 && scenario.is_some_and(|scenario| scenario.steps[action.step].sets_compared)
             {
-                self.coincidences.insert(action.step);
+                self.same_value_steps.insert(action.step);
             }
             self.note_untouched(item, &action);
             Found::Kept
@@ -269,9 +275,9 @@ impl<'a> Witness<'a> {
         } else {
             // An update did not appear, the item is doubled, or the reply says nothing. Later steps can still be
             // judged only in the last case, and only if the check did not hold before this step.
-            self.view.is_blind = with_new != Found::Unknown || self.view.state == Some(Found::Kept);
+            self.view.is_state_unknown = with_new != Found::Unknown || self.view.state == Some(Found::Kept);
             // The deleted state was not observed, so it cannot be told from that of an unfinished item.
-            if action.declares == Some(Effect::Delete) && !self.view.unfinished.is_empty() {
+            if action.declared_effect == Some(Effect::Delete) && !self.view.unfinished.is_empty() {
                 self.observed.note_visibility(action.step, false);
             }
             with_new
@@ -279,10 +285,10 @@ impl<'a> Witness<'a> {
 
         if state == Found::Kept {
             self.confirm_earlier_steps(item, &reply);
-        } else if action.declares == Some(Effect::Write) {
+        } else if action.declared_effect == Some(Effect::Write) {
             self.evidence = Some(self.describe(item, &action, &reply));
         }
-        if action.declares.is_some() || (with_new == Found::Kept && with_old != Found::Kept) {
+        if action.declared_effect.is_some() || (with_new == Found::Kept && with_old != Found::Kept) {
             self.view.values = Some(action.values);
         }
         self.view.state = Some(state);
@@ -307,16 +313,16 @@ impl<'a> Witness<'a> {
             _ => judge(reply, &action.values),
         };
         let holds = |found| found == Found::Kept;
-        self.lags |= action.is_pending;
+        self.may_lag |= action.is_pending;
 
-        if action.declares.is_none() && self.view.state == Some(Found::Kept) {
+        if action.declared_effect.is_none() && self.view.state == Some(Found::Kept) {
             // The step declares no effect, so only waiting can rule out a delayed one. A miss may also come from a lagging replica.
             // A step that happened to send the value that the item had has shown nothing yet.
-            let is_retried = self.coincidences.contains(&action.step);
+            let is_retried = self.same_value_steps.contains(&action.step);
             let is_known = self.observed.changes.contains_key(&action.step) && !is_retried;
             let reply = item.read_until(check, Duration::ZERO, judge_old_or_new, holds)?;
             let is_there = reply.as_ref().is_some_and(|reply| holds(judge_old_or_new(reply)));
-            if is_there && (is_known || !self.lags) {
+            if is_there && (is_known || !self.may_lag) {
                 return Ok(reply);
             }
             if is_there && !is_retried && self.idle_waits == MAX_IDLE_WAITS {
@@ -334,29 +340,29 @@ impl<'a> Witness<'a> {
         if self.timed_out_paths.contains(&path) {
             item.timeout = item.timeout.min(SHORT_WAIT);
         }
-        let wait = match action.declares {
+        let wait = match action.declared_effect {
             None if self.view.is_deleted => Duration::ZERO,
             _ if self.timed_out_paths.contains(&path) => check.within.min(SHORT_WAIT),
             _ => check.within,
         };
-        let wanted = |found| match action.declares {
+        let wanted = |found| match action.declared_effect {
             Some(Effect::Delete) => is_absent(found),
             Some(Effect::Write) | None => holds(found),
         };
-        let (mut has_missed, mut is_reached) = (false, false);
-        let watch = |reply: &Exchange| {
-            let found = match action.declares {
+        let (mut has_missed, mut has_wanted_result) = (false, false);
+        let judge_and_track = |reply: &Exchange| {
+            let found = match action.declared_effect {
                 Some(Effect::Write) => judge(reply, &action.values),
                 Some(Effect::Delete) | None => judge_old_or_new(reply),
             };
-            is_reached = wanted(found);
+            has_wanted_result = wanted(found);
             // A reply that says nothing, such as a 403 or a 429, may hide a delay too.
-            has_missed |= !is_reached;
+            has_missed |= !has_wanted_result;
             found
         };
-        let reply = item.read_until(check, wait, watch, wanted)?;
-        self.lags |= has_missed && is_reached;
-        if !is_reached {
+        let reply = item.read_until(check, wait, judge_and_track, wanted)?;
+        self.may_lag |= has_missed && has_wanted_result;
+        if !has_wanted_result {
             self.timed_out_paths.insert(path);
         }
         Ok(reply)
@@ -367,7 +373,7 @@ impl<'a> Witness<'a> {
         if self.view.state == Some(Found::Kept) {
             self.observed.note_change(action.step, Change::Unchanged);
         }
-        if action.declares.is_some() {
+        if action.declared_effect.is_some() {
             self.observed.note_visibility(action.step, false);
         }
         self.observed.note_held(&item.steps());
@@ -401,9 +407,9 @@ impl<'a> Witness<'a> {
 
     /// The check is false with the values from before and after `action`.
     fn note_absent(&mut self, item: &Item<'_>, action: &Action, reply: &Exchange, state: Found) {
-        let is_write = action.declares == Some(Effect::Write);
+        let is_write = action.declared_effect == Some(Effect::Write);
         let held = self.view.state == Some(Found::Kept);
-        self.view.is_deleted |= action.declares == Some(Effect::Delete);
+        self.view.is_deleted |= action.declared_effect == Some(Effect::Delete);
         if held && !is_write {
             self.observed.note_change(action.step, Change::Delete);
             self.observed.note_visibility(action.step, true);
@@ -458,7 +464,7 @@ impl<'a> Witness<'a> {
 
     fn describe(&self, item: &Item<'_>, action: &Action, reply: &Exchange) -> String {
         let (check, load) = (self.check, item.load());
-        let values = item.read_values();
+        let values = item.values_for_read();
         let values = values.values(load);
         let secrets = match &load.scenario {
             Some(scenario) => scenario.secrets(&values),

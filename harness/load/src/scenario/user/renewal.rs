@@ -1,6 +1,9 @@
-//! What a user does about a denial. An expired login stays denied, and a new one is served; the user tests both.
+//! Renews a login that has expired.
 //!
-//! It first sends a *probe*: the same request with the same login. Only if that is denied too does it log in and repeat the step.
+//! A *denial*, such as a 401, may be an expired login or an error of the service. To tell them apart, the user first
+//! sends a *probe*: the same request with the same login. Only if that is denied too does the user log in and repeat
+//! the step. The denial is then *excused*: marked as an expiry instead of a failed check. A *lane* carries one of the
+//! parallel requests of a user.
 
 use tally_history::{Completion, Outcome, Status};
 
@@ -10,9 +13,11 @@ use crate::scenario::denials::{excuse, is_served};
 use crate::scenario::step::Steps;
 use crate::users::LANES;
 
+/// What a user does with a response.
 pub(super) enum Reaction {
     /// The step has ended with this response.
     Accept,
+    /// The request is sent again with the same login.
     Probe,
     /// The step is repeated after a new login.
     Repeat,
@@ -25,8 +30,9 @@ pub(in crate::scenario) struct Renewal {
     cookies: [Jars; LANES],
     /// By lane: the step that it probes.
     probed: [Option<u16>; LANES],
-    /// The steps that are yet to be repeated, and the one that is being repeated.
+    /// The steps to repeat after the new login.
     denied: Vec<usize>,
+    /// The step that is being repeated.
     repeated: Option<usize>,
     needs_login: bool,
     has_new_login: bool,
@@ -62,7 +68,7 @@ impl Renewal {
 }
 
 impl User {
-    /// Appends the request of `lane`. One that is sent again keeps its values, and a probe also its cookies.
+    /// Appends the request of `lane` to `out`. A resent request keeps its values, and a probe also keeps its cookies.
     pub(in crate::scenario) fn write(&mut self, steps: Steps<'_>, lane: usize, out: &mut Vec<u8>) {
         let Self {
             session, iteration, ..
@@ -72,7 +78,7 @@ impl User {
         if !renewal.sends_again(step) {
             steps.set(&steps.scenario.steps[step].set, session);
         }
-        if iteration.stuck.is_some() {
+        if iteration.stuck_reason.is_some() {
             return;
         }
 
@@ -92,7 +98,12 @@ impl User {
     }
 
     /// Decides whether the request of `lane` is sent again, and marks it if it has met an expired login.
-    pub(super) fn react(&mut self, steps: Steps<'_>, lane: usize, done: &mut Completion) -> Reaction {
+    pub(super) fn react_to_denial(
+        &mut self,
+        steps: Steps<'_>,
+        lane: usize,
+        done: &mut Completion,
+    ) -> Reaction {
         if self.iteration.login.is_some() {
             return Reaction::Accept;
         }
@@ -103,7 +114,8 @@ impl User {
         let was_repeated = renewal.repeated.take().is_some();
 
         if !steps.needs_login(step, done) {
-            // Other cookies may be a new login: single sign-on renews one in passing.
+            // If a step that was denied earlier now succeeds with the same cookies, the service denied a valid login.
+            // Changed cookies prove nothing, because single sign-on can renew a login along the way.
             if is_served(done)
                 && let Some((_, cookies)) = self.doubted_step.take_if(|(doubted, _)| *doubted == step)
                 && cookies
@@ -116,6 +128,7 @@ impl User {
             return Reaction::Accept;
         }
 
+        // `Fail` means that the request certainly had no effect, so it is safe to resend.
         if done.outcome == Outcome::Fail && !was_repeated {
             if !was_probe {
                 renewal.probed[lane] = Some(step as u16);
@@ -141,7 +154,8 @@ impl User {
         Reaction::Accept
     }
 
-    /// A request that may have had an effect must not be sent again. So the user keeps its login, and the step's next turn tests it.
+    /// Handles the denial of a request that may have had an effect, and so must not be resent. The user keeps its
+    /// login until a second denial.
     fn doubt_login(&mut self, steps: Steps<'_>, lane: usize, done: &mut Completion) {
         let step = self.iteration.step(lane);
         let cookies = std::mem::take(&mut self.iteration.renewal.cookies[lane]);
