@@ -29,7 +29,7 @@ pub use server::serve;
 pub fn in_docker(name: &str) -> Result<Command, String> {
     let mut command =
         crate::command::docker(&["run", "--rm", "--interactive", "--read-only", "--log-driver=none"]);
-    // A daemon with `userns-remap` allows the first two only with the third.
+    // A daemon with `userns-remap` allows the host's PID and network namespaces only with `--userns=host`.
     command.args(["--pid=host", "--network=host", "--userns=host", "--cap-drop=ALL"]);
     command.args(
         ["SYS_ADMIN", "SYS_PTRACE", "NET_ADMIN", "NET_RAW", "KILL"].map(|name| format!("--cap-add={name}")),

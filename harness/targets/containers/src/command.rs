@@ -22,16 +22,16 @@ pub fn docker(arguments: &[&str]) -> Command {
     command
 }
 
-/// Runs a command to its end, and kills it once `is_over`.
-pub(crate) fn run(command: &mut Command, is_over: &dyn Fn() -> bool) -> Result<Output, String> {
-    run_with_input(command, Vec::new(), is_over)
+/// Runs a command to its end, and kills it once `should_abort`.
+pub(crate) fn run(command: &mut Command, should_abort: &dyn Fn() -> bool) -> Result<Output, String> {
+    run_with_input(command, Vec::new(), should_abort)
 }
 
 /// Like [`run`]. All streams are pipes, because Docker from snap cannot use our temporary files.
 pub(crate) fn run_with_input(
     command: &mut Command,
     input: Vec<u8>,
-    is_over: &dyn Fn() -> bool,
+    should_abort: &dyn Fn() -> bool,
 ) -> Result<Output, String> {
     let arguments: Vec<_> = command.get_args().map(std::ffi::OsStr::to_string_lossy).collect();
     tracing::debug!(
@@ -40,11 +40,11 @@ pub(crate) fn run_with_input(
         tally_secrets::redact(&tally_secrets::mask(&arguments.join(" ")))
     );
 
-    communicate(command, input, is_over)
+    communicate(command, input, should_abort)
         .map_err(|error| format!("`{}`: {error}", command.get_program().display()))
 }
 
-fn communicate(command: &mut Command, input: Vec<u8>, is_over: &dyn Fn() -> bool) -> io::Result<Output> {
+fn communicate(command: &mut Command, input: Vec<u8>, should_abort: &dyn Fn() -> bool) -> io::Result<Output> {
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -62,7 +62,7 @@ fn communicate(command: &mut Command, input: Vec<u8>, is_over: &dyn Fn() -> bool
     ];
 
     while child.try_wait()?.is_none() || !streams.iter().all(JoinHandle::is_finished) {
-        if is_over() {
+        if should_abort() {
             child.kill()?;
             child.wait()?;
             return Err(io::Error::other("it did not finish in time"));
@@ -98,8 +98,8 @@ pub(crate) fn content(mut file: &File) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Like [`run`], with the time limit of a daemon.
-pub(crate) fn run_in_time(command: &mut Command) -> Result<Output, String> {
+/// Like [`run`], but kills the command after [`TIMEOUT`].
+pub(crate) fn run_with_timeout(command: &mut Command) -> Result<Output, String> {
     let begun = Instant::now();
     run(command, &|| begun.elapsed() > TIMEOUT)
 }
@@ -133,10 +133,11 @@ pub(crate) fn inspect<'a>(
     }
 
     // If one is missing, it fails and still prints the others.
-    let printed = run_in_time(docker(&[kind, "inspect", "--"]).args(names))?;
+    let printed = run_with_timeout(docker(&[kind, "inspect", "--"]).args(names))?;
     serde_json::from_slice(&printed.stdout).map_err(|_| last_lines(&printed.stderr))
 }
 
+/// The last eight non-empty lines of a command's output, joined into one line, with secrets masked.
 pub(crate) fn last_lines(output: &[u8]) -> String {
     let text = String::from_utf8_lossy(output);
     let lines: Vec<&str> = text

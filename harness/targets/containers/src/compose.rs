@@ -1,8 +1,8 @@
-//! Starts a Compose file for one trial, apart from everything else that the user has.
+//! Starts a Compose file for one trial, isolated from the user's own containers and data.
 //!
-//! `ports` and `subnets` take out what would collide with the user's own stack. `survey` finds what else the file uses outside its
-//! project, and `neighbours` holds that against the running containers. Then `copy` copies the storage, and `rewrite` makes the file
-//! that Compose gets.
+//! `ports` and `subnets` remove the settings that would collide with the user's stack. `survey` lists the other
+//! resources that the file uses outside its project, and `neighbours` checks them for conflicts with running
+//! containers. Then `copy` copies the storage, and `rewrite` produces the file that Compose runs.
 
 mod copy;
 mod file;
@@ -26,8 +26,8 @@ use tally_config::{Access, Compose, Experiment, Service, Touch};
 use tally_core::Context as _;
 use tally_trial::{Trial, TrialError};
 
-use crate::command::{docker, last_lines, output, run_in_time, run_with_input};
-use crate::container::{ends_its_victims, must_come_back};
+use crate::command::{docker, last_lines, output, run_with_input, run_with_timeout};
+use crate::container::{ends_its_victims, require_restartable};
 use crate::docker::{Docker, Selection};
 use crate::engine::{Engine as _, State};
 use crate::owner::OWNER;
@@ -66,7 +66,10 @@ pub fn compose_footprint(experiment: &Experiment, service: &Service) -> Result<V
             let ports = ports::release(&mut file, &ports::Clients::of(experiment, service), &[], 0)?;
             let mut touches = Survey::of(&file, &compose.shared, &service.folder)?.touches;
             let name = compose.file.display().to_string();
-            let notices = ports.notices.into_iter().chain(left_out(service, compose));
+            let notices = ports
+                .notices
+                .into_iter()
+                .chain(ignored_overrides_notice(service, compose));
             touches.extend(notices.map(|notice| Touch::new(Access::Read, &name, notice)));
             Ok(touches)
         }
@@ -74,8 +77,8 @@ pub fn compose_footprint(experiment: &Experiment, service: &Service) -> Result<V
     }
 }
 
-/// Says which files `docker compose up` would apply too, if the experiment names a single one.
-fn left_out(service: &Service, compose: &Compose) -> Option<String> {
+/// If the experiment names a single file: a notice of the override files that `docker compose up` would apply as well.
+fn ignored_overrides_notice(service: &Service, compose: &Compose) -> Option<String> {
     let path = service.folder.join(&compose.file);
     if path.is_dir() {
         return None;
@@ -111,7 +114,7 @@ fn check_victims(
         }
         for container in containers {
             if container["Config"]["Labels"]["com.docker.compose.service"] == *name {
-                must_come_back(container, containers)?;
+                require_restartable(container, containers)?;
             }
         }
     }
@@ -156,7 +159,7 @@ pub(crate) fn start(
         &json!(service).to_string(),
         &networks,
     )?);
-    notices.extend(left_out(service, compose));
+    notices.extend(ignored_overrides_notice(service, compose));
 
     let survey = Survey::of(&file, &compose.shared, &service.folder)?;
     notices.extend(Neighbours::among(containers).admit(&file, &survey)?);
@@ -169,10 +172,16 @@ pub(crate) fn start(
 
     let project = Docker::new_project(&compose.services).map_err(no_docker)?;
     let copies = copy::all(&survey.copied, &project, trial)?;
-    let mut own = rewrite::for_trial(&file, &survey, &project.own, &copies, &neighbours::is_internal);
-    rewrite::label(&mut own, &OWNER);
-    up(&project, &own, &path, service.ready_timeout, trial)?;
-    // Not before: Compose would give up on a dependency that it finds exited, although its policy is about to restart it.
+    let mut trial_file = rewrite::for_trial(
+        &file,
+        &survey,
+        &project.own_project,
+        &copies,
+        &neighbours::is_internal,
+    );
+    rewrite::label(&mut trial_file, &OWNER);
+    up(&project, &trial_file, &path, service.ready_timeout, trial)?;
+    // This must come after `up`: Compose would give up on an exited dependency that Tally is about to restart.
     if let Err(why) = project.take_over_restarts() {
         trial.event(&format!(
             "if this run is killed, its containers may come back when Docker restarts: {why}"
@@ -181,7 +190,8 @@ pub(crate) fn start(
     Ok(project)
 }
 
-/// Leaves the user's ports to their `containers`, and has the load follow its port. Returns what the user should know.
+/// Removes the published ports that the trial does not need, and redirects the load if its port is replaced. Returns
+/// notices for the user.
 fn release_ports(
     file: &mut ComposeFile,
     service: &mut Service,
@@ -214,7 +224,7 @@ fn up(
     let mut up = file::compose(Path::new("-")).map_err(TrialError::Environment)?;
     up.arg("--project-directory").arg(file::directory_of(path)).args([
         "--project-name",
-        &project.own,
+        &project.own_project,
         "up",
         "--detach",
     ]);
@@ -224,13 +234,13 @@ fn up(
     } else {
         path.display().to_string()
     };
-    // Pulling and building take as long as they take.
+    // The timeout counts from the first container's start, so pulling and building have no time limit.
     let first_start = OnceCell::new();
     let result = run_with_input(project.guard.adopt(&mut up), file.text().into_bytes(), &|| {
         let containers = project.watch.containers();
         let started = containers
             .iter()
-            .filter(|one| one.instance.state != State::Waiting)
+            .filter(|container| container.instance.state != State::Waiting)
             .count();
         trial.status(&format!("starting {name}: {started} container(s) so far"));
         trial.is_cancelled() || started > 0 && first_start.get_or_init(Instant::now).elapsed() > timeout
@@ -239,7 +249,7 @@ fn up(
 
     let why = match result {
         Ok(output) if output.status.success() => {
-            trial.step(&format!("started {name} as the project {}", project.own));
+            trial.step(&format!("started {name} as the project {}", project.own_project));
             return Ok(());
         }
         Ok(output) => {
@@ -258,14 +268,19 @@ fn up(
 fn describe_failures(project: &Docker) -> String {
     let containers = project.watch.containers().clone();
     let mut lines = String::new();
-    for one in containers {
-        if matches!(one.instance.state, State::Running | State::Exited(1..)) {
-            let log = run_in_time(&mut docker(&["logs", "--tail", "3", &one.instance.container]))
-                .map(|log| last_lines(&[log.stdout, log.stderr].concat()))
-                .unwrap_or_default();
+    for container in containers {
+        if matches!(container.instance.state, State::Running | State::Exited(1..)) {
+            let log = run_with_timeout(&mut docker(&[
+                "logs",
+                "--tail",
+                "3",
+                &container.instance.container,
+            ]))
+            .map(|log| last_lines(&[log.stdout, log.stderr].concat()))
+            .unwrap_or_default();
             lines += &format!(
                 "\n    `{}`: {}; its last lines: {log}",
-                one.service, one.instance.status
+                container.service, container.instance.status
             );
         }
     }

@@ -5,7 +5,7 @@ use tally_config::{Fault, Managed, Url};
 use tally_core::{Primitive, ProcessFault};
 use tally_trial::{Trial, TrialError};
 
-use crate::command::{docker, last_lines, run_in_time};
+use crate::command::{docker, last_lines, run_with_timeout};
 use crate::json::{entries, items, text};
 use crate::secrets::register_inspected;
 
@@ -17,7 +17,7 @@ pub(crate) fn find(
 ) -> Result<(String, Url), TrialError> {
     let container = Container::find(managed, url)?;
     if trial.experiment.faults.iter().any(ends_its_victims) {
-        must_come_back(&container.inspected, &[])?;
+        require_restartable(&container.inspected, &[])?;
     }
 
     register_inspected(
@@ -46,7 +46,7 @@ impl Container {
             "--",
             &managed.name,
         ];
-        let output = run_in_time(&mut docker(&inspect)).map_err(TrialError::Setup)?;
+        let output = run_with_timeout(&mut docker(&inspect)).map_err(TrialError::Setup)?;
         let inspected = serde_json::from_slice(&output.stdout).map_err(|_| {
             TrialError::input(
                 format!("Docker says: {}", last_lines(&output.stderr)),
@@ -87,17 +87,18 @@ pub(crate) fn ends_its_victims(fault: &Fault) -> bool {
     )
 }
 
-/// Refuses to end a container of the user's that would not come back as it was. `project` has the containers beside it.
-pub(crate) fn must_come_back(container: &Value, project: &[Value]) -> Result<(), TrialError> {
+/// Refuses to kill or stop a user's container that a restart would not restore: Docker would remove it, its published
+/// port would change, or another container in `project` uses its network.
+pub(crate) fn require_restartable(container: &Value, project: &[Value]) -> Result<(), TrialError> {
     let name = name_of(container);
     if container["HostConfig"]["AutoRemove"] == true {
         let what = format!("Docker would remove the container `{name}` when it is killed");
         return Err(TrialError::input(what, "run it without --rm"));
     }
 
-    for (inside, bindings) in entries(&container["NetworkSettings"]["Ports"]) {
-        let asked = &container["HostConfig"]["PortBindings"][inside];
-        let is_fixed = |port: &str| items(asked).any(|binding| binding["HostPort"] == port);
+    for (container_port, bindings) in entries(&container["NetworkSettings"]["Ports"]) {
+        let requested_bindings = &container["HostConfig"]["PortBindings"][container_port];
+        let is_fixed = |port: &str| items(requested_bindings).any(|binding| binding["HostPort"] == port);
         if let Some(port) = items(bindings)
             .map(|binding| text(&binding["HostPort"]))
             .find(|port| !is_fixed(port))
@@ -145,15 +146,15 @@ fn bindings(ports: &Value) -> impl Iterator<Item = (&str, &Value)> {
 
 /// The address at which the container publishes `wanted`, or its only port.
 fn published_url(name: &str, inspected: &Value, wanted: Option<&String>) -> Result<Url, TrialError> {
-    let mut all: Vec<_> = bindings(&inspected["NetworkSettings"]["Ports"]).collect();
+    let mut published: Vec<_> = bindings(&inspected["NetworkSettings"]["Ports"]).collect();
     // A port has a binding for each version of IP.
-    all.dedup_by_key(|(port, _)| *port);
-    let fitting: Vec<_> = all
+    published.dedup_by_key(|(port, _)| *port);
+    let matching: Vec<_> = published
         .iter()
         .filter(|(port, _)| wanted.is_none_or(|wanted| wanted == port))
         .collect();
-    let [(_, binding)] = fitting[..] else {
-        let ports: Vec<&str> = all.iter().map(|(port, _)| *port).collect();
+    let [(_, binding)] = matching[..] else {
+        let ports: Vec<&str> = published.iter().map(|(port, _)| *port).collect();
         return Err(if ports.is_empty() {
             TrialError::input(
                 format!("the container `{name}` publishes no TCP port"),

@@ -1,6 +1,9 @@
-//! Containers during a trial: readiness, roles, capabilities, and what became of each node.
+//! The `Deployment` of a service in containers: waits until the nodes are ready, builds their faults, and reports
+//! crashes.
 //!
-//! A node that this host cannot dial directly is reached through a tunnel: a connection that the node agent relays.
+//! A node is one container of the service, identified by its index. The engine is Docker or Kubernetes. A node agent is
+//! Tally's helper process on a container's machine. If this host cannot dial a node directly, the agent relays the
+//! connection, which is called a tunnel.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::Ordering;
@@ -23,9 +26,9 @@ use crate::agent::{Call, RoundTrips};
 use crate::engine::{Engine, Instance, State, enters_containers};
 use crate::fault::cluster::ClusterFault;
 use crate::fault::links::Links;
-use crate::fault::process::{Blow, ContainerFault, Subject};
+use crate::fault::process::{ContainerFault, Disruption, FaultSubject};
 use crate::fault::requests::Interceptors;
-use crate::fault::safety::Limited;
+use crate::fault::safety::MinReadyGuard;
 use crate::fleet::Fleet;
 use crate::lock;
 use crate::relay::{self, Destination};
@@ -145,19 +148,22 @@ pub fn deploy<'a>(
     }))
 }
 
-impl Subject for Containers<'_> {
+impl FaultSubject for Containers<'_> {
     fn fleet(&self) -> &Fleet {
         &self.links.fleet
     }
 
-    /// A health check may run only twice a minute, so Docker's does not count for a node that can be probed.
+    /// Checks that a node is ready. Docker's health check may run only twice a minute, so once the load has begun,
+    /// Tally's own probe replaces it for the nodes that can be probed.
     fn serves(&self, node: usize) -> Result<(), String> {
         let (instance, client) = (self.fleet().engine.instance(node), &self.service.client);
         let is_probed = node >= self.first_target && client.service.url.is_none();
+        let has_load_begun = self.observer.get().is_some();
+        let is_on_docker = client.service.workload.is_none();
         match instance.state {
+            // A node that receives no load may be a job that has finished.
             State::Exited(0) if node < self.first_target => return Ok(()),
-            State::Running
-                if is_probed && self.observer.get().is_some() && client.service.workload.is_none() => {}
+            State::Running if is_probed && has_load_begun && is_on_docker => {}
             State::Healthy => {}
             _ if instance.name.is_empty() => return Err("it has no container".to_owned()),
             _ => return Err(format!("it is {}", instance.status)),
@@ -188,7 +194,7 @@ impl Subject for Containers<'_> {
         self.service.client.service.ready_timeout * 2
     }
 
-    fn is_loaded(&self) -> bool {
+    fn is_load_running(&self) -> bool {
         let trial = self.service.client.trial;
         !trial.is_cancelled()
             && Duration::from_nanos(trial.now()) < trial.plan.phases.warmup + trial.plan.phases.measure
@@ -229,7 +235,8 @@ impl Containers<'_> {
         Ok(())
     }
 
-    /// Waits for every node that is meant to run. The error has one that does not serve, and why.
+    /// Waits until every node that is meant to run is ready. The error is the index of a node that is not, and the
+    /// reason.
     fn until_all_serve(&self) -> Result<(), (usize, String)> {
         let client = &self.service.client;
         let fleet = self.fleet();
@@ -240,12 +247,12 @@ impl Containers<'_> {
                 client
                     .trial
                     .status(&format!("waiting for `{}`", fleet.names[node]));
-                if let Some((node, instance)) = self.exited().pop() {
+                if let Some((node, instance)) = self.crashed_nodes().pop() {
                     return Err((node, format!("it has {}", instance.status)));
                 }
                 if client.trial.is_cancelled()
                     || client.probe.is_futile()
-                    || fleet.broken.get().is_some()
+                    || fleet.access_error.get().is_some()
                     || !poller.again()
                 {
                     return Err((node, why));
@@ -255,8 +262,8 @@ impl Containers<'_> {
         Ok(())
     }
 
-    /// A node that keeps restarting, although `faults` are over. One that they did not hit may be a periodic job, so it counts
-    /// only if it exits with an error.
+    /// Finds a node that keeps restarting although `faults` are over, and describes it. A node that no fault hit may be
+    /// a periodic job, so it counts only if it exits with an error.
     fn crash_loop(&self, faults: &[FaultRecord]) -> Option<(usize, String)> {
         let client = &self.service.client;
         let fleet = self.fleet();
@@ -278,8 +285,9 @@ impl Containers<'_> {
             let (node, restarts) = victims
                 .chain(failing)
                 .map(|node| (node, fleet.notes()[node].restarts))
-                .find(|(_, restarts)| restarts.may_go_on(Instant::now()))?;
+                .find(|(_, restarts)| restarts.may_be_crash_looping(Instant::now()))?;
             if poller.is_expired() || client.trial.is_cancelled() {
+                // It takes at least two further restarts during this wait to count as a loop.
                 return (restarts.count > initial_notes[node].restarts.count + 1)
                     .then(|| (node, format!("it keeps crashing: {} restarts", restarts.count)));
             }
@@ -291,7 +299,7 @@ impl Containers<'_> {
     }
 
     /// The nodes that have exited by themselves, except those that have merely done their job.
-    fn exited(&self) -> Vec<(usize, Instance)> {
+    fn crashed_nodes(&self) -> Vec<(usize, Instance)> {
         let has_failed = |(node, instance): &(usize, Instance)| {
             matches!(instance.state, State::Exited(code) if code != 0 || *node >= self.first_target)
                 && !self.fleet().notes()[*node].awaits_start
@@ -304,7 +312,7 @@ impl Containers<'_> {
             .collect()
     }
 
-    fn with_log(&self, node: usize, what: &str) -> TrialError {
+    fn error_with_log(&self, node: usize, what: &str) -> TrialError {
         let name = &self.fleet().names[node];
         self.save_log(node);
         with_log(&format!("`{name}` {what}"), name, &self.service.client)
@@ -324,8 +332,8 @@ impl Containers<'_> {
         Ok(())
     }
 
-    /// A figure of the slowest agent, if this process reaches the nodes through agents.
-    fn slowest_round_trip(&self, figure: fn(&RoundTrips) -> Duration) -> Option<Duration> {
+    /// The largest `statistic` of any agent's heartbeat round trips; `None` if no node is reached through a tunnel.
+    fn slowest_round_trip(&self, statistic: fn(&RoundTrips) -> Duration) -> Option<Duration> {
         let is_tunnelled = self
             .fleet()
             .instances()
@@ -336,12 +344,12 @@ impl Containers<'_> {
             .fleet()
             .agents()
             .iter()
-            .map(|agent| figure(&lock(&agent.round_trips)))
+            .map(|agent| statistic(&lock(&agent.round_trips)))
             .max();
         if is_tunnelled { slowest } else { None }
     }
 
-    /// Whether the load takes the same way to the nodes as the probes.
+    /// Whether the load passes through Tally's local relay ports, as the probes do.
     fn relays_load(&self) -> bool {
         self.service.client.service.url.is_none() && !self.service.client.trial.is_in_cluster()
     }
@@ -355,8 +363,9 @@ impl Containers<'_> {
             .service
             .nodes()
             .any(|node| !node.roles.is_empty());
-        self.slowest_round_trip(|all| all.longest)
-            .filter(|longest| *longest > limit && (has_roles || self.relays_load()))
+        let longest = self.slowest_round_trip(|round_trips| round_trips.longest)?;
+        let is_tunnel_used = has_roles || self.relays_load();
+        (longest > limit && is_tunnel_used).then_some(longest)
     }
 }
 
@@ -366,7 +375,7 @@ impl Deployment for Containers<'_> {
         let served = self.until_all_serve();
         self.check_path()?;
         self.service.client.check_driver()?;
-        served.map_err(|(node, why)| self.with_log(node, &format!("is not ready: {why}")))?;
+        served.map_err(|(node, why)| self.error_with_log(node, &format!("is not ready: {why}")))?;
         self.fleet().engine.check().map_err(TrialError::Refused)?;
         self.refuse_shared_networks()?;
         self.start_agents().map_err(TrialError::Environment)?;
@@ -397,12 +406,13 @@ impl Deployment for Containers<'_> {
         Ok(AgentHosts {
             addresses: engine
                 .balancer()
-                .map_or_else(|| self.moving_endpoints(), |one| vec![one]),
+                .map_or_else(|| self.moving_endpoints(), |balancer| vec![balancer]),
             ..hosts
         })
     }
 
-    /// The address of a pod that is gone may be given to any other. Until its replacement has one, the agent's own pod refuses.
+    /// The current address of each node, for load agents inside the cluster. A deleted pod's address may be reused by
+    /// any other pod, so until its replacement runs, the node gets a loopback address at which connections are refused.
     fn moving_endpoints(&self) -> Vec<SocketAddr> {
         let service = &self.service.client.service;
         if self.links.clients.get().is_none() || service.url.is_some() || service.is_balanced() {
@@ -434,24 +444,24 @@ impl Deployment for Containers<'_> {
 
     fn capabilities(&self) -> Capabilities<'_> {
         let shared = self.service.capabilities_with(&self.links);
-        let own = Arc::new(Faults {
+        let injector = Arc::new(Faults {
             containers: self,
             shared: shared.clone(),
         });
         Capabilities {
-            processes: Some(own.clone()),
-            pods: Some(own.clone()),
-            network: Some(own),
+            processes: Some(injector.clone()),
+            pods: Some(injector.clone()),
+            network: Some(injector),
             nodes: Some(self.roles.clone()),
             ..shared
         }
     }
 
-    /// A replaced pod may be on another machine.
+    /// Keeps up with restarts. A replaced pod may be on a machine that has no agent yet.
     fn maintain(&self) {
         self.fleet().note_restarts();
         if let Err(why) = self.start_agents() {
-            self.fleet().broken.get_or_init(|| why);
+            self.fleet().access_error.get_or_init(|| why);
         }
         // The node may be going down. A fault that needs its proxy tries again, and reports the error.
         let _retried = self.interceptors.update();
@@ -474,7 +484,7 @@ impl Deployment for Containers<'_> {
         self.service
             .check_recovery(faults, client.service.ready_timeout, || {
                 let (node, why) = match self.until_all_serve() {
-                    Err(not_serving) if self.exited().is_empty() => not_serving,
+                    Err(not_serving) if self.crashed_nodes().is_empty() => not_serving,
                     _ => self.crash_loop(faults)?,
                 };
                 Some((
@@ -490,18 +500,18 @@ impl Deployment for Containers<'_> {
     }
 
     fn check_path(&self) -> Result<(), TrialError> {
-        let lost = || {
+        let ping_error = || {
             self.fleet()
                 .agents()
                 .iter()
                 .find_map(|agent| agent.call::<Option<String>>(&Call::Ping).err())
         };
         self.fleet()
-            .broken
+            .access_error
             .get()
             .cloned()
             .or_else(|| self.fleet().engine.lost())
-            .or_else(lost)
+            .or_else(ping_error)
             .map_or(Ok(()), |why| {
                 Err(TrialError::Environment(format!(
                     "Tally could not reach the nodes, so this trial says nothing about the service: {why}"
@@ -520,13 +530,14 @@ impl Deployment for Containers<'_> {
         }
 
         let crash = |(node, instance): (usize, Instance)| Crash {
-            text: self.with_log(node, &instance.status).to_string(),
+            text: self.error_with_log(node, &instance.status).to_string(),
             stayed_down: None,
         };
-        self.exited().into_iter().map(crash).collect()
+        self.crashed_nodes().into_iter().map(crash).collect()
     }
 
     fn dropped_packets(&self) -> u64 {
+        // A stalled tunnel counts as one dropped packet, because it invalidates the timings in the same way.
         self.fleet().overflows.load(Ordering::Relaxed) + u64::from(self.stall().is_some())
     }
 
@@ -534,16 +545,17 @@ impl Deployment for Containers<'_> {
         // A request on a new connection takes two round trips.
         let delay = TunnelDelay {
             mean: self.slowest_round_trip(RoundTrips::mean)? * 2,
-            longest: self.slowest_round_trip(|all| all.longest)? * 2,
+            longest: self.slowest_round_trip(|round_trips| round_trips.longest)? * 2,
         };
         self.relays_load().then_some(delay)
     }
 
     fn warnings(&self) -> Vec<(String, String)> {
         let (fleet, mut warnings) = (self.fleet(), Vec::new());
-        if let Some(mean) = self
-            .slowest_round_trip(RoundTrips::mean)
-            .filter(|mean| *mean > SLOW_TUNNEL_ROUND_TRIP && self.stall().is_none() && self.relays_load())
+        if let Some(mean) = self.slowest_round_trip(RoundTrips::mean)
+            && mean > SLOW_TUNNEL_ROUND_TRIP
+            && self.stall().is_none()
+            && self.relays_load()
         {
             warnings.push((
                 format!("Tally's tunnel to the nodes adds about {mean:.0?} to every latency"),
@@ -586,8 +598,9 @@ struct Faults<'a> {
 }
 
 impl Faults<'_> {
-    fn limited<'a>(&'a self, fault: Box<dyn Fault + 'a>, is_rolling: bool) -> Built<'a> {
-        Ok(Box::new(Limited {
+    /// Wraps `fault` so that it is refused if it would leave fewer than `min_ready` nodes in service.
+    fn with_min_ready<'a>(&'a self, fault: Box<dyn Fault + 'a>, is_rolling: bool) -> Built<'a> {
+        Ok(Box::new(MinReadyGuard {
             fault,
             fleet: self.containers.fleet(),
             min_ready: self.containers.min_ready(),
@@ -599,14 +612,14 @@ impl Faults<'_> {
 
 impl Injector<ProcessFault> for Faults<'_> {
     fn fault<'a>(&'a self, fault: &ProcessFault, injection: Injection<'a>) -> Built<'a> {
-        let (blow, is_rolling) = match fault {
-            ProcessFault::Kill => (Blow::Kill, false),
-            ProcessFault::Pause => (Blow::Pause, false),
-            ProcessFault::Stop(stop) => (Blow::Stop(*stop), stop.rolling.is_some()),
+        let (disruption, is_rolling) = match fault {
+            ProcessFault::Kill => (Disruption::Kill, false),
+            ProcessFault::Pause => (Disruption::Pause, false),
+            ProcessFault::Stop(stop) => (Disruption::Stop(*stop), stop.rolling.is_some()),
             ProcessFault::LimitMemory(_) => return Err(injection.unsupported()),
         };
-        self.limited(
-            Box::new(ContainerFault::new(self.containers, blow, injection)),
+        self.with_min_ready(
+            Box::new(ContainerFault::new(self.containers, disruption, injection)),
             is_rolling,
         )
     }
@@ -616,13 +629,13 @@ impl Injector<PodFault> for Faults<'_> {
     fn fault<'a>(&'a self, fault: &PodFault, injection: Injection<'a>) -> Built<'a> {
         let subject = self.containers;
         let built: Box<dyn Fault> = match fault {
-            PodFault::PodDelete => Box::new(ContainerFault::new(subject, Blow::Delete, injection)),
-            PodFault::Evict => Box::new(ContainerFault::new(subject, Blow::Evict, injection)),
+            PodFault::PodDelete => Box::new(ContainerFault::new(subject, Disruption::Delete, injection)),
+            PodFault::Evict => Box::new(ContainerFault::new(subject, Disruption::Evict, injection)),
             PodFault::NodeKill => Box::new(ClusterFault::new(subject, *fault, injection)?),
             // The workload's own strategy says how many pods stay ready.
             PodFault::Rollout => return Ok(Box::new(ClusterFault::new(subject, *fault, injection)?)),
         };
-        self.limited(built, false)
+        self.with_min_ready(built, false)
     }
 }
 
@@ -634,8 +647,9 @@ impl Injector<NetworkFault> for Faults<'_> {
 
         let primitive = Primitive::Network(fault.clone());
         let built = self.shared.primitive(&primitive, injection)?;
+        // `min_ready` applies to faults between nodes, except `slow`, whose victims keep serving.
         if enters_containers(&primitive, false) && !matches!(fault.failure, NetworkFailure::Slow { .. }) {
-            self.limited(built, false)
+            self.with_min_ready(built, false)
         } else {
             Ok(built)
         }

@@ -1,4 +1,7 @@
-//! Docker as the engine of a project or of a single container.
+//! The `Engine` for Docker: finds, signals, pauses and restarts the containers of a Compose project, or a single
+//! container.
+//!
+//! The `Watch` tracks the containers' state. The `Guard` is a separate process that cleans up even if Tally is killed.
 
 mod guard;
 mod leftovers;
@@ -26,14 +29,14 @@ pub(crate) use watch::{PROJECT_LABEL, Selection};
 #[derive(Debug)]
 pub(crate) struct Docker {
     /// The project name of all that Tally creates.
-    pub(crate) own: String,
+    pub(crate) own_project: String,
     /// The Compose service of each node. The replicas of a service are adjacent.
     services: Vec<String>,
     pub(crate) watch: Arc<Watch>,
     pub(crate) guard: Guard,
     agents_started: AtomicU32,
     /// The containers that listened on a port when a fault hit them.
-    servers: Mutex<BTreeSet<String>>,
+    listened_before_fault: Mutex<BTreeSet<String>>,
 }
 
 impl Docker {
@@ -50,16 +53,18 @@ impl Docker {
     }
 
     fn new(existing: Option<Selection>, services: &[String]) -> Result<Self, String> {
-        let own = format!("tally-{:012x}", RandomState::new().hash_one(()) >> 16);
-        let guard = Guard::start(existing.is_none().then_some(&own)).map_err(|error| error.to_string())?;
-        let selection = existing.unwrap_or_else(|| Selection::Project(own.clone()));
+        // The suffix is 48 random bits.
+        let own_project = format!("tally-{:012x}", RandomState::new().hash_one(()) >> 16);
+        let guard =
+            Guard::start(existing.is_none().then_some(&own_project)).map_err(|error| error.to_string())?;
+        let selection = existing.unwrap_or_else(|| Selection::Project(own_project.clone()));
         Ok(Self {
-            own,
+            own_project,
             services: services.to_vec(),
             watch: Watch::start(selection, &guard)?,
             guard,
             agents_started: AtomicU32::new(0),
-            servers: Mutex::default(),
+            listened_before_fault: Mutex::default(),
         })
     }
 
@@ -68,7 +73,9 @@ impl Docker {
         let containers = self.watch.containers().clone();
         inspect(
             "container",
-            containers.iter().map(|one| one.instance.container.as_str()),
+            containers
+                .iter()
+                .map(|tracked| tracked.instance.container.as_str()),
         )
     }
 
@@ -85,7 +92,7 @@ impl Docker {
         if ids.is_empty() {
             return Ok(());
         }
-        // It fails for a container that exits at that moment.
+        // The update fails for a container that exits at that moment, so it is retried once.
         let update = || output(docker(&["update", "--restart=no"]).args(&ids));
         update().or_else(|_| update()).map(drop)
     }
@@ -95,7 +102,7 @@ impl Docker {
             .watch
             .containers()
             .iter()
-            .find(|one| one.instance.container == instance.container)?
+            .find(|tracked| tracked.instance.container == instance.container)?
             .process?;
         listening::is_listening(process)
     }
@@ -105,7 +112,7 @@ impl Docker {
         let containers = self.watch.containers();
         Ok(containers
             .iter()
-            .any(|one| one.is_paused && one.instance.container == instance.container))
+            .any(|tracked| tracked.is_paused && tracked.instance.container == instance.container))
     }
 }
 
@@ -119,19 +126,19 @@ impl Engine for Docker {
         self.watch
             .containers()
             .iter()
-            .filter(|one| one.service == *service)
+            .filter(|tracked| tracked.service == *service)
             .nth(replica)
-            .map(|one| one.instance.clone())
+            .map(|tracked| tracked.instance.clone())
             .unwrap_or_default()
     }
 
     fn check(&self) -> Result<(), String> {
-        for replicas in self.services.chunk_by(|one, next| one == next) {
+        for replicas in self.services.chunk_by(|left, right| left == right) {
             let found = self
                 .watch
                 .containers()
                 .iter()
-                .filter(|one| one.service == replicas[0])
+                .filter(|tracked| tracked.service == replicas[0])
                 .count();
             if found != replicas.len() {
                 return Err(format!(
@@ -156,7 +163,7 @@ impl Engine for Docker {
             0 => String::new(),
             earlier => format!("-{earlier}"),
         };
-        in_docker(&format!("{}-node-agent{suffix}", self.own))
+        in_docker(&format!("{}-node-agent{suffix}", self.own_project))
     }
 
     fn exec(&self, instance: &Instance) -> Command {
@@ -164,10 +171,11 @@ impl Engine for Docker {
     }
 
     fn has_run(&self, output: &Output) -> bool {
-        let is_of_docker = ["Error response from daemon", "Cannot connect to the Docker"]
+        let is_docker_error = ["Error response from daemon", "Cannot connect to the Docker"]
             .iter()
             .any(|text| output.stderr.starts_with(text.as_bytes()));
-        !is_of_docker && matches!(output.status.code(), Some(..125))
+        // Exit codes from 125 on mean that Docker could not run the program, or that a signal ended it.
+        !is_docker_error && matches!(output.status.code(), Some(..125))
     }
 
     fn logs(&self, instance: &Instance) -> Vec<Command> {
@@ -183,7 +191,7 @@ impl Engine for Docker {
     /// `docker kill` suspends a container's restart policy. A policy that Tally has taken over is suspended likewise.
     fn signal(&self, instance: &Instance, signal: &str) -> Result<bool, String> {
         if self.is_listening(instance) == Some(true) {
-            lock(&self.servers).insert(instance.container.clone());
+            lock(&self.listened_before_fault).insert(instance.container.clone());
         }
         self.watch.hold(instance);
         self.guard.set_undo(&instance.container, Some(Undo::Restart))?;
@@ -192,10 +200,10 @@ impl Engine for Docker {
 
     fn start(&self, instance: &Instance) -> Result<(), String> {
         // After an interrupt it may still be shutting down, and `start` would do nothing.
-        let is_same = |one: &watch::Container| {
-            one.instance.is_running() && one.instance.incarnation == instance.incarnation
+        let is_still_running = |tracked: &watch::Container| {
+            tracked.instance.is_running() && tracked.instance.incarnation == instance.incarnation
         };
-        let verb = if self.watch.containers().iter().any(is_same) {
+        let verb = if self.watch.containers().iter().any(is_still_running) {
             "restart"
         } else {
             "start"
@@ -205,10 +213,12 @@ impl Engine for Docker {
     }
 
     fn has_stopped_listening(&self, instance: &Instance) -> bool {
-        lock(&self.servers).contains(&instance.container) && self.is_listening(instance) == Some(false)
+        lock(&self.listened_before_fault).contains(&instance.container)
+            && self.is_listening(instance) == Some(false)
     }
 
-    /// Docker marks a container that it pauses as unhealthy until its next health check, so an agent does it if there is one.
+    /// Docker marks a container that it pauses as unhealthy until its next health check, so this is left to the node
+    /// agent if the container has one.
     fn pause(&self, instance: &Instance) -> Result<bool, String> {
         if instance.machine.is_some() {
             return Ok(false);
@@ -239,6 +249,6 @@ impl Engine for Docker {
         self.watch.restart_policies().clear();
         self.guard
             .finish()
-            .map_err(|why| format!("parts of the project {} are left: {why}", self.own))
+            .map_err(|why| format!("parts of the project {} are left: {why}", self.own_project))
     }
 }

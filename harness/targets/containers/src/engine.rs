@@ -1,4 +1,7 @@
-//! What differs between Compose and Kubernetes.
+//! The interface to an engine, the system that runs the containers: Docker or Kubernetes.
+//!
+//! A node is one member of the service under test, and keeps its index when its container is replaced. A node agent is
+//! Tally's helper process on a container's machine. It does what the engine cannot, such as network faults.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -127,7 +130,7 @@ pub trait Engine: Debug + Send + Sync {
     /// The command that runs its further arguments in a container.
     fn exec(&self, instance: &Instance) -> Command;
 
-    /// Whether a failure of [`exec`](Self::exec) is that of the user's program, and not of the way to it.
+    /// Whether a failed [`exec`](Self::exec) did run the user's program. False if the engine itself failed.
     fn has_run(&self, output: &Output) -> bool;
 
     /// The commands that print a node's log with time stamps.

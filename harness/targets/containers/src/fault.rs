@@ -10,4 +10,4 @@ pub(crate) mod safety;
 use std::time::Duration;
 
 /// How long after its time an agent ends a fault that Tally has not ended.
-const OVERTIME: Duration = Duration::from_secs(2);
+const EXPIRY_MARGIN: Duration = Duration::from_secs(2);

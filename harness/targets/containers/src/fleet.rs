@@ -1,6 +1,8 @@
-//! The containers of a trial, the agents beside them, and what faults have done to each.
+//! The shared state of a trial's containers: the engine that runs them (Docker or Kubernetes), their node agents, and
+//! what faults have done to each.
 //!
-//! An incarnation identifies one start of a container. Nodes are indices into `names`.
+//! A node agent is Tally's helper process on a container's machine. An incarnation identifies one start of a container.
+//! Nodes are indices into `names`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -13,14 +15,14 @@ use tally_secrets::gate::{self, Content};
 use tokio::runtime::Handle;
 
 use crate::agent::Agent;
-use crate::command::{last_lines, run, run_in_time};
+use crate::command::{last_lines, run, run_with_timeout};
 use crate::engine::{Engine, Instance};
 use crate::lock;
 use crate::restarts::Restarts;
 
 /// What Tally knows of a node beyond what the engine says.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Notes {
+pub(crate) struct NodeNotes {
     /// A fault has killed or paused it.
     pub(crate) is_down: bool,
     /// A fault has ended it, and the engine has not started it again. That is not the service's doing.
@@ -29,6 +31,7 @@ pub(crate) struct Notes {
     pub(crate) ended: Option<String>,
     /// The incarnation that a fault has asked to shut down.
     pub(crate) stopping: Option<String>,
+    /// A fault has killed it for good, so Tally does not wait for it to be ready.
     pub(crate) is_retired: bool,
     /// How many active faults take it out of service.
     pub(crate) claims: usize,
@@ -48,11 +51,11 @@ pub(crate) struct Fleet {
     pub(crate) engine: Box<dyn Engine>,
     pub(crate) names: Vec<String>,
     /// Why Tally itself could not reach a node.
-    pub(crate) broken: OnceLock<String>,
+    pub(crate) access_error: OnceLock<String>,
     /// Packets that agents dropped although no fault asked for it.
     pub(crate) overflows: AtomicU64,
     pub(crate) runtime: Handle,
-    notes: Mutex<Vec<Notes>>,
+    notes: Mutex<Vec<NodeNotes>>,
     /// By machine.
     agents: Arc<Mutex<BTreeMap<String, AgentSlot>>>,
     last_id: Arc<AtomicU64>,
@@ -61,18 +64,18 @@ pub(crate) struct Fleet {
 impl Fleet {
     pub(crate) fn new(engine: Box<dyn Engine>, names: Vec<String>, runtime: Handle) -> Self {
         Self {
-            notes: Mutex::new(vec![Notes::default(); names.len()]),
+            notes: Mutex::new(vec![NodeNotes::default(); names.len()]),
             engine,
             names,
             runtime,
-            broken: OnceLock::new(),
+            access_error: OnceLock::new(),
             overflows: AtomicU64::new(0),
             agents: Arc::default(),
             last_id: Arc::default(),
         }
     }
 
-    /// Other nodes, which the same agents serve.
+    /// A fleet of other nodes that shares this fleet's agents.
     pub(crate) fn sibling(&self, engine: Box<dyn Engine>, names: Vec<String>) -> Self {
         Self {
             agents: Arc::clone(&self.agents),
@@ -82,7 +85,7 @@ impl Fleet {
     }
 
     /// Stops the agent of a machine. The next call for one starts another.
-    pub(crate) fn dismiss(&self, machine: &str) {
+    pub(crate) fn stop_agent(&self, machine: &str) {
         let slot = lock(&self.agents).get(machine).cloned().unwrap_or_default();
         if let Some(Ok(agent)) = slot.get() {
             agent.stop();
@@ -90,7 +93,7 @@ impl Fleet {
         lock(&self.agents).remove(machine);
     }
 
-    pub(crate) fn notes(&self) -> MutexGuard<'_, Vec<Notes>> {
+    pub(crate) fn notes(&self) -> MutexGuard<'_, Vec<NodeNotes>> {
         lock(&self.notes)
     }
 
@@ -112,16 +115,16 @@ impl Fleet {
         (instance.is_live() && !is_ended && self.engine.lost().is_none()).then_some(instance)
     }
 
-    /// Calls `blow` to end an instance. The instance is marked as ended first, so that it gets no new connections; the mark is
-    /// removed if `blow` fails.
+    /// Calls `terminate` to end an instance. The instance is marked as ended first, so that it gets no new connections; the mark is
+    /// removed if `terminate` fails.
     pub(crate) fn end<T, E>(
         &self,
         node: usize,
         instance: &Instance,
-        blow: impl FnOnce() -> Result<T, E>,
+        terminate: impl FnOnce() -> Result<T, E>,
     ) -> Result<T, E> {
         self.notes()[node].ended = Some(instance.incarnation.clone());
-        blow().inspect_err(|_| self.notes()[node].ended = None)
+        terminate().inspect_err(|_| self.notes()[node].ended = None)
     }
 
     /// Counts the restarts since the last call that no fault asked for.
@@ -132,13 +135,12 @@ impl Fleet {
             .enumerate()
             .filter(|(_, notes)| !notes.awaits_start)
         {
-            let now = self.engine.instance(node).incarnation;
-            if let Some(known) = notes
-                .incarnation
-                .as_mut()
-                .filter(|known| **known != now && !now.is_empty())
+            let current = self.engine.instance(node).incarnation;
+            if let Some(known) = notes.incarnation.as_mut()
+                && *known != current
+                && !current.is_empty()
             {
-                *known = now;
+                *known = current;
                 notes.restarts.add(Instant::now());
             }
         }
@@ -189,7 +191,7 @@ impl Fleet {
         );
         let mut log = std::fs::read(&file).unwrap_or_default();
         for mut command in self.engine.logs(&instance) {
-            if let Some(output) = run_in_time(&mut command)
+            if let Some(output) = run_with_timeout(&mut command)
                 .ok()
                 .filter(|output| output.status.success())
             {
@@ -198,6 +200,7 @@ impl Fleet {
             }
         }
         let mut lines: Vec<&[u8]> = log.split_inclusive(|byte| *byte == b'\n').collect();
+        // Each line begins with a time stamp, so sorting keeps the log in order and brings duplicates together.
         lines.sort_unstable();
         lines.dedup();
         std::fs::create_dir_all(logs)

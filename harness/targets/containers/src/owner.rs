@@ -30,8 +30,10 @@ pub(crate) enum Liveness {
     Unknown,
 }
 
+/// Whether the process that an owner label names still runs. `owner` has the format of [`OWNER`].
 pub(crate) fn liveness(owner: &str) -> Liveness {
-    let [its_machine, its_boot, namespace, process, start] = owner.split('/').collect::<Vec<_>>()[..] else {
+    let [owner_machine, owner_boot, namespace, process, start] = owner.split('/').collect::<Vec<_>>()[..]
+    else {
         return Liveness::Unknown;
     };
     let (Ok(namespace), Some(pid)) = (
@@ -40,11 +42,11 @@ pub(crate) fn liveness(owner: &str) -> Liveness {
     ) else {
         return Liveness::Unknown;
     };
-    if [its_boot, start, &boot()].contains(&"") {
+    if [owner_boot, start, &boot()].contains(&"") {
         return Liveness::Unknown;
     }
-    if its_boot != boot() {
-        return if its_machine == machine() {
+    if owner_boot != boot() {
+        return if owner_machine == machine() {
             Liveness::OfEarlierBoot
         } else {
             Liveness::Unknown
@@ -53,8 +55,9 @@ pub(crate) fn liveness(owner: &str) -> Liveness {
 
     let own_namespace = pid_namespace(Path::new("/proc/self")).ok();
     if own_namespace != Some(namespace) {
+        // Only root in the initial PID namespace sees every process, and so can tell that a namespace is empty.
         let sees_all = own_namespace == Some(INITIAL_PID_NAMESPACE) && geteuid().is_root();
-        return if sees_all && is_deserted(namespace) {
+        return if sees_all && is_namespace_empty(namespace) {
             Liveness::Dead
         } else {
             Liveness::Unknown
@@ -71,6 +74,7 @@ pub(crate) fn liveness(owner: &str) -> Liveness {
 /// When a process was started, which tells it from a later one with its id (proc_pid_stat(5)); none if it has ended.
 fn start_time(process: &str) -> Option<String> {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
+    // After the command name in parentheses, field 0 is the state (`Z` for a zombie) and field 19 the start time.
     let fields: Vec<_> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     if fields.first() == Some(&"Z") {
         return None;
@@ -83,7 +87,7 @@ fn pid_namespace(process: &Path) -> std::io::Result<u64> {
 }
 
 /// Whether no process is left in a namespace, as after its container has ended.
-fn is_deserted(namespace: u64) -> bool {
+fn is_namespace_empty(namespace: u64) -> bool {
     let is_elsewhere = |entry: std::fs::DirEntry| match pid_namespace(&entry.path()) {
         Ok(found) => found != namespace,
         Err(error) => error.kind() != ErrorKind::PermissionDenied,

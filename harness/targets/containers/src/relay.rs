@@ -1,4 +1,8 @@
-//! A local port for a port of a node. It follows the node through restarts, and refuses connections while the node does.
+//! Forwards a fixed port on loopback to a port of a container, whose address may change when it restarts.
+//!
+//! The relay connects directly if it can, and otherwise through a tunnel of the node agent, Tally's helper on the
+//! container's machine. While the container does not accept connections, the local port is closed too, so that clients
+//! are refused.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -54,7 +58,7 @@ pub(crate) fn open(fleet: &Arc<Fleet>, port: u16, to: Destination) -> io::Result
         if let Err(error) = relay.serve(listener, port).await {
             relay
                 .fleet
-                .broken
+                .access_error
                 .get_or_init(|| format!("local port {port}: {error}"));
         }
     });
@@ -88,7 +92,8 @@ impl Relay {
         }
     }
 
-    /// The tries overlap, because one to an address that is gone takes long to fail.
+    /// Dials until the node accepts a connection. The attempts overlap, because dialling an address that is gone takes
+    /// long to fail.
     async fn until_accepted(self: &Arc<Self>) {
         let mut tries = JoinSet::new();
         loop {
@@ -132,14 +137,16 @@ impl Relay {
             None if matches!(self.to, Destination::Balancer(_)) => {}
             None => self.refused.notify_waiters(),
         }
+        // With zero linger, closing the socket resets the client's connection.
         let _closes_anyway = client.set_zero_linger();
     }
 
-    /// None if the node does not accept a connection. Tally's own failure is noted.
+    /// Connects to the destination; `None` if that fails. A failure of Tally's own is recorded in the fleet, so that
+    /// the service is not blamed.
     async fn dial(&self) -> Option<Upstream> {
         self.try_dial()
             .await
-            .map_err(|why| self.fleet.broken.get_or_init(|| why))
+            .map_err(|why| self.fleet.access_error.get_or_init(|| why))
             .ok()?
     }
 
@@ -170,6 +177,7 @@ impl Relay {
         Ok(None)
     }
 
+    /// Whether the node is still live at the addresses that it had when it was `dialled`.
     fn is_current(&self, node: usize, dialled: &Instance) -> bool {
         self.fleet.live(node).is_some_and(|now| {
             now.sandbox == dialled.sandbox
@@ -178,7 +186,7 @@ impl Relay {
         })
     }
 
-    /// A node that is shutting down serves until it exits, which the kernel knows before the engine does.
+    /// Whether a node that a fault asked to shut down has exited. Its processes show that before the engine reports it.
     async fn has_stopped(&self, node: usize, instance: &Instance) -> bool {
         if self.fleet.notes()[node].stopping.as_ref() != Some(&instance.incarnation) {
             return false;

@@ -11,7 +11,7 @@ use tally_trial::Trial;
 
 use crate::engine::{Engine, Instance, State};
 use crate::fault::interface::InterfaceFault;
-use crate::fault::process::{Blow, ContainerFault, Subject};
+use crate::fault::process::{ContainerFault, Disruption, FaultSubject};
 use crate::fleet::Fleet;
 
 /// How long a container may take to be ready after its restart.
@@ -57,7 +57,7 @@ impl<'a> Replicas<'a> {
         let is_cancelled = || self.trial.is_cancelled();
         let started = in_parallel(pods, |pod| {
             if self.fleet.agent(&pod, &is_cancelled)?.lost.get().is_some() {
-                self.fleet.dismiss(pod.machine.as_deref().unwrap_or_default());
+                self.fleet.stop_agent(pod.machine.as_deref().unwrap_or_default());
             }
             self.fleet.agent(&pod, &is_cancelled).map(drop)
         });
@@ -90,10 +90,10 @@ impl<'a> Replicas<'a> {
         injection.selector = &victim.selector;
         injection.cx = victim;
 
-        let blow = match fault {
-            Primitive::Process(ProcessFault::Kill) => Blow::Kill,
-            Primitive::Process(ProcessFault::Pause) => Blow::Pause,
-            Primitive::Process(ProcessFault::Stop(stop)) => Blow::Stop(*stop),
+        let disruption = match fault {
+            Primitive::Process(ProcessFault::Kill) => Disruption::Kill,
+            Primitive::Process(ProcessFault::Pause) => Disruption::Pause,
+            Primitive::Process(ProcessFault::Stop(stop)) => Disruption::Stop(*stop),
             Primitive::Network(network) => {
                 return Ok(Box::new(InterfaceFault {
                     fleet: &victim.fleet,
@@ -105,7 +105,7 @@ impl<'a> Replicas<'a> {
             }
             _ => return Err(injection.unsupported()),
         };
-        Ok(Box::new(ContainerFault::new(victim, blow, injection)))
+        Ok(Box::new(ContainerFault::new(victim, disruption, injection)))
     }
 
     fn fleets(&self) -> impl Iterator<Item = &Fleet> {
@@ -147,7 +147,7 @@ impl Context for Replica<'_> {
     }
 }
 
-impl Subject for Replica<'_> {
+impl FaultSubject for Replica<'_> {
     fn fleet(&self) -> &Fleet {
         &self.fleet
     }
@@ -163,7 +163,7 @@ impl Subject for Replica<'_> {
         RESTART_LIMIT
     }
 
-    fn is_loaded(&self) -> bool {
+    fn is_load_running(&self) -> bool {
         let phases = &self.trial.plan.phases;
         !self.trial.is_cancelled() && Duration::from_nanos(self.now()) < phases.warmup + phases.measure
     }

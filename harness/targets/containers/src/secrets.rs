@@ -1,4 +1,5 @@
-//! Registers the secrets of containers, which may print them: from a Compose file, from Docker, or from the spec of a pod.
+//! Finds the secrets that containers are given, in a Compose file, in Docker or in a pod's spec. A container may print
+//! them, so they are registered for masking in Tally's output.
 
 pub(crate) mod pods;
 
@@ -40,7 +41,8 @@ pub(crate) fn content_of(entry: &Value) -> Option<String> {
     }
 }
 
-/// `names` are those of services and images. Like the experiment and the place of its `runs`, reports must be able to show them.
+/// Registers the secrets in `found`. The experiment, the `names` of services and images, and the path of `runs` count
+/// as public text, because reports must be able to show them.
 fn register(found: ContainerSecrets, names: &[&Value], experiment: &Experiment, runs: &Path) {
     let public = json!([experiment, names, runs.to_string_lossy()]);
     tally_secrets::register(found.into_secrets(&public.to_string()));

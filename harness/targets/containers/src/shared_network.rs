@@ -1,4 +1,6 @@
-//! Nodes on the network of another node or of the host. Faults know a node by its address, so they cannot tell these apart.
+//! Handles guests: containers that use the network namespace of the host or of another container (the owner), as a
+//! sidecar with `network_mode: service:db` does. Network faults identify a node by its address, so they cannot tell a
+//! guest from its owner.
 
 use std::time::Duration;
 
@@ -20,7 +22,8 @@ fn owner_of(fleet: &Fleet, guest: &Instance) -> Option<usize> {
         .position(|other| !other.shares_network && other.sandbox == guest.sandbox)
 }
 
-/// Returns when the owner of a node's network has exited. That ends every client's connection, but not the agent's over loopback.
+/// Returns when the owner of a node's network has exited; never, if there is no owner. That exit breaks the connections
+/// of real clients, but not Tally's tunnel over loopback, which the caller must then close.
 pub(crate) async fn until_orphaned(fleet: &Fleet, node: usize) {
     let Some(owner) = owner_of(fleet, &fleet.engine.instance(node)) else {
         return std::future::pending().await;
@@ -43,7 +46,7 @@ pub(crate) fn check(
         .names
         .iter()
         .zip(&instances)
-        .filter(|(_, one)| one.shares_network)
+        .filter(|(_, instance)| instance.shares_network)
     {
         if candidates.contains(name) {
             return Err((
@@ -70,7 +73,8 @@ pub(crate) fn check(
     Ok(())
 }
 
-/// A node whose link to `guest` the fault should hit, but would not: it only does what it does to the `owner` of the network.
+/// Finds a node whose link to `guest` the fault should affect but would miss. The guest's packets are treated like
+/// those of its `owner`, so the fault works only if it is meant to treat both alike.
 fn missed_peer<'a>(
     fleet: &'a Fleet,
     fault: &NetworkFault,

@@ -8,7 +8,7 @@ use tally_core::{Injection, NetworkFault, Pick, Selector, Silent, Stop, StopSign
 use tally_history::FaultRecord;
 
 use crate::engine::{Engine, Instance, State};
-use crate::fault::process::{Blow, ContainerFault, Subject};
+use crate::fault::process::{ContainerFault, Disruption, FaultSubject};
 use crate::fleet::Fleet;
 use crate::{lock, shared_network, warnings};
 
@@ -105,7 +105,7 @@ struct Stack {
     _runtime: tokio::runtime::Runtime,
 }
 
-impl Subject for Stack {
+impl FaultSubject for Stack {
     fn fleet(&self) -> &Fleet {
         &self.fleet
     }
@@ -122,7 +122,7 @@ impl Subject for Stack {
         Duration::ZERO
     }
 
-    fn is_loaded(&self) -> bool {
+    fn is_load_running(&self) -> bool {
         true
     }
 
@@ -163,11 +163,11 @@ impl Stack {
         }
     }
 
-    fn hit(&self, blow: Blow, victims: &[&str]) -> FaultRecord {
+    fn hit(&self, disruption: Disruption, victims: &[&str]) -> FaultRecord {
         let selector = Selector::among(owned(victims), Pick::All);
         let cx = Silent(|| 0, || false);
         let injection = Injection::new("fault", &selector, Duration::ZERO, &cx);
-        injection.run(&mut ContainerFault::new(self, blow, injection))
+        injection.run(&mut ContainerFault::new(self, disruption, injection))
     }
 
     fn calls(&self) -> String {
@@ -181,12 +181,12 @@ impl Stack {
 
 #[test]
 fn a_fault_hits_only_its_victim_and_is_undone_once() {
-    for (blow, calls) in [
-        (Blow::Kill, "SIGKILL db, start db"),
-        (Blow::Pause, "pause db, resume db"),
+    for (disruption, calls) in [
+        (Disruption::Kill, "SIGKILL db, start db"),
+        (Disruption::Pause, "pause db, resume db"),
     ] {
         let stack = Stack::new("");
-        assert!(stack.hit(blow, &["db"]).healed.is_some());
+        assert!(stack.hit(disruption, &["db"]).healed.is_some());
         assert_eq!(stack.calls(), calls);
         assert_eq!(stack.warnings(), "[]");
     }
@@ -203,7 +203,7 @@ fn a_rolling_stop_uses_each_victims_signal_and_kills_one_that_ignores_it() {
         rolling: Some(Duration::ZERO),
     };
 
-    stack.hit(Blow::Stop(stop), &["db", "worker"]);
+    stack.hit(Disruption::Stop(stop), &["db", "worker"]);
 
     assert_eq!(
         stack.calls(),
@@ -215,14 +215,14 @@ fn a_rolling_stop_uses_each_victims_signal_and_kills_one_that_ignores_it() {
 #[test]
 fn a_fault_that_fails_halfway_leaves_no_victim_down() {
     let stack = Stack::new("SIGKILL worker");
-    assert!(stack.hit(Blow::Kill, &["db", "worker"]).effective.is_none());
+    assert!(stack.hit(Disruption::Kill, &["db", "worker"]).effective.is_none());
     assert!(stack.calls().ends_with("start db"));
 }
 
 #[test]
 fn a_victim_that_the_engine_does_not_start_is_not_blamed() {
     let stack = Stack::new("start db");
-    assert!(stack.hit(Blow::Kill, &["db"]).healed.is_none());
+    assert!(stack.hit(Disruption::Kill, &["db"]).healed.is_none());
     assert!(stack.fleet.notes()[0].awaits_start);
     assert_eq!(stack.warnings(), "[]");
 }
@@ -231,7 +231,7 @@ fn a_victim_that_the_engine_does_not_start_is_not_blamed() {
 fn a_container_that_was_down_is_not_started() {
     let stack = Stack::new("");
     lock(&stack.engine.instances)[0].state = State::Exited(1);
-    assert!(stack.hit(Blow::Kill, &["db"]).effective.is_none());
+    assert!(stack.hit(Disruption::Kill, &["db"]).effective.is_none());
     assert_eq!(stack.calls(), "");
 }
 

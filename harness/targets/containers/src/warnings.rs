@@ -15,7 +15,7 @@ pub(crate) fn of_nodes(fleet: &Fleet, is_on_kubernetes: bool) -> Vec<(String, St
     for (node, instance) in fleet.instances().iter().enumerate() {
         let (notes, name) = (&fleet.notes()[node], &fleet.names[node]);
         if notes.restarts.count > 0 {
-            let outlook = if notes.restarts.may_go_on(Instant::now()) {
+            let outlook = if notes.restarts.may_be_crash_looping(Instant::now()) {
                 "; it may still be in a crash loop"
             } else {
                 ""

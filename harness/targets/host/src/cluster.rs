@@ -1,15 +1,18 @@
 //! Brings up the programs of a trial in order: files, `init`, start, readiness, `setup`. Then observes their roles.
+//!
+//! A program runs as one or more nodes, each a process on this host. `init` commands run before a node starts, and
+//! `setup` once the program's nodes are up. A role, such as leader, is found by probing the nodes.
 
 mod node;
 
-use std::net::TcpStream;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, TcpStream};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use tally_cluster::{CommandOutput, Observer, PROBE_TIMEOUT, Roles, Startup, in_parallel, with_log};
 use tally_core::{Context as _, FaultSpec};
-use tally_load::{ServiceClient, address};
+use tally_load::ServiceClient;
 use tally_programs::{NotReady, PowerPlan, Programs, State};
 use tally_trial::{Trial, TrialError};
 
@@ -77,9 +80,9 @@ impl Cluster {
         routes: &ProxiedRoutes,
     ) -> Result<(), TrialError> {
         let nodes = Arc::clone(&self.nodes);
-        let same_program = |one: &Node, next: &Node| one.spec.group() == next.spec.group();
+        let same_program = |node: &Node, next: &Node| node.spec.group() == next.spec.group();
         // A stage is the nodes that start together. It ends with a program that the later ones have to wait for.
-        for stage in nodes.chunk_by(|one, next| !one.spec.is_awaited || same_program(one, next)) {
+        for stage in nodes.chunk_by(|node, next| !node.spec.is_awaited || same_program(node, next)) {
             in_parallel(stage, |node| prepare(node, client))
                 .into_iter()
                 .collect::<Result<(), _>>()?;
@@ -96,6 +99,7 @@ impl Cluster {
             }
         }
 
+        // The programs that no later stage waited for are set up once all have started.
         for program in nodes
             .chunk_by(same_program)
             .filter(|nodes| !nodes[0].spec.is_awaited && !nodes[0].spec.setup.is_empty())
@@ -106,7 +110,7 @@ impl Cluster {
         if nodes.iter().any(|node| !node.spec.setup.is_empty()) {
             client.trial.status("waiting for the target's probe");
         }
-        self.until(client, &|state| self.is_ready(state, client, routes))?;
+        self.wait_for_nodes(client, &|state| self.is_ready(state, client, routes))?;
         self.startup(client).await_roles()
     }
 
@@ -123,8 +127,8 @@ impl Cluster {
 
     /// A node's own readiness probe, or else the default one.
     fn is_up(&self, node: &Node, client: &ServiceClient<'_>, routes: &ProxiedRoutes) -> Result<(), String> {
-        let own = self.startup(client).probe(&node.spec.name);
-        own.unwrap_or_else(|| default_probe(node, client, routes))
+        let custom_probe = self.startup(client).probe(&node.spec.name);
+        custom_probe.unwrap_or_else(|| default_probe(node, client, routes))
     }
 
     /// Waits for the nodes of one program, and runs its `setup`.
@@ -137,24 +141,25 @@ impl Cluster {
         let first = &nodes[0];
         let trial = client.trial;
         trial.status(&format!("waiting for `{}`", first.spec.group()));
-        self.until(client, &|state| {
+        self.wait_for_nodes(client, &|state| {
             let node = nodes.iter().find(|node| node.spec.name == state.program);
             node.map_or(Ok(()), |node| self.is_up(node, client, routes))
         })?;
         self.startup(client).set_up(first.spec.group())
     }
 
-    fn until(
+    /// Waits until `is_ready` holds for every started node. Fails on a crash or after `ready_timeout`.
+    fn wait_for_nodes(
         &self,
         client: &ServiceClient<'_>,
         is_ready: &dyn Fn(&State) -> Result<(), String>,
     ) -> Result<(), TrialError> {
         // A node may be waiting for one that has exited.
-        let is_over =
+        let should_give_up =
             || client.trial.is_cancelled() || client.probe.is_futile() || !self.programs.crashed().is_empty();
         let ready = self
             .programs
-            .until_ready(client.service.ready_timeout, is_ready, &is_over);
+            .until_ready(client.service.ready_timeout, is_ready, &should_give_up);
         self.must_be_alive()?;
         client.check_driver()?;
         ready.map_err(|error| match error {
@@ -219,7 +224,7 @@ impl Cluster {
         let mut first = self.nodes.len();
         for program in self
             .nodes
-            .chunk_by(|one, next| one.spec.group() == next.spec.group())
+            .chunk_by(|node, next| node.spec.group() == next.spec.group())
             .rev()
         {
             // Programs that ignore SIGTERM would each take a grace period, so the rest stop together after one.
@@ -228,7 +233,7 @@ impl Cluster {
                 self.programs.stop_from(first);
             }
         }
-        self.programs.stop().map_err(|left| left.to_string())
+        self.programs.stop().map_err(|error| error.to_string())
     }
 }
 
@@ -262,10 +267,11 @@ fn default_probe(node: &Node, client: &ServiceClient<'_>, routes: &ProxiedRoutes
     let connected = match routes.namespace(&node.spec.name) {
         Some(namespace) => namespace.accepts(port, PROBE_TIMEOUT),
         None => {
-            let connect = |version: usize| {
-                TcpStream::connect_timeout(&address::own(port)[version], PROBE_TIMEOUT).map(drop)
-            };
-            connect(0).or_else(|error| connect(1).or(Err(error)))
+            // The program may listen on the IPv4 or the IPv6 loopback. If both fail, the IPv4 error is reported.
+            let connect =
+                |ip: IpAddr| TcpStream::connect_timeout(&(ip, port).into(), PROBE_TIMEOUT).map(drop);
+            connect(Ipv4Addr::LOCALHOST.into())
+                .or_else(|error| connect(Ipv6Addr::LOCALHOST.into()).or(Err(error)))
         }
     };
     connected.map_err(|error| format!("port {port}: {error}"))

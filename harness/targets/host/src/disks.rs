@@ -14,7 +14,7 @@ pub(crate) fn may_be_hit(experiment: &Experiment, program: &str) -> bool {
 }
 
 /// Refuses a fault of a disk where there is no FUSE.
-pub(crate) fn must_be_possible(experiment: &Experiment) -> Result<(), TrialError> {
+pub(crate) fn require_fuse(experiment: &Experiment) -> Result<(), TrialError> {
     let Some(Fault { name, kind, .. }) = faults(experiment).next() else {
         return Ok(());
     };

@@ -1,4 +1,5 @@
-//! The capabilities of a service: its programs and their disks, the proxies in front of them, and commands.
+//! Builds the faults that can be injected from this host: into programs and their disks, into network links, and by the
+//! user's own commands. A target's `Capabilities` hold one injector for each kind of fault that it supports.
 
 mod network;
 mod packets;
@@ -24,9 +25,9 @@ use crate::routes::ProxiedRoutes;
 pub use packets::packet_action;
 pub use requests::{ActiveHttpFault, HttpLinks, RequestFault};
 
-/// The commands of a fault for one of its candidates.
+/// The commands of a `command` fault, with their templates expanded for one possible victim.
 #[derive(Debug)]
-pub(crate) struct Prepared {
+pub(crate) struct PreparedCommands {
     pub(crate) fault: String,
     pub(crate) victim: String,
     pub(crate) commands: Commands,
@@ -39,7 +40,7 @@ pub(crate) struct ServiceFaults<'a> {
     pub(crate) routes: &'a ProxiedRoutes,
     pub(crate) peers: Option<&'a dyn PeerNetwork>,
     /// See [`commands`].
-    pub(crate) commands: &'a [Prepared],
+    pub(crate) commands: &'a [PreparedCommands],
     pub(crate) client: &'a ServiceClient<'a>,
     /// How long a program may take to be ready after a fault.
     pub(crate) restart_limit: Duration,
@@ -56,13 +57,13 @@ impl<'a> ServiceFaults<'a> {
         };
         if let Some(cluster) = self.cluster {
             capabilities.nodes = Some(cluster.roles.clone());
-            let own = Arc::new(OwnPrograms {
+            let injector = Arc::new(OwnPrograms {
                 programs: &cluster.programs,
                 is_ready: move |state: &State| cluster.is_ready(state, self.client, self.routes),
                 restart_limit: self.restart_limit,
             });
-            capabilities.processes = Some(own.clone());
-            capabilities.disk = Some(own);
+            capabilities.processes = Some(injector.clone());
+            capabilities.disk = Some(injector);
         }
         capabilities
     }
@@ -70,12 +71,12 @@ impl<'a> ServiceFaults<'a> {
     /// The fault made of the commands that were prepared for it.
     fn prepared<'f>(&'f self, injection: Injection<'f>) -> Built<'f> {
         let victims = injection.victims();
-        let is_meant =
-            |prepared: &&Prepared| prepared.fault == injection.name && victims == [&prepared.victim];
-        let Prepared { commands, .. } = self
+        let is_for_injection =
+            |prepared: &&PreparedCommands| prepared.fault == injection.name && victims == [&prepared.victim];
+        let PreparedCommands { commands, .. } = self
             .commands
             .iter()
-            .find(is_meant)
+            .find(is_for_injection)
             .ok_or_else(|| injection.unsupported())?;
         Ok(Box::new(CommandFault::new(
             commands,
@@ -104,12 +105,12 @@ impl Injector<NetworkFault> for ServiceFaults<'_> {
 /// The faults of the kind `command`, for a target without nodes.
 #[derive(Debug)]
 pub struct OwnCommands {
-    all: Vec<Prepared>,
+    all: Vec<PreparedCommands>,
     logs: PathBuf,
 }
 
 impl OwnCommands {
-    /// Runs none yet.
+    /// Prepares the commands without running them.
     ///
     /// # Errors
     /// If a command cannot be built, or its program is not there.
@@ -121,7 +122,7 @@ impl OwnCommands {
             &client.scope,
             &trial.run.data_directory(trial.number),
         )?;
-        must_be_there(&all)?;
+        require_executables(&all)?;
 
         Ok(Self {
             all,
@@ -156,13 +157,13 @@ where
     }
 }
 
-/// The commands of the faults that the user wrote as commands. Runs nothing, and reports commands that cannot be built.
+/// Expands the commands of every `command` fault of `plan`, for each possible victim. Runs nothing.
 pub(crate) fn commands(
     service: &Service,
     plan: &Plan,
     scope: &Scope,
     scratch: &Path,
-) -> Result<Vec<Prepared>, TrialError> {
+) -> Result<Vec<PreparedCommands>, TrialError> {
     let mut prepared = Vec::new();
     for fault in &plan.faults {
         let Some(Primitive::Command(commands)) = fault.kind.primitive() else {
@@ -186,7 +187,7 @@ pub(crate) fn commands(
                 environment: Vec::new(),
                 folder: (!service.folder.as_os_str().is_empty()).then(|| service.folder.clone()),
             };
-            prepared.push(Prepared {
+            prepared.push(PreparedCommands {
                 fault: fault.name.clone(),
                 victim: victim.clone(),
                 commands,
@@ -197,8 +198,8 @@ pub(crate) fn commands(
 }
 
 /// Refuses commands whose programs are not there.
-pub(crate) fn must_be_there(all: &[Prepared]) -> Result<(), TrialError> {
-    for Prepared { fault, commands, .. } in all {
+pub(crate) fn require_executables(all: &[PreparedCommands]) -> Result<(), TrialError> {
+    for PreparedCommands { fault, commands, .. } in all {
         commands.check().map_err(|error| {
             let help = "a fault's commands are looked for like those of programs";
             TrialError::input(format!("fault `{fault}`: {error}"), help)

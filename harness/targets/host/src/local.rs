@@ -13,7 +13,7 @@ use tally_request::Scope;
 use tally_trial::{Crash, Trial, TrialError};
 
 use crate::cluster::Cluster;
-use crate::fault::{self, Prepared, ServiceFaults};
+use crate::fault::{self, PreparedCommands, ServiceFaults};
 use crate::listed;
 use crate::peers::PeerNetwork;
 use crate::routes::ProxiedRoutes;
@@ -31,7 +31,7 @@ pub struct LocalService<'a> {
     /// The addresses of the nodes that have a URL.
     pub(crate) listed: listed::Addresses,
     /// The commands of command-based faults.
-    pub(crate) commands: Vec<Prepared>,
+    pub(crate) commands: Vec<PreparedCommands>,
 }
 
 impl<'a> LocalService<'a> {
@@ -63,7 +63,8 @@ impl<'a> LocalService<'a> {
         let routed = service.routed_nodes();
         let targets = service.nodes().filter(|node| routed.contains(&node.name));
         let targets = targets.filter_map(|node| {
-            let direct = || routes.unaffected(node.port_key(service.topology.port.as_deref()), &client.scope);
+            let direct =
+                || routes.fault_free_address(node.port_key(service.topology.port.as_deref()), &client.scope);
             Some(TargetNode {
                 name: node.name.clone(),
                 address: routes
@@ -76,7 +77,7 @@ impl<'a> LocalService<'a> {
 
         let data = trial.run.data_directory(trial.number);
         let commands = fault::commands(service, trial.plan, &client.scope, &data)?;
-        fault::must_be_there(&commands)?;
+        fault::require_executables(&commands)?;
         Ok(Self {
             client,
             routes,
@@ -159,12 +160,17 @@ impl<'a> LocalService<'a> {
     }
 }
 
-/// The fault to name if the service is down at the end. `is_single` says that it has one node.
-fn fault_to_blame(faults: &[FaultRecord], is_single: bool) -> Option<&FaultRecord> {
+/// The fault to name if the service is down at the end: normally the first that took effect and was not healed, or else
+/// the last that took effect. `is_single_node` says that the service has one node.
+fn fault_to_blame(faults: &[FaultRecord], is_single_node: bool) -> Option<&FaultRecord> {
     let effective = || faults.iter().filter(|fault| fault.effective.is_some());
 
-    // A single node that was ready after a later fault did come back.
-    let last_healed = effective().rfind(|fault| is_single && fault.healed.is_some());
+    // A single node that was ready after one fault has survived the earlier ones, so those are skipped.
+    let last_healed = if is_single_node {
+        effective().rfind(|fault| fault.healed.is_some())
+    } else {
+        None
+    };
     let since = last_healed.map_or(0, |fault| fault.planned);
     let unhealed = effective().find(|fault| fault.healed.is_none() && fault.planned >= since);
     let fault = unhealed.or_else(|| effective().next_back())?;
@@ -172,7 +178,7 @@ fn fault_to_blame(faults: &[FaultRecord], is_single: bool) -> Option<&FaultRecor
     let is_cause = |earlier: &&FaultRecord| {
         earlier.planned < fault.planned && earlier.recovered.is_none() && !earlier.failing_by_load.is_empty()
     };
-    if is_single && let Some(cause) = effective().find(is_cause) {
+    if is_single_node && let Some(cause) = effective().find(is_cause) {
         return Some(cause);
     }
     Some(fault)

@@ -1,11 +1,13 @@
-//! The links between nodes: those of Tally's own switch, or of a network that something else has set up.
+//! The interface for packet faults between the nodes of a service. Tally's virtual switch implements it for programs in
+//! network namespaces, and the container target for containers.
 
 use std::collections::BTreeMap;
 
 use tally_core::{FaultError, Injection};
 use tally_network::{Action, Counts, Injected, Network, Rule};
 
-/// Carries out faults between nodes. They are numbered as the service lists them, followed by its outsiders and the clients.
+/// Carries out faults between nodes. Rules name them by index: the service's nodes in order, then the outside servers
+/// that they use, then the load's clients.
 pub trait PeerNetwork: Sync {
     /// Starts a fault, in addition to the others.
     ///

@@ -21,7 +21,8 @@ pub struct ProgramsTarget<'a>(pub &'a Service);
 impl Target for ProgramsTarget<'_> {
     fn start<'a>(&'a self, trial: &'a Trial<'a>) -> Result<Box<dyn Deployment + 'a>, TrialError> {
         if startup_fault(trial.experiment).is_some() {
-            // A service that cannot start at all must not be blamed on the fault.
+            // A power loss is planned during start-up. First start once without faults, so that a service that cannot
+            // start at all is not blamed on the fault.
             let mut control = self.deploy(trial, &[])?;
             control
                 .cluster
@@ -44,13 +45,13 @@ impl ProgramsTarget<'_> {
         let data = trial.run.data_directory(trial.number);
         let access = GuardedAccess::new(DataAccess::open(&data)?)
             .map_err(|error| TrialError::Setup(format!("cannot start a supervisor: {error}")))?;
-        disks::must_be_possible(trial.experiment)?;
+        disks::require_fuse(trial.experiment)?;
         let scope = scope::of_trial(service)?;
         let (addresses, url) = match &service.url {
             Some(url) => (address::addresses(service, url)?, url.clone()),
             None => scope::own_url(service, &scope).map(|url| (address::own(url.port), url))?,
         };
-        must_be_free(service, &addresses)?;
+        require_free_ports(service, &addresses)?;
         let local = LocalService::new(trial, service, url, addresses, scope)?;
         Ok(Box::new(RunningPrograms {
             cluster: Cluster::new(&local.client, &local.routes, &data, faults)?,
@@ -208,7 +209,7 @@ impl Deployment for RunningPrograms<'_> {
 
 /// Refuses to start a program on a port where another one listens, which would get the load. A port that is not in the program's
 /// command is not checked: it may belong to a proxy in front of the program.
-fn must_be_free(service: &Service, addresses: &[SocketAddr]) -> Result<(), TrialError> {
+fn require_free_ports(service: &Service, addresses: &[SocketAddr]) -> Result<(), TrialError> {
     for node in service.programs.iter().filter(|node| !node.shares_ports()) {
         for port in node.ports.iter().filter_map(|port| port.fixed) {
             if std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))
@@ -229,12 +230,12 @@ fn must_be_free(service: &Service, addresses: &[SocketAddr]) -> Result<(), Trial
             .iter()
             .filter(|program| program.name == service.first_target_name())
             .flat_map(Program::words);
-        let is_given = words.any(|word| {
+        let is_in_command = words.any(|word| {
             word.text()
                 .split(|c: char| !c.is_ascii_digit())
                 .any(|number| number == port)
         });
-        if is_given && TcpStream::connect_timeout(address, Duration::from_secs(1)).is_ok() {
+        if is_in_command && TcpStream::connect_timeout(address, Duration::from_secs(1)).is_ok() {
             return Err(TrialError::Setup(format!(
                 "another program already listens on {address}: end it, or leave `command` out to test that one"
             )));

@@ -3,6 +3,8 @@
 //! With namespaces, a switch forwards the packets between the nodes, and the proxy relays only what enters or leaves them: the load,
 //! probes, and connections to dependencies. It also relays those to a port whose HTTP requests a fault affects. Without
 //! namespaces, a client is given the port of a proxy instead of the server's.
+//!
+//! A link is the traffic from one client to one port of a node. A route is the proxy's listener for one link.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -78,7 +80,7 @@ impl ProxiedRoutes {
             all: service.declared_links(),
             ..Self::default()
         };
-        let is_isolated = opened.network.is_some();
+        let has_namespaces = opened.network.is_some();
         let may_be_hit = |link: &Link| {
             faults
                 .iter()
@@ -87,7 +89,7 @@ impl ProxiedRoutes {
         // With namespaces, relay the load, the links to dependencies and the ports with HTTP faults. Without
         // namespaces, relay only the links that a fault may hit.
         opened.all.retain(|link| {
-            if is_isolated {
+            if has_namespaces {
                 link.from == LOAD || service.nodes_of(&link.to).is_empty() || http_ports.contains(&link.port)
             } else {
                 link.can_redirect && may_be_hit(link)
@@ -108,6 +110,7 @@ impl ProxiedRoutes {
         let mut control = Vec::new();
         for link in &opened.all {
             let local_port = scope::port(scope, &link.port.key);
+            // The route leads to the node's port on loopback, or else to the node's own URL, or else to the service's.
             let addresses = listed.get(&link.to).map_or(addresses, std::slice::from_ref);
             let mut to = local_port.map_or_else(|| addresses.to_vec(), address::own);
             let same_family = to
@@ -126,7 +129,7 @@ impl ProxiedRoutes {
                 to = namespace.addresses(port).into();
             }
             let port = match local_port {
-                Some(port) if is_isolated => port,
+                Some(port) if has_namespaces => port,
                 _ => reserve_port().map_err(failed)?,
             };
             let route = Route {
@@ -137,7 +140,8 @@ impl ProxiedRoutes {
                 listens_everywhere: false,
                 is_http: is_http(link),
             };
-            if is_isolated && link.from == LOAD {
+            // Probes also need the proxy to enter the namespace, so they get a second route, which no fault hits.
+            if has_namespaces && link.from == LOAD {
                 control.push(Route {
                     port: 0,
                     ..route.clone()
@@ -177,7 +181,7 @@ impl ProxiedRoutes {
     }
 
     /// An address of the port `key` that no network fault affects.
-    pub(crate) fn unaffected(&self, key: &str, scope: &Scope) -> Option<SocketAddr> {
+    pub(crate) fn fault_free_address(&self, key: &str, scope: &Scope) -> Option<SocketAddr> {
         match self.control.iter().position(|known| known == key) {
             Some(index) => self.address(self.all.len() + index),
             None => Some(SocketAddr::from((Ipv4Addr::LOCALHOST, scope::port(scope, key)?))),

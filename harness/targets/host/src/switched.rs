@@ -1,4 +1,7 @@
 //! Decides whether the nodes get namespaces with a switch between them, and reports nodes that never talked.
+//!
+//! In its own network namespace, a node sends every packet through Tally's virtual switch, where a fault can affect it.
+//! The alternative is a TCP proxy, which sees only the connections that are pointed at its ports.
 
 use std::collections::BTreeSet;
 
@@ -11,8 +14,10 @@ use tally_trial::TrialError;
 /// File descriptors to allow for each node: those of the switch, and spare sockets.
 pub(crate) const FILES_PER_NODE: usize = 40;
 
-/// Creates the network if the experiment needs it, or if it has peers and a network fault and this host has namespaces. Its nodes are
-/// in the order of the programs. The proxy takes the connections to `http_ports` in each of them.
+/// Creates the namespaces and their switch if the experiment requires them or would benefit from them. In the second
+/// case, a host without namespaces falls back to the proxy, and `None` is returned.
+///
+/// The nodes are in the order of the programs. In every namespace, connections to `http_ports` go to the proxy.
 pub(crate) fn create(
     service: &Service,
     faults: &[(&FaultSpec, NetworkFault)],
@@ -23,6 +28,7 @@ pub(crate) fn create(
         return Ok(None);
     }
 
+    // What requires namespaces, worded as the subject of the error message below.
     let needed_by = match (service.separate_host(), service.topology.links) {
         (Some(node), _) => Some(format!(
             "for `{{{{ host }}}}` or its fixed ports, the program `{}`",
@@ -120,13 +126,15 @@ pub(crate) fn warnings(service: &Service, network: &Network, dropped: u64) -> Ve
 
     let indices: Vec<usize> = (0..nodes.len()).collect();
     for cluster in indices.chunk_by(|one, next| nodes[*one].group() == nodes[*next].group()) {
+        // Find all nodes that traffic connects to the cluster's first node, directly or through others.
         let mut reached = BTreeSet::from([cluster[0]]);
         let mut pending = vec![cluster[0]];
         while let Some(node) = pending.pop() {
-            pending.extend(
-                (0..nodes.len())
-                    .filter(|other| network.exchanged(node, *other) > 0 && reached.insert(*other)),
-            );
+            for other in 0..nodes.len() {
+                if network.exchanged(node, other) > 0 && reached.insert(other) {
+                    pending.push(other);
+                }
+            }
         }
 
         let unreached: Vec<&str> = cluster

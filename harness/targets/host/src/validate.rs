@@ -12,11 +12,12 @@ use crate::{disks, fault, listed};
 /// # Errors
 /// What is wrong, and where.
 pub fn check_files(experiment: &Experiment, service: &Service, plan: &Plan) -> Result<(), TrialError> {
-    disks::must_be_possible(experiment)?;
+    disks::require_fuse(experiment)?;
     tally_load::check_files(experiment, service, plan, |scope| {
         let scratch = tempfile::tempdir()
             .map_err(|error| TrialError::Setup(format!("no temporary directory: {error}")))?;
         fault::commands(service, plan, scope, scratch.path())?;
+        // Nothing is dialled here, so any address will do.
         listed::members(experiment, service, scope, &|_| Some(([127, 0, 0, 1], 1).into()))?;
         for program in &service.programs {
             Node::bind(

@@ -1,4 +1,5 @@
-//! Tally's side: calls an agent, keeps it alive, and notices when the way to it breaks or stalls.
+//! The client of a node agent, Tally's helper process that injects faults on the containers' machine. It sends calls
+//! and heartbeats over the agent's standard streams, and notices when that connection breaks or stalls.
 
 use std::net::{IpAddr, SocketAddr};
 use std::process::{Command, Stdio};
@@ -13,12 +14,14 @@ use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 
-use super::protocol::{Call, Failure, HEADER, SILENCE, Tunnel, WINDOWS, decode};
+use super::protocol::{
+    CONNECTION_WINDOW, Call, Failure, HEADER, SILENCE_TIMEOUT, STREAM_WINDOW, Tunnel, decode,
+};
 use crate::command::{content, last_lines};
 use crate::lock;
 
 const START_TIMEOUT: Duration = Duration::from_mins(1);
-const HEARTBEAT: Duration = Duration::from_millis(250);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long the heartbeats took.
 #[derive(Debug, Default)]
@@ -56,11 +59,9 @@ async fn exchange<T: DeserializeOwned>(
     let request = http::Request::post("http://agent/")
         .header(HEADER, serde_json::to_vec(call)?)
         .body(())?;
-    let (response, body) = sender
-        .clone()
-        .ready()
-        .await?
-        .send_request(request, !matches!(call, Call::Dial { .. }))?;
+    // Only a `Dial` has a body: the bytes of its TCP connection.
+    let ends_stream = !matches!(call, Call::Dial { .. });
+    let (response, body) = sender.clone().ready().await?.send_request(request, ends_stream)?;
     let response = response.await?;
     Ok((decode(response.headers())?, Tunnel(body, response.into_body())))
 }
@@ -68,13 +69,13 @@ async fn exchange<T: DeserializeOwned>(
 impl Agent {
     /// Runs `command`, and returns when the agent behind it has replied.
     pub(crate) fn start(command: Command, runtime: &Handle) -> Result<Arc<Self>, String> {
-        let errors = tempfile::tempfile().map_err(|error| error.to_string())?;
+        let stderr_file = tempfile::tempfile().map_err(|error| error.to_string())?;
         let started = runtime.block_on(async {
             let mut command = tokio::process::Command::from(command);
             command
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
-                .stderr(errors.try_clone()?);
+                .stderr(stderr_file.try_clone()?);
             let mut child = command.kill_on_drop(true).spawn()?;
             let (output, input) = child
                 .stdout
@@ -82,13 +83,14 @@ impl Agent {
                 .zip(child.stdin.take())
                 .ok_or("it has no pipes")?;
             let (sender, connection) = h2::client::Builder::new()
-                .initial_window_size(WINDOWS[0])
-                .initial_connection_window_size(WINDOWS[1])
+                .initial_window_size(STREAM_WINDOW)
+                .initial_connection_window_size(CONNECTION_WINDOW)
                 .max_local_error_reset_streams(None)
                 .handshake(tokio::io::join(output, input))
                 .await?;
             let connection = tokio::spawn(connection).abort_handle();
-            let host: Option<String> = timeout(START_TIMEOUT, exchange(&sender, &Call::Ping)).await??.0?;
+            let (reply, _) = timeout(START_TIMEOUT, exchange(&sender, &Call::Ping)).await??;
+            let host: Option<String> = reply?;
             Ok::<_, Failure>(Arc::new(Self {
                 api_server: host.and_then(|host| host.parse().ok()),
                 lost: OnceLock::new(),
@@ -99,8 +101,12 @@ impl Agent {
                 child: child.into(),
             }))
         });
-        let agent = started
-            .map_err(|error| format!("{error}; {}", last_lines(&content(&errors).unwrap_or_default())))?;
+        let agent = started.map_err(|error| {
+            format!(
+                "{error}; {}",
+                last_lines(&content(&stderr_file).unwrap_or_default())
+            )
+        })?;
         runtime.spawn(Arc::clone(&agent).send_heartbeats());
         Ok(agent)
     }
@@ -109,26 +115,27 @@ impl Agent {
         while self.lost.get().is_none() {
             let begun = Instant::now();
             if self.send::<Option<String>>(&Call::Ping).await.is_ok() {
-                let (mut all, took) = (lock(&self.round_trips), begun.elapsed());
-                all.longest = all.longest.max(took);
-                all.total += took;
-                all.count += 1;
+                let mut round_trips = lock(&self.round_trips);
+                let elapsed = begun.elapsed();
+                round_trips.longest = round_trips.longest.max(elapsed);
+                round_trips.total += elapsed;
+                round_trips.count += 1;
             }
-            sleep(HEARTBEAT).await;
+            sleep(HEARTBEAT_INTERVAL).await;
         }
     }
 
     /// Sends a call with a timeout. An empty error means that only this stream was reset. Any other failure of the connection
     /// marks the agent as lost.
     async fn send<T: DeserializeOwned>(&self, call: &Call) -> Result<(T, Tunnel), String> {
-        let why = match timeout(SILENCE, exchange(&self.sender, call)).await {
+        let why = match timeout(SILENCE_TIMEOUT, exchange(&self.sender, call)).await {
             Ok(Ok((reply, tunnel))) => return Ok((reply?, tunnel)),
             // The server reset the connection as soon as it had accepted it.
             Ok(Err(error)) if error.downcast_ref().is_some_and(h2::Error::is_reset) => {
                 return Err(String::new());
             }
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no reply within {SILENCE:?}"),
+            Err(_) => format!("no reply within {SILENCE_TIMEOUT:?}"),
         };
         self.connection.abort();
         Err(self
@@ -141,7 +148,7 @@ impl Agent {
         Ok(self.runtime.block_on(self.send(call))?.0)
     }
 
-    /// None if the server does not accept the connection.
+    /// Opens a TCP connection to `to` through the agent. Returns `None` if the server does not accept it.
     pub(crate) async fn dial(
         &self,
         sandbox: Option<String>,
@@ -154,11 +161,11 @@ impl Agent {
         }
     }
 
-    /// Closes its input, and waits until it has ended its faults.
+    /// Closes the agent's input, and waits until the agent has ended its faults and exited.
     pub(crate) fn stop(&self) {
         self.connection.abort();
         let _ends_by_itself = self
             .runtime
-            .block_on(async { timeout(SILENCE, self.child.lock().await.wait()).await });
+            .block_on(async { timeout(SILENCE_TIMEOUT, self.child.lock().await.wait()).await });
     }
 }

@@ -1,5 +1,7 @@
-//! The first process of an agent's pod. It only waits for the agent, which Tally starts with `kubectl exec`: Kubernetes logs what a
-//! first process prints, and that would be every response of the service.
+//! The holder: the first process of a node agent's pod, which only keeps the pod alive while the agent runs.
+//!
+//! The agent itself is started with `kubectl exec`. It cannot be the first process, because Kubernetes logs that
+//! process's output, and the agent's output carries every response of the service.
 
 use std::time::Duration;
 
@@ -16,15 +18,16 @@ pub const POD_VARIABLE: &str = "TALLY_AGENT_POD";
 const START_TIMEOUT: Duration = Duration::from_mins(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The abstract socket by which each of the two notices the other's end; none outside a pod.
-fn socket() -> Option<String> {
+/// The abstract Unix socket by which the holder and the agent notice each other's exit; `None` outside a pod.
+fn socket_name() -> Option<String> {
     Some(format!("\0tally-{}", std::env::var(POD_VARIABLE).ok()?))
 }
 
-/// Returns when the agent has exited. Exiting earlier would get it killed before it has ended its faults.
+/// Runs in the holder, and returns when the agent has exited. On SIGTERM it only tells the agent to stop: if the holder
+/// exited first, the agent would be killed before it has ended its faults.
 pub(super) async fn hold() -> Result<(), Failure> {
     let listener =
-        UnixListener::bind(socket().ok_or("`tally serve node-agent` is started by Tally itself")?)?;
+        UnixListener::bind(socket_name().ok_or("`tally serve node-agent` is started by Tally itself")?)?;
     let (mut agent, _) = timeout(START_TIMEOUT, listener.accept()).await??;
     let mut terminate = signal(SignalKind::terminate())?;
     loop {
@@ -35,9 +38,10 @@ pub(super) async fn hold() -> Result<(), Failure> {
     }
 }
 
-/// Returns when the pod is being deleted. The socket stays open until this process exits.
-pub(super) async fn released() {
-    let Some(name) = socket() else {
+/// Runs in the agent, and returns when the pod is being deleted. The socket is leaked so that it stays open until the
+/// agent exits.
+pub(super) async fn until_pod_deleted() {
+    let Some(name) = socket_name() else {
         return std::future::pending().await;
     };
     loop {

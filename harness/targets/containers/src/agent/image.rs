@@ -18,13 +18,14 @@ pub fn build_image() -> Result<String, String> {
 fn build() -> io::Result<String> {
     let run = |command: &mut Command| output(command).map_err(io::Error::other);
     let (program, mut hasher) = (std::env::current_exe()?, DefaultHasher::new());
+    // The tag is a hash of the executable's size and modification time, so a new build gets a new image.
     let file = program.metadata()?;
     (file.len(), file.modified()?).hash(&mut hasher);
     let name = format!("tally-node-agent:{:016x}", hasher.finish());
     if run(&mut docker(&["image", "inspect", &name])).is_ok() {
         return Ok(name);
     }
-    // A static executable has none.
+    // The image also needs the shared libraries. `ldd` may fail for a static executable, which has none.
     let libraries = run(Command::new("ldd").arg(&program)).unwrap_or_default();
     let libraries = libraries
         .split_whitespace()

@@ -24,7 +24,7 @@ pub(crate) struct InterceptorSpec {
 }
 
 pub(super) struct Interceptor {
-    /// It is dropped first, so that no connection is led to a closed port.
+    /// Diverts the peers' connections to the proxy. It is dropped first, so that none is diverted to a closed port.
     redirect: Redirect,
     pub(super) proxy: Proxy,
 }
@@ -46,12 +46,12 @@ impl Interceptor {
             redirect: Redirect::open()?,
             proxy: Proxy::start(spec.links.iter().map(route).collect())?,
         };
-        interceptor.follow_clients(spec)?;
+        interceptor.update_clients(spec)?;
         Ok(interceptor)
     }
 
-    /// Takes the present addresses of the peers. Call it in the network of the container.
-    pub(super) fn follow_clients(&self, spec: &InterceptorSpec) -> io::Result<()> {
+    /// Diverts the connections from the peers' current addresses. Call it in the container's network namespace.
+    pub(super) fn update_clients(&self, spec: &InterceptorSpec) -> io::Result<()> {
         let mut redirections = Vec::new();
         for (route, link) in spec.links.iter().enumerate() {
             redirections.extend(link.client.iter().map(|client| Redirection {

@@ -20,9 +20,10 @@ use crate::lock;
 /// Anything shorter is no id of a container or pod, and could match the cgroups of others.
 const MIN_ID_LENGTH: usize = 32;
 /// How long processes may take to stop or to continue.
-const TIMEOUT: Duration = Duration::from_secs(5);
+const SIGNAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// systemd writes the dashes of a pod's id as underscores. CRI-O's monitor has the id too, and is not part of the container.
+/// Whether the text of `/proc/PID/cgroup` places a process in the container or pod `id`. systemd writes the dashes of a
+/// pod's id as underscores. CRI-O's monitor, `conmon`, has the id too, but is not part of the container.
 fn cgroups_contain(cgroups: &str, id: &str) -> bool {
     id.len() >= MIN_ID_LENGTH
         && (cgroups.contains(id) || cgroups.contains(&id.replace('-', "_")))
@@ -107,11 +108,14 @@ impl<'a> Container<'a> {
     /// Sends SIGKILL to all its processes.
     pub fn kill(self) -> io::Result<()> {
         let all = processes_of(self.id);
-        all.first().ok_or_else(no_process_error)?;
+        if all.is_empty() {
+            return Err(no_process_error());
+        }
         all.iter()
             .try_for_each(|process| self.signal(process.id, Signal::KILL))
     }
 
+    /// Sends SIGTERM, SIGINT or SIGQUIT to the first process. Any other `name` kills all processes.
     pub(super) fn send(self, name: &str) -> io::Result<()> {
         let signal_kind = match name {
             "SIGTERM" => Signal::TERM,
@@ -125,7 +129,7 @@ impl<'a> Container<'a> {
     /// Signals each process until `is_done` holds for all, also for those that were forked meanwhile. Returns their number.
     fn send_until(self, signal_kind: Signal, is_done: fn(&Process) -> bool) -> io::Result<usize> {
         let (begun, mut all) = (Instant::now(), processes_of(self.id));
-        while begun.elapsed() < TIMEOUT {
+        while begun.elapsed() < SIGNAL_TIMEOUT {
             for process in &all {
                 self.signal(process.id, signal_kind)?;
             }
@@ -135,11 +139,12 @@ impl<'a> Container<'a> {
             }
         }
         Err(io::Error::other(format!(
-            "its processes did not react within {TIMEOUT:?}"
+            "its processes did not react within {SIGNAL_TIMEOUT:?}"
         )))
     }
 
-    /// Returns the number of its processes once all are stopped. One that waits in the kernel stops before it runs again.
+    /// Stops all processes, and returns their number. A process in uninterruptible sleep (state `D`) counts as stopped,
+    /// because it stops before it runs again.
     pub fn pause(self) -> io::Result<usize> {
         let count = self.send_until(Signal::STOP, |process| {
             process.is_stopped() || process.state == 'D'
@@ -153,7 +158,8 @@ impl<'a> Container<'a> {
     }
 }
 
-/// `/proc/PID/status` lists the ids of a process on this host, on its node of kind, and in its container.
+/// The id that a process has inside its kind node. `NSpid` in `/proc/PID/status` lists its ids on this host, on the
+/// node and in the container, in that order.
 fn id_on_node(status: &str) -> Option<u32> {
     let ids = status.lines().find_map(|line| line.strip_prefix("NSpid:"))?;
     match ids.split_whitespace().collect::<Vec<_>>()[..] {
@@ -169,13 +175,13 @@ pub(super) struct Networks(Mutex<BTreeMap<String, u32>>);
 impl Networks {
     /// Whether `sandbox` lives, and all its processes use the agent's network.
     pub(super) fn is_on_machine(sandbox: &str) -> io::Result<bool> {
-        let own = std::fs::metadata("/proc/self/ns/net")?.ino();
+        let agent_namespace = std::fs::metadata("/proc/self/ns/net")?.ino();
         let networks: Vec<_> = processes_of(sandbox)
             .iter()
             .filter_map(|process| std::fs::metadata(format!("/proc/{}/ns/net", process.id)).ok())
             .collect();
 
-        Ok(!networks.is_empty() && networks.iter().all(|network| network.ino() == own))
+        Ok(!networks.is_empty() && networks.iter().all(|network| network.ino() == agent_namespace))
     }
 
     /// Runs `work` in the network of `sandbox`; none if it has no process outside the agent's network, which is the machine's.
@@ -184,19 +190,22 @@ impl Networks {
         sandbox: &str,
         work: impl FnOnce() -> io::Result<T> + Send,
     ) -> io::Result<Option<T>> {
-        let own = std::fs::metadata("/proc/self/ns/net")?.ino();
-        let open = |process: u32| {
+        let agent_namespace = std::fs::metadata("/proc/self/ns/net")?.ino();
+        let open_namespace = |process: u32| {
             let file = File::open(format!("/proc/{process}/ns/net")).ok()?;
-            (belongs_to(process, sandbox) && file.metadata().ok()?.ino() != own).then_some((process, file))
+            (belongs_to(process, sandbox) && file.metadata().ok()?.ino() != agent_namespace)
+                .then_some((process, file))
         };
-        let known = lock(&self.0).get(sandbox).copied();
-        let Some((process, file)) = known
-            .and_then(open)
-            .or_else(|| processes_of(sandbox).iter().find_map(|process| open(process.id)))
-        else {
+        let cached_process = lock(&self.0).get(sandbox).copied();
+        let Some((process, file)) = cached_process.and_then(open_namespace).or_else(|| {
+            processes_of(sandbox)
+                .iter()
+                .find_map(|process| open_namespace(process.id))
+        }) else {
             return Ok(None);
         };
         lock(&self.0).insert(sandbox.to_owned(), process);
+        // Joining a namespace changes the calling thread, so the work gets a thread of its own.
         let inside = || {
             move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))?;
             work().map(Some)

@@ -22,10 +22,11 @@ use super::interceptor::InterceptorSpec;
 /// The header that carries the JSON. Its name changes with the format, so that a mismatch of versions is detected.
 pub(super) const HEADER: &str = "tally-2";
 /// After this long without a call or a reply, the other side counts as gone.
-pub(super) const SILENCE: Duration = Duration::from_secs(15);
-/// The HTTP/2 flow-control windows in bytes: first for one tunnelled connection, then for all together. Connections to a paused
-/// node must not use up the window of the others.
-pub(super) const WINDOWS: [u32; 2] = [256 << 10, 1 << 30];
+pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(15);
+/// The HTTP/2 flow-control window of one tunnelled connection, in bytes.
+pub(super) const STREAM_WINDOW: u32 = 256 << 10;
+/// The window of all streams together. It is large so that connections to a paused node do not starve the others.
+pub(super) const CONNECTION_WINDOW: u32 = 1 << 30;
 
 pub(super) type Failure = Box<dyn Error + Send + Sync>;
 
@@ -91,7 +92,7 @@ pub(super) fn decode<T: DeserializeOwned>(headers: &http::HeaderMap) -> Result<T
 pub(crate) struct Tunnel(pub(super) SendStream<Bytes>, pub(super) RecvStream);
 
 impl Tunnel {
-    /// Passes on bytes, ends and resets in both directions.
+    /// Copies bytes between the tunnel and `socket` in both directions, and passes on a close or a reset.
     pub(crate) async fn join(self, mut socket: TcpStream) {
         let Self(mut sender, mut receiver) = self;
         let (mut reader, mut writer) = socket.split();

@@ -1,4 +1,8 @@
-//! The agent's side: carries out calls, and ends every fault before it exits.
+//! The node agent: Tally's helper process on the containers' machine. It carries out the calls that arrive on its
+//! standard input, and ends every fault before it exits.
+//!
+//! A sandbox is the container or pod that owns a network namespace. A tap applies a fault to the packets in such a
+//! namespace, and an interceptor is an HTTP proxy inside it.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
@@ -23,21 +27,24 @@ use tokio::time::{sleep, timeout};
 use super::holder;
 use super::interceptor::{Interceptor, InterceptorSpec};
 use super::processes::{Container, Networks};
-use super::protocol::{Call, Failure, HEADER, SILENCE, Tunnel, WINDOWS, decode};
+use super::protocol::{
+    CONNECTION_WINDOW, Call, Failure, HEADER, SILENCE_TIMEOUT, STREAM_WINDOW, Tunnel, decode,
+};
 use crate::lock;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// More connections than a load may have.
 const MAX_CONNECTIONS: usize = 1 << 15;
 
-enum Active {
+enum ActiveFault {
     Pause(String),
     Tap(Tap),
     Interceptor(Interceptor),
     Http(Vec<InjectedHttp>),
 }
 
-impl Active {
+impl ActiveFault {
+    /// Ends the fault, and returns the reply for Tally. A tap does not deliver held packets to `stale` addresses.
     fn end(self, stale: Vec<IpAddr>) -> io::Result<Value> {
         match self {
             Self::Pause(container) => Container::new(&container).resume().map(|_| Value::Null),
@@ -51,7 +58,7 @@ impl Active {
 #[derive(Default)]
 struct Server {
     networks: Networks,
-    faults: Mutex<BTreeMap<u64, Active>>,
+    faults: Mutex<BTreeMap<u64, ActiveFault>>,
 }
 
 /// Runs a node agent until Tally is done or gone.
@@ -76,23 +83,24 @@ pub fn serve() -> Result<(), String> {
 
 async fn accept(server: &Arc<Server>) -> Result<(), Failure> {
     let Ok(input) = pipe::Receiver::from_owned_fd(io::stdin().as_fd().try_clone_to_owned()?) else {
+        // Without a pipe from Tally, this is the first process of the agent's pod, which only keeps the pod alive.
         return holder::hold().await;
     };
     let output = pipe::Sender::from_owned_fd(io::stdout().as_fd().try_clone_to_owned()?)?;
-    let mut released = tokio::spawn(holder::released());
+    let mut pod_deleted = tokio::spawn(holder::until_pod_deleted());
     let mut terminate = signal(SignalKind::terminate())?;
     let handshake = h2::server::Builder::new()
-        .initial_window_size(WINDOWS[0])
-        .initial_connection_window_size(WINDOWS[1])
+        .initial_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
         .max_pending_accept_reset_streams(MAX_CONNECTIONS)
         .max_local_error_reset_streams(None)
         .handshake(tokio::io::join(input, output));
-    let mut connection = timeout(SILENCE, handshake).await??;
+    let mut connection = timeout(SILENCE_TIMEOUT, handshake).await??;
     loop {
         let next = tokio::select! {
-            next = timeout(SILENCE, connection.accept()) => next?,
+            next = timeout(SILENCE_TIMEOUT, connection.accept()) => next?,
             _ = terminate.recv() => None,
-            _ = &mut released => None,
+            _ = &mut pod_deleted => None,
         };
         let Some(Ok((request, respond))) = next else {
             return Ok(());
@@ -137,7 +145,11 @@ impl Server {
     /// A socket in the network from which `to` may be dialled, if there is one.
     fn socket(&self, sandbox: Option<&str>, to: IpAddr) -> io::Result<Option<TcpSocket>> {
         let Some(sandbox) = sandbox else {
-            return (!to.is_loopback()).then(|| open(to)).transpose();
+            // From the agent's own network, a loopback address would not lead to the node.
+            if to.is_loopback() {
+                return Ok(None);
+            }
+            return open(to).map(Some);
         };
 
         match self.networks.enter(sandbox, || open_if_held(to))? {
@@ -170,7 +182,7 @@ impl Server {
                 Container::new(&container).send(&signal).map(|()| Value::Null)?
             }
             Call::Pause { id, container, limit } => {
-                lock(&self.faults).insert(id, Active::Pause(container.clone()));
+                lock(&self.faults).insert(id, ActiveFault::Pause(container.clone()));
                 tokio::spawn(async move {
                     sleep(limit).await;
                     self.end(id, Vec::new())
@@ -184,10 +196,11 @@ impl Server {
                 limit,
             } => {
                 let tap = self.networks.enter(&sandbox, || Tap::open(&spec, limit))?;
-                json!(
-                    tap.map(|tap| lock(&self.faults).insert(id, Active::Tap(tap)))
-                        .is_some()
-                )
+                let is_open = tap.is_some();
+                if let Some(tap) = tap {
+                    lock(&self.faults).insert(id, ActiveFault::Tap(tap));
+                }
+                json!(is_open)
             }
             Call::Intercept { id, sandbox, spec } => json!(self.intercept(id, &sandbox, &spec)?),
             Call::InjectHttp {
@@ -199,14 +212,15 @@ impl Server {
                 limit,
             } => {
                 let mut faults = lock(&self.faults);
-                let Some(Active::Interceptor(Interceptor { proxy, .. })) = faults.get(&interceptor) else {
+                let Some(ActiveFault::Interceptor(Interceptor { proxy, .. })) = faults.get(&interceptor)
+                else {
                     return Err("there is no such proxy".into());
                 };
                 let injected = routes
                     .iter()
                     .map(|route| proxy.inject_http(*route, fault.clone(), seed))
                     .collect();
-                faults.insert(id, Active::Http(injected));
+                faults.insert(id, ActiveFault::Http(injected));
 
                 let server = Arc::clone(&self);
                 tokio::spawn(async move {
@@ -220,8 +234,8 @@ impl Server {
                 Value::Null
             }
             Call::Report(id) => match lock(&self.faults).get(&id) {
-                Some(Active::Tap(tap)) => json!(tap.report()),
-                Some(Active::Http(injected)) => {
+                Some(ActiveFault::Tap(tap)) => json!(tap.report()),
+                Some(ActiveFault::Http(injected)) => {
                     json!(injected.iter().map(InjectedHttp::counts).collect::<Vec<_>>())
                 }
                 _ => return Err("there is no such fault".into()),
@@ -231,25 +245,25 @@ impl Server {
         })
     }
 
-    /// Returns whether the sandbox was there.
+    /// Opens the interceptor `id`, or updates its peers if it is open. Returns whether the sandbox was found.
     fn intercept(&self, id: u64, sandbox: &str, spec: &InterceptorSpec) -> io::Result<bool> {
         let mut faults = lock(&self.faults);
-        if let Some(Active::Interceptor(open)) = faults.get(&id) {
+        if let Some(ActiveFault::Interceptor(open)) = faults.get(&id) {
             return Ok(self
                 .networks
-                .enter(sandbox, || open.follow_clients(spec))?
+                .enter(sandbox, || open.update_clients(spec))?
                 .is_some());
         }
 
         let Some(opened) = self.networks.enter(sandbox, || Interceptor::open(spec))? else {
             return Ok(false);
         };
-        faults.insert(id, Active::Interceptor(opened));
+        faults.insert(id, ActiveFault::Interceptor(opened));
         Ok(true)
     }
 
     fn heal_http(&self, id: u64) {
-        if let Some(Active::Http(injected)) = lock(&self.faults).get(&id) {
+        if let Some(ActiveFault::Http(injected)) = lock(&self.faults).get(&id) {
             injected.iter().for_each(InjectedHttp::heal);
         }
     }
@@ -268,7 +282,7 @@ fn open(to: IpAddr) -> io::Result<TcpSocket> {
     }
 }
 
-/// None unless the network of this thread holds `address`, so that no packet to it leaves that network.
+/// A new socket, but only if `address` is local to this thread's network namespace, so that no packet leaves it.
 fn open_if_held(address: IpAddr) -> io::Result<Option<TcpSocket>> {
     match UdpSocket::bind((address, 0)) {
         Ok(_) => open(address).map(Some),

@@ -30,6 +30,7 @@ pub(super) struct Copied {
     pub(super) path: PathBuf,
 }
 
+/// Copies each of `originals` into a new volume of `project`, in parallel.
 pub(super) fn all(
     originals: &[Storage],
     project: &Docker,
@@ -43,9 +44,9 @@ pub(super) fn all(
     let copier = Copier {
         project,
         cx,
-        image: format!("{}:empty", project.own),
+        image: format!("{}:empty", project.own_project),
         labels: [
-            format!("--label={PROJECT_LABEL}={}", project.own),
+            format!("--label={PROJECT_LABEL}={}", project.own_project),
             format!("--label={owner}"),
         ],
     };
@@ -57,7 +58,7 @@ pub(super) fn all(
 
     let copies = in_parallel(originals.iter().enumerate(), |(index, original)| {
         cx.status(&format!("copying {original}"));
-        copier.copy(original, format!("{}-copy-{index}", project.own)).map_err(|why| {
+        copier.copy(original, format!("{}-copy-{index}", project.own_project)).map_err(|why| {
             TrialError::Setup(format!(
                 "`{original}` cannot be copied for the trial: {why}; mount it read-only, or name it in `shared` of [safety]"
             ))
@@ -136,6 +137,7 @@ impl Copier<'_> {
         let read = reader.wait_with_output()?;
         let written = writer.wait_with_output()?;
 
+        // A broken pipe means that `docker cp` has exited, and its own status and message say more.
         match pumped {
             Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(error),
             _ if read.status.success() && written.status.success() => Ok(()),
@@ -146,6 +148,7 @@ impl Copier<'_> {
     }
 }
 
+/// Copies a stream to its end. Fails if it exceeds `limit` bytes or the run is cancelled.
 pub(super) fn pump(mut from: impl Read, mut to: impl Write, limit: u64, cx: &dyn Context) -> io::Result<()> {
     let mut total = 0;
     while total <= limit {

@@ -8,10 +8,11 @@ use serde_json::Value;
 use tally_config::ComposeService;
 
 use super::rejection;
-use crate::command::{output, run_in_time};
+use crate::command::{output, run_with_timeout};
 use crate::json::{entries, text};
 
-/// The plug-in of `docker` or else the program of its own, and its version.
+/// The command that runs Compose (`docker compose`, or else `docker-compose`), and its version. Version 1 is not
+/// accepted.
 static PROGRAM: LazyLock<Result<(&[&str], String), String>> = LazyLock::new(|| {
     let found = [&["docker", "compose"][..], &["docker-compose"]]
         .into_iter()
@@ -96,6 +97,7 @@ pub fn describe_compose(path: &Path) -> Result<Vec<(ComposeService, Value)>, (St
 pub(super) struct ComposeFile(pub(super) Value);
 
 impl ComposeFile {
+    /// Resolves the file with `docker compose config`. The error is a message and its remedy.
     pub(super) fn read(path: &Path) -> Result<Self, (String, String)> {
         if let Err(error) = path.metadata() {
             return Err((
@@ -105,7 +107,7 @@ impl ComposeFile {
         }
         let mut command =
             compose(path).map_err(|why| (why, "see docs.docker.com/compose/install".to_owned()))?;
-        let resolved = run_in_time(command.args(["config", "--format", "json"])).and_then(|printed| {
+        let resolved = run_with_timeout(command.args(["config", "--format", "json"])).and_then(|printed| {
             if !printed.status.success() {
                 return Err(rejection::describe(&printed.stderr, &directory_of(path)));
             }
@@ -121,6 +123,7 @@ impl ComposeFile {
         })
     }
 
+    /// The name and definition of each entry in a top-level section, such as `services`.
     pub(super) fn all(&self, section: &str) -> impl Iterator<Item = (&String, &Value)> + use<'_> {
         entries(&self.0[section])
     }
@@ -132,7 +135,7 @@ impl ComposeFile {
         Some(name)
     }
 
-    /// The service that builds `image` for others too.
+    /// The service whose build produces `image`, if there is one.
     pub(super) fn builder_of(&self, image: &str) -> Option<&String> {
         let builder = self.all("services").find(|(name, service)| {
             let default = format!("{}-{name}", text(&self.0["name"]));

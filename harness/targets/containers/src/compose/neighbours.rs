@@ -38,7 +38,8 @@ impl Neighbours {
         Self(containers.into_iter().filter(is_running).collect())
     }
 
-    /// Refuses a file that would get in their way. Otherwise returns what the user should know.
+    /// Refuses a file that conflicts with a running container over a name, a network or storage. Otherwise returns
+    /// notices for the user.
     pub(super) fn admit(&self, file: &ComposeFile, survey: &Survey) -> Result<Vec<String>, TrialError> {
         let mut notices = Vec::new();
         for other in &self.0 {
@@ -62,18 +63,22 @@ impl Neighbours {
             let name = name_of(other);
             for (mounted, is_writer) in storage_of(other).map_err(TrialError::Environment)? {
                 // A monitor that reads all of `/` does not own what is in it.
-                if let Some(own) = written
-                    .iter()
-                    .find(|own| own.contains(&mounted) || is_writer && mounted.contains(own))
-                {
+                if let Some(trial_storage) = written.iter().find(|trial_storage| {
+                    trial_storage.contains(&mounted) || is_writer && mounted.contains(trial_storage)
+                }) {
                     return Err(TrialError::input(
                         format!(
-                            "the trial would write to `{own}`, which the running container `{name}` has mounted"
+                            "the trial would write to `{trial_storage}`, which the running container `{name}` has mounted"
                         ),
                         "stop that container, or remove the entry from `shared` of [safety]",
                     ));
                 }
-                if is_writer && survey.copied.iter().any(|own| own.contains(&mounted)) {
+                if is_writer
+                    && survey
+                        .copied
+                        .iter()
+                        .any(|trial_storage| trial_storage.contains(&mounted))
+                {
                     notices.push(format!(
                         "`{mounted}` is copied while `{name}` can write to it, so the copy may be inconsistent"
                     ));
@@ -84,7 +89,8 @@ impl Neighbours {
     }
 }
 
-/// Compose would notice a conflict only after it has started other services, which may then talk to the wrong container.
+/// Refuses a service that conflicts with the running container `other`. Compose would notice only after it has started
+/// other services, which may then talk to the wrong container.
 fn check_service(
     name: &str,
     service: &Value,
@@ -168,6 +174,7 @@ fn host_names(file: &ComposeFile) -> BTreeSet<String> {
     names.into_iter().map(str::to_lowercase).collect()
 }
 
+/// Whether `host` occurs as a word in the environment, entry point or command of any service.
 pub(super) fn mentions(file: &ComposeFile, host: &str) -> bool {
     file.all("services").any(|(_, service)| {
         let settings = json!([service["environment"], service["entrypoint"], service["command"]]).to_string();
@@ -206,7 +213,7 @@ fn storage_of(container: &Value) -> Result<Vec<(Storage, bool)>, String> {
     Ok(mounted)
 }
 
-/// A volume, and what its options lead to.
+/// A volume, and the host path or remote storage that backs it, if any.
 fn names_of_volume(name: &str) -> Result<Vec<Storage>, String> {
     let mut names = vec![Storage::Volume(name.to_owned())];
     for volume in inspect("volume", [name])? {
@@ -215,19 +222,20 @@ fn names_of_volume(name: &str) -> Result<Vec<Storage>, String> {
     Ok(names)
 }
 
-/// On this machine's network, the load would go to whichever server already has the node's port.
+/// Refuses a node with `network_mode: host` whose port is in use, because the other server would receive the load.
 pub(super) fn check_host_ports(
     file: &ComposeFile,
     service: &Service,
     compose: &Compose,
 ) -> Result<(), TrialError> {
-    let loaded = service
+    // The nodes that receive the load come last.
+    let load_targets = service
         .running
         .iter()
         .zip(&compose.services)
         .rev()
         .take(service.targets().len());
-    for (node, name) in loaded.filter(|(_, name)| file.0["services"][name]["network_mode"] == "host") {
+    for (node, name) in load_targets.filter(|(_, name)| file.0["services"][name]["network_mode"] == "host") {
         for port in node.ports.iter().filter_map(|port| port.fixed) {
             if TcpListener::bind((Ipv4Addr::LOCALHOST, port))
                 .is_err_and(|error| error.kind() == ErrorKind::AddrInUse)

@@ -1,7 +1,12 @@
-//! Which of a file's ports a trial publishes. Tally reaches containers without them, and they belong to the user's own stack.
+//! Decides which ports of a Compose file a trial publishes on the host.
 //!
-//! Whatever dials a port that the trial has not published would reach the user's stack. So a port stays unless Tally knows all who
-//! dial it, and the trial is refused if it belongs to one of the user's containers.
+//! Tally reaches containers without published ports, and the user's own stack may need the same numbers, so most are
+//! removed. But a client that still dialled a removed port would reach the user's stack. A port therefore stays if a
+//! client that Tally cannot redirect may dial it, and the trial is refused if one of the user's containers holds that
+//! port.
+//!
+//! For example, with `8080:80` and a `url` at `localhost:8080`, port 80 is published on a free port, and the load goes
+//! there.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
@@ -35,6 +40,7 @@ impl Clients {
         let url = rest.connection.connect_to.take().or(requested);
         let written = json!([rest, experiment.faults]);
         let source = written.to_string();
+        // A port may also be in the value of a variable that a template reads as `env.NAME`.
         let variables: Vec<String> = source
             .split(|c: char| !c.is_ascii_alphanumeric() && !"._".contains(c))
             .filter_map(|word| std::env::var(word.strip_prefix("env.")?).ok())
@@ -51,7 +57,7 @@ impl Clients {
     }
 
     /// Whether the load goes to this port over the loopback, so that Tally can send it to another one instead.
-    fn loads(&self, port: &Value) -> bool {
+    fn sends_load_to(&self, port: &Value) -> bool {
         let Some(url) = &self.url else { return false };
         let bound = &port["host_ip"];
         let is_loopback = |host: &str| host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
@@ -76,12 +82,12 @@ impl Clients {
             let has_number = |port: &Value| number(port) == Some(url.port);
             // A URL with none of the ports may be that of a proxy, which forwards to any of them.
             let may_lead_here = has_number(port) || !ports().any(has_number);
-            if may_lead_here && !ports().any(|port| self.loads(port)) {
+            if may_lead_here && !ports().any(|port| self.sends_load_to(port)) {
                 return Some("`url` may lead to it".to_owned());
             }
         }
         let mut services = file.all("services");
-        let (name, _) = services.find(|(_, service)| reaches_host(service) || names_own_address(service))?;
+        let (name, _) = services.find(|(_, service)| reaches_host(service) || names_host_address(service))?;
         Some(format!("`{name}` reaches this machine and may dial it"))
     }
 }
@@ -95,14 +101,14 @@ pub(super) struct Released {
     pub(super) notices: Vec<String>,
 }
 
-/// Removes the published ports that nothing needs, and replaces that of the load by `own_port`.
+/// Removes the published ports that nothing needs, and replaces that of the load by `load_port`.
 ///
 /// `containers` are those that exist, stopped ones included.
 pub(super) fn release(
     file: &mut ComposeFile,
     clients: &Clients,
     containers: &[Value],
-    own_port: u16,
+    load_port: u16,
 ) -> Result<Released, TrialError> {
     let original = ComposeFile(file.0.clone());
     let mut released = Released::default();
@@ -139,7 +145,7 @@ pub(super) fn release(
                 continue;
             }
 
-            // A program that dials it all the same finds nobody there, which harms nothing.
+            // The port's holder is stopped, so a program that dials the port anyway is refused and harms nothing.
             if clients.has_programs
                 && let Some(holder) = stopped_holder
             {
@@ -148,19 +154,19 @@ pub(super) fn release(
                     name_of(holder)
                 ));
             }
-            if clients.loads(port) && !released.is_load_moved {
+            if clients.sends_load_to(port) && !released.is_load_moved {
                 released.is_load_moved = true;
                 released.notices.push(format!(
                     "the load goes to the trial's `{name}`, on a free port instead of {entry}"
                 ));
-                kept.push(json!({ "host_ip": "127.0.0.1", "published": own_port.to_string(), "target": port["target"] }));
+                kept.push(json!({ "host_ip": "127.0.0.1", "published": load_port.to_string(), "target": port["target"] }));
             }
         }
 
-        let own = &mut file.0["services"][name];
-        remove(own, "ports");
+        let trial_service = &mut file.0["services"][name];
+        remove(trial_service, "ports");
         if !kept.is_empty() {
-            own["ports"] = kept.into();
+            trial_service["ports"] = kept.into();
         }
     }
     refusal(&conflicts).map_or(Ok(released), Err)
@@ -265,7 +271,7 @@ fn names_port(settings: &Value, port: u16) -> bool {
 }
 
 /// Whether a service is given an address of this machine, such as that of Docker's bridge.
-fn names_own_address(service: &Value) -> bool {
+fn names_host_address(service: &Value) -> bool {
     let settings = json!([
         service["environment"],
         service["entrypoint"],

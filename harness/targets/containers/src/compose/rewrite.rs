@@ -12,7 +12,8 @@ use super::survey::Survey;
 use crate::json::{entries, items, remove, text};
 use crate::owner::OWNER_LABEL;
 
-/// `is_internal` says whether an external network has no route out.
+/// Rewrites `file` for the trial's `project`: renames its volumes, networks and built images, and points its mounts at
+/// the `copies` of the user's storage. `is_internal` says whether an external network has no route out.
 pub(super) fn for_trial(
     file: &ComposeFile,
     survey: &Survey,
@@ -26,29 +27,29 @@ pub(super) fn for_trial(
         project,
         copies,
     };
-    let mut own = file.0.clone();
+    let mut rewritten = file.0.clone();
     for (name, service) in file.all("services") {
-        own["services"][name] = rewriter.service(name, service);
+        rewritten["services"][name] = rewriter.service(name, service);
     }
     for (key, volume) in file.all("volumes") {
-        own["volumes"][key] = rewriter.volume(key, volume);
+        rewritten["volumes"][key] = rewriter.volume(key, volume);
     }
 
     for (key, network) in file
         .all("networks")
         .filter(|(key, _)| !survey.joined.contains(*key))
     {
-        let own = &mut own["networks"][key];
+        let rewritten = &mut rewritten["networks"][key];
         if network["external"] == true {
-            *own = json!({ "internal": is_internal(text(&network["name"])) });
+            *rewritten = json!({ "internal": is_internal(text(&network["name"])) });
         }
-        if let Some(options) = own.get_mut("driver_opts") {
+        if let Some(options) = rewritten.get_mut("driver_opts") {
             // Docker would use the bridge of that name, if there is one.
             remove(options, "com.docker.network.bridge.name");
         }
-        own["name"] = json!(format!("{project}_{key}"));
+        rewritten["name"] = json!(format!("{project}_{key}"));
     }
-    ComposeFile(own)
+    ComposeFile(rewritten)
 }
 
 /// Labels all that Compose will create with its `owner`.
@@ -66,7 +67,7 @@ pub(super) fn label(file: &mut ComposeFile, owner: &str) {
     }
 }
 
-fn push(list: &mut Value, item: String) {
+fn push_unique(list: &mut Value, item: String) {
     let mut all: Vec<Value> = items(list).cloned().collect();
     if !all.iter().any(|known| *known == item) {
         all.push(item.into());
@@ -82,7 +83,7 @@ struct Rewriter<'a> {
 }
 
 impl Rewriter<'_> {
-    /// Where a path is in the copies, if the trial is to find it there.
+    /// The path of the trial's copy of `storage`; `None` if the original is shared or lies in no copied path.
     fn copy_of(&self, storage: &Storage) -> Option<PathBuf> {
         if self.survey.shared.contains(storage) {
             return None;
@@ -95,50 +96,51 @@ impl Rewriter<'_> {
     }
 
     fn volume(&self, key: &str, volume: &Value) -> Value {
-        let mut own = volume.clone();
+        let mut rewritten = volume.clone();
         let storage = Storage::of_volume(key, volume);
         if volume["external"] != true {
-            own["name"] = json!(format!("{}_{key}", self.project));
+            rewritten["name"] = json!(format!("{}_{key}", self.project));
             if let Some(path) = storage.and_then(|storage| self.copy_of(&storage)) {
-                own["driver_opts"]["device"] = json!(path.to_string_lossy());
+                rewritten["driver_opts"]["device"] = json!(path.to_string_lossy());
             }
         } else if let Some(copy) = self
             .copies
             .iter()
             .find(|copy| Some(&copy.original) == storage.as_ref())
         {
-            own["name"] = json!(copy.volume);
+            rewritten["name"] = json!(copy.volume);
         }
-        own
+        rewritten
     }
 
     fn service(&self, name: &str, service: &Value) -> Value {
-        let mut own = service.clone();
-        own["volumes"] = self.mounts(service).into();
-        self.replace_name_by_alias(name, &mut own);
-        self.refer_to_services(&mut own);
+        let mut rewritten = service.clone();
+        rewritten["volumes"] = self.mounts(service).into();
+        self.replace_name_by_alias(name, &mut rewritten);
+        self.refer_to_services(&mut rewritten);
 
         // Profiles have been applied, but Compose keeps optional dependencies on the services that they left out.
-        remove(&mut own, "profiles");
+        remove(&mut rewritten, "profiles");
         for (other, _) in entries(&service["depends_on"]) {
             if self.file.0["services"][other].is_null() {
-                remove(&mut own["depends_on"], other);
+                remove(&mut rewritten["depends_on"], other);
             }
         }
 
         if is_built(service) {
-            own["image"] = self.tag(name);
-            own["pull_policy"] = json!("build");
-            remove(&mut own["build"], "tags");
-            remove(&mut own["build"], "cache_to");
+            rewritten["image"] = self.tag(name);
+            rewritten["pull_policy"] = json!("build");
+            remove(&mut rewritten["build"], "tags");
+            remove(&mut rewritten["build"], "cache_to");
         } else if let Some(builder) = self.file.builder_of(text(&service["image"])) {
-            own["image"] = self.tag(builder);
-            own["pull_policy"] = json!("never");
+            rewritten["image"] = self.tag(builder);
+            rewritten["pull_policy"] = json!("never");
         }
-        own
+        rewritten
     }
 
-    /// Docker has each name once, so the container gets one of the trial's project, and answers to the user's on its networks.
+    /// Replaces `container_name` by a network alias. Container names are unique in Docker, so the trial cannot reuse
+    /// the user's, but other services must still resolve it.
     fn replace_name_by_alias(&self, name: &str, service: &mut Value) {
         let default_name = format!("{}-{name}-1", text(&self.file.0["name"]));
         let alias = match service["container_name"].as_str() {
@@ -153,12 +155,13 @@ impl Rewriter<'_> {
         for (key, member) in networks.into_iter().flatten() {
             // On a joined network, `neighbours` has checked only that the names in the file are free.
             if is_in_file || !self.survey.joined.contains(key) {
-                push(&mut member["aliases"], alias.clone());
+                push_unique(&mut member["aliases"], alias.clone());
             }
         }
     }
 
-    /// Turns references to a `container_name` of the file into those to its service. They would lead to the user's container.
+    /// Replaces each reference to a `container_name` of the file by a reference to its service. The name would lead to
+    /// the user's container.
     fn refer_to_services(&self, service: &mut Value) {
         // `container:NAME` or `container:NAME:MODE`, as `SERVICE` or `SERVICE:MODE`.
         let as_service = |reference: &Value| {
@@ -187,8 +190,8 @@ impl Rewriter<'_> {
         for link in links.iter().map(text) {
             let (container, alias) = link.split_once(':').unwrap_or((link, link));
             match self.file.service_named(container) {
-                Some(other) => push(&mut service["links"], format!("{other}:{alias}")),
-                None => push(&mut service["external_links"], link.to_owned()),
+                Some(other) => push_unique(&mut service["links"], format!("{other}:{alias}")),
+                None => push_unique(&mut service["external_links"], link.to_owned()),
             }
         }
     }
@@ -197,6 +200,7 @@ impl Rewriter<'_> {
         json!(format!("{}:build-{service}", self.project))
     }
 
+    /// The service's `volumes`, with copied paths replaced by their copies.
     fn mounts(&self, service: &Value) -> Vec<Value> {
         let mut mounts: Vec<Value> = items(&service["volumes"]).cloned().collect();
         let mut inner = Vec::new();
@@ -226,7 +230,8 @@ impl Rewriter<'_> {
         mounts
     }
 
-    /// The mounts by which a reader of `outer` sees what other services write to their copies of its parts.
+    /// Extra mounts for a service that mounts `outer` read-only at `target`. If it reads `./data` while another service
+    /// writes to a copy of `./data/db`, that copy is mounted over `db`, so that the reader sees the writes.
     fn copies_within(&self, outer: &Storage, target: &Path) -> Vec<Value> {
         let mounts = self.copies.iter().filter(|copy| !copy.original.is_missing()).filter_map(|copy| {
             let target = target.join(relative(&copy.original, outer)?);

@@ -26,6 +26,7 @@ pub(super) enum Storage {
 /// What a mount needs so that the original stays as it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Need {
+    /// The mount cannot change stored data, so the original is used.
     Nothing,
     Copy,
     /// The storage cannot be copied, so the user must list it in `shared`. The text says what kind of storage it is.
@@ -43,7 +44,7 @@ impl Storage {
         Self::Path(resolved.unwrap_or_else(|| path.to_owned()))
     }
 
-    /// What an entry of a service's `volumes` leads to; none if that ends with the project.
+    /// The storage behind an entry of a service's `volumes`; `None` if it is removed with the project.
     pub(super) fn of_mount(mount: &Value, file: &ComposeFile) -> Option<Self> {
         let source = mount["source"].as_str()?;
         match text(&mount["type"]) {
@@ -53,7 +54,7 @@ impl Storage {
         }
     }
 
-    /// The same for an entry of the file's `volumes`.
+    /// The storage behind an entry of the file's top-level `volumes`, unless it is removed with the project.
     pub(super) fn of_volume(key: &str, volume: &Value) -> Option<Self> {
         if volume["external"] == true {
             return Some(Self::Volume(volume["name"].as_str().unwrap_or(key).to_owned()));
@@ -61,7 +62,7 @@ impl Storage {
         Self::of_options(key, &volume["driver_opts"])
     }
 
-    /// The same for the options of a volume's driver.
+    /// The storage that a volume's `driver_opts` point to; `None` for an ordinary volume or a tmpfs.
     pub(super) fn of_options(key: &str, options: &Value) -> Option<Self> {
         if text(&options["o"])
             .split(',')
@@ -90,7 +91,7 @@ impl Storage {
         matches!(self, Self::Path(path) if path.metadata().is_err_and(|error| error.kind() == ErrorKind::NotFound))
     }
 
-    /// Whether two writers could corrupt it, unlike a socket.
+    /// Whether it stores data that two writers could corrupt. A socket, for example, does not.
     pub(super) fn holds_data(&self) -> bool {
         !matches!(self, Self::Path(_)) || self.need(true) == Need::Copy
     }
@@ -100,7 +101,7 @@ impl Storage {
             // Mounting a missing path would make Docker create it on the host.
             Self::Path(_) if self.is_missing() && !self.to_string().ends_with("/docker.sock") => Need::Copy,
             Self::Path(path) => need_of_path(path, is_written),
-            // Docker fills an empty one from the image, even for a read-only mount.
+            // Docker fills an empty volume from the image, even for a read-only mount.
             Self::Volume(_) => Need::Copy,
             Self::Remote { .. } if !is_written => Need::Nothing,
             Self::Remote { .. } => Need::Consent("a volume on storage outside Docker"),

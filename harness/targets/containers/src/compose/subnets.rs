@@ -1,4 +1,8 @@
-//! The fixed subnets of a file. Docker gives a subnet to one network only, and the user's stack keeps its own while it is stopped.
+//! Removes the fixed subnets of a Compose file where possible, so that a trial can run beside the user's own stack.
+//!
+//! Docker gives a subnet to one network only, and the user's stack keeps its networks even while it is stopped. A
+//! subnet stays if the configuration names an address in it; the trial is then refused if another network already has
+//! that subnet.
 
 use std::net::{IpAddr, Ipv6Addr};
 use std::path::{Path, PathBuf};
@@ -50,6 +54,7 @@ impl Subnet {
         self.first <= other.last && other.first <= self.last
     }
 
+    /// Whether it overlaps the address or subnet in a JSON string.
     fn has(self, address: &Value) -> bool {
         Self::parse(text(address)).is_some_and(|address| self.overlaps(address))
     }
@@ -80,9 +85,9 @@ pub(super) fn existing_networks(file: &ComposeFile) -> Result<Vec<Value>, String
     inspect("network", ids.lines())
 }
 
-/// Leaves the choice of a subnet to Docker, unless the services depend on the file's. Returns what the user should know.
+/// Lets Docker choose each subnet, unless the services depend on the fixed one. Returns notices for the user.
 ///
-/// `experiment` is its text in any form, and `existing` are Docker's networks.
+/// `experiment` is serialized text that is searched for addresses, and `existing` are Docker's networks.
 pub(super) fn release(
     file: &mut ComposeFile,
     experiment: &str,
@@ -92,11 +97,8 @@ pub(super) fn release(
     for (key, network) in file.all("networks") {
         // These are the user's own networks, or a part of one, which a trial joins only with consent.
         if network["external"] != true && !matches!(text(&network["driver"]), "macvlan" | "ipvlan") {
-            let written = items(&network["ipam"]["config"]).map(|pool| text(&pool["subnet"]));
-            fixed.extend(
-                written
-                    .filter_map(|written| Some((key.clone(), written.to_owned(), Subnet::parse(written)?))),
-            );
+            let cidrs = items(&network["ipam"]["config"]).map(|pool| text(&pool["subnet"]));
+            fixed.extend(cidrs.filter_map(|cidr| Some((key.clone(), cidr.to_owned(), Subnet::parse(cidr)?))));
         }
     }
     if fixed.is_empty() {
@@ -106,7 +108,7 @@ pub(super) fn release(
     let mut settings = settings_without_addresses(file);
     settings.push(("the experiment".to_owned(), experiment.to_owned()));
     let mut notices = Vec::new();
-    for (key, written, subnet) in fixed {
+    for (key, cidr, subnet) in fixed {
         check_renumbering(file, &key, existing, &settings)?;
         let holder = existing
             .iter()
@@ -124,17 +126,17 @@ pub(super) fn release(
         match holder.map(|network| text(&network["Name"])) {
             Some(holder) if is_needed => {
                 return Err(TrialError::input(
-                    format!("the network `{holder}` has the subnet {written} of `{key}`, and the file names addresses in it"),
+                    format!("the network `{holder}` has the subnet {cidr} of `{key}`, and the file names addresses in it"),
                     "refer to the services by their names, and remove their fixed addresses; or take the subnet and its addresses \
                      from a variable, and set another one for Tally; or test your running stack itself with `project` in [target]",
                 ));
             }
             Some(holder) => notices.push(format!(
-                "`{key}` gets other addresses than in the file, because the network `{holder}` has the subnet {written}"
+                "`{key}` gets other addresses than in the file, because the network `{holder}` has the subnet {cidr}"
             )),
             // Docker before 27 picks no IPv6 subnet.
             None if is_needed || !subnet.is_ipv4() => {
-                notices.push(format!("the trial has the subnet {written}, so your own stack cannot start until it ends"));
+                notices.push(format!("the trial has the subnet {cidr}, so your own stack cannot start until it ends"));
                 continue;
             }
             None => {}
@@ -144,7 +146,8 @@ pub(super) fn release(
     Ok(notices)
 }
 
-/// Refuses a network that has another subnet than in the user's stack, while one of the `settings` still has an address of theirs.
+/// Refuses an incomplete change of subnet: the network `key` has another subnet than in the user's stack, but one of
+/// the `settings` still names an address in the user's subnet.
 fn check_renumbering(
     file: &ComposeFile,
     key: &str,
@@ -160,18 +163,20 @@ fn check_renumbering(
         .filter(is_original)
         .flat_map(|network| items(&network["IPAM"]["Config"]))
     {
-        let written = text(&pool["Subnet"]);
-        let Some(user_subnet) = Subnet::parse(written) else {
+        let cidr = text(&pool["Subnet"]);
+        let Some(user_subnet) = Subnet::parse(cidr) else {
             continue;
         };
-        if items(&file.0["networks"][key]["ipam"]["config"]).any(|own| user_subnet.has(&own["subnet"])) {
+        if items(&file.0["networks"][key]["ipam"]["config"])
+            .any(|trial_pool| user_subnet.has(&trial_pool["subnet"]))
+        {
             continue;
         }
         let has_address = |text: &str| user_subnet.mentions(text).any(|found| found.first == found.last);
         if let Some((place, _)) = settings.iter().find(|(_, text)| has_address(text)) {
             return Err(TrialError::input(
                 format!(
-                    "{place} has an address in {written}, which is the subnet of your own stack and not of the trial"
+                    "{place} has an address in {cidr}, which is the subnet of your own stack and not of the trial"
                 ),
                 "refer to the service by its name there, or test your running stack itself with `project` in [target]",
             ));

@@ -26,6 +26,7 @@ pub(super) struct Survey {
     pub(super) lenders: Vec<String>,
     /// The keys of the external networks that the trial joins, with the user's consent.
     pub(super) joined: BTreeSet<String>,
+    /// Every resource that the trial reads, copies, shares or creates, as it is listed for the user.
     pub(super) touches: Vec<Touch>,
 }
 
@@ -86,7 +87,7 @@ impl Surveyor<'_> {
         self.survey.touches.push(Touch::new(access, object, detail));
     }
 
-    /// Whether `shared` has this name or resolved path.
+    /// Whether `shared` has this name or resolved path. Matching entries are marked as used.
     fn is_shared(&mut self, name: &str) -> bool {
         let mut is_found = false;
         for entry in self.shared {
@@ -177,6 +178,7 @@ impl Surveyor<'_> {
         }
     }
 
+    /// Records what a service uses of the host: devices, namespaces, ports, and its build context or image.
     fn host(&mut self, name: &str, service: &Value) {
         for device in items(&service["devices"]) {
             // Older versions of Compose print `SOURCE:TARGET`.

@@ -1,4 +1,7 @@
 //! A process that cleans up after a trial, also if Tally is killed.
+//!
+//! It runs `guard.sh`, which acts when its standard input closes: it removes Tally's Compose project, or undoes the
+//! faults on the user's containers. Each line that Tally sends replaces the list of faults to undo.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -51,7 +54,7 @@ impl Guard {
         command.process_group(lock(&self.child).id().cast_signed())
     }
 
-    fn tell(&self, line: &str) -> io::Result<()> {
+    fn send_line(&self, line: &str) -> io::Result<()> {
         lock(&self.child)
             .stdin
             .as_mut()
@@ -70,12 +73,12 @@ impl Guard {
             Undo::Restart => format!("restart:{id}"),
             Undo::Unpause => format!("unpause:{id}"),
         });
-        self.tell(&words.collect::<Vec<_>>().join(" "))
+        self.send_line(&words.collect::<Vec<_>>().join(" "))
             .map_err(|error| format!("the process that would undo it is gone: {error}"))
     }
 
     pub(super) fn finish(&self) -> Result<(), String> {
-        match self.tell("done").and_then(|()| lock(&self.child).wait()) {
+        match self.send_line("done").and_then(|()| lock(&self.child).wait()) {
             Ok(status) if status.success() => Ok(()),
             Ok(_) => Err(last_lines(&content(&self.errors).unwrap_or_default())),
             Err(error) => Err(error.to_string()),

@@ -1,4 +1,5 @@
-//! The projects of trials whose Tally died together with its guard, as in a cancelled CI job or a reboot.
+//! Finds the Compose projects that earlier trials have left in Docker. That happens when Tally dies together with its
+//! clean-up process (the guard), as in a cancelled CI job or a reboot.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -34,7 +35,7 @@ impl Leftover {
 }
 
 /// Whether `name` has the form that Tally gives to the project of a trial.
-fn is_of_trial(name: &str) -> bool {
+fn is_trial_project(name: &str) -> bool {
     let id = name.strip_prefix("tally-").unwrap_or_default();
     id.len() == 12 && id.chars().all(|c| c.is_ascii_hexdigit())
 }
@@ -50,13 +51,13 @@ pub fn find_leftovers() -> Result<Vec<Leftover>, String> {
         return Ok(Vec::new());
     }
 
-    let of_projects = &*format!("--filter=label={PROJECT_LABEL}");
+    let project_filter = &*format!("--filter=label={PROJECT_LABEL}");
     // By project: its owner, and whether one of its containers runs.
     let mut projects: BTreeMap<String, (String, bool)> = BTreeMap::new();
     for (kind, flags) in [
-        ("container", &["--all", of_projects][..]),
-        ("network", &[of_projects]),
-        ("volume", &[of_projects]),
+        ("container", &["--all", project_filter][..]),
+        ("network", &[project_filter]),
+        ("volume", &[project_filter]),
         ("image", &["--filter=reference=tally-*"]),
     ] {
         let ids = output(docker(&[kind, "ls", "--quiet"]).args(flags))?;
@@ -67,7 +68,7 @@ pub fn find_leftovers() -> Result<Vec<Leftover>, String> {
                 "image" => repositories.collect(),
                 _ => vec![text(&labels[PROJECT_LABEL])],
             };
-            for name in names.into_iter().filter(|name| is_of_trial(name)) {
+            for name in names.into_iter().filter(|name| is_trial_project(name)) {
                 let (owner, is_running) = projects.entry(name.to_owned()).or_default();
                 if owner.is_empty() {
                     text(&labels[OWNER_LABEL]).clone_into(owner);
@@ -81,7 +82,8 @@ pub fn find_leftovers() -> Result<Vec<Leftover>, String> {
         let is_abandoned = match liveness(&owner) {
             Liveness::Alive => return None,
             Liveness::Dead => true,
-            // A trial does not come back with Docker, so one that runs may be that of a clone of this machine.
+            // A trial's containers do not restart after a reboot, so running ones may belong to a clone of this
+            // machine.
             Liveness::OfEarlierBoot => !is_running,
             Liveness::Unknown => false,
         };

@@ -1,5 +1,7 @@
 //! Applies the restart policies of a trial in Docker's place. Docker would also apply them when it starts, after a reboot for
 //! example, and so bring back a trial whose Tally is long gone. The rules are those of its `restartmanager`.
+//!
+//! An incarnation identifies one start of a container.
 
 use std::time::{Duration, Instant};
 
@@ -33,7 +35,7 @@ pub(super) enum AfterExit {
 }
 
 impl RestartPolicy {
-    /// That of a container as `docker container inspect` prints it, if it has one.
+    /// Reads the policy from the output of `docker container inspect`; `None` if the container has none.
     pub(super) fn of(container: &Value) -> Option<Self> {
         let policy = &container["HostConfig"]["RestartPolicy"];
         let only_after_failure = match text(&policy["Name"]) {
@@ -62,7 +64,7 @@ impl RestartPolicy {
         self.held.as_deref() == Some(incarnation)
     }
 
-    /// May be asked about the same exit any number of times.
+    /// Decides whether to restart, with exponential back-off. Repeated calls for one exit schedule only one restart.
     pub(super) fn after_exit(&mut self, incarnation: &str, code: i64, now: Instant) -> AfterExit {
         if self.is_held(incarnation) {
             return AfterExit::StaysDown;

@@ -1,4 +1,7 @@
 //! Keeps track of a target's containers: Docker's events say when to inspect them again.
+//!
+//! It also applies the restart policies that Tally has taken over from Docker. An incarnation identifies one start of a
+//! container.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead as _, BufReader, Read};
@@ -116,6 +119,7 @@ impl Watch {
         }
     }
 
+    /// Whether an event is about the target. `actor` is the container or network that Docker names in the event.
     fn concerns(&self, actor: &Value) -> bool {
         let attributes = &actor["Attributes"];
         match &self.selection {
@@ -125,18 +129,18 @@ impl Watch {
                     || self
                         .containers()
                         .iter()
-                        .any(|one| attributes["container"] == one.instance.container)
+                        .any(|tracked| attributes["container"] == tracked.instance.container)
             }
         }
     }
 
-    /// Forgets every address, because Docker may now give it to another container unnoticed.
+    /// Marks the watch as ended and forgets every address, which Docker could now give to another container unnoticed.
     fn end(&self) {
         let _refresh_guard = lock(&self.refreshing);
         self.has_ended.store(true, Ordering::Release);
-        for one in self.containers().iter_mut() {
-            one.instance.addresses.clear();
-            one.instance.direct = None;
+        for tracked in self.containers().iter_mut() {
+            tracked.instance.addresses.clear();
+            tracked.instance.direct = None;
         }
     }
 
@@ -183,14 +187,14 @@ impl Watch {
         "restarting".clone_into(&mut instance.status);
     }
 
-    /// Docker resets the exit code when it starts a container again.
+    /// Carries the last exit code over from the previous inspection, because Docker resets it at a restart.
     fn remember_exit_code(&self, instance: &mut Instance) {
         if instance.is_running() {
             let known = self.containers();
             let earlier = known
                 .iter()
-                .find(|one| one.instance.container == instance.container);
-            instance.last_exit_code = earlier.and_then(|one| one.instance.last_exit_code);
+                .find(|tracked| tracked.instance.container == instance.container);
+            instance.last_exit_code = earlier.and_then(|tracked| tracked.instance.last_exit_code);
         }
     }
 
@@ -200,7 +204,8 @@ impl Watch {
             .get(&exited.container)
             .is_some_and(|policy| !policy.is_held(&exited.incarnation));
         if is_wanted && !self.has_ended() && output(&mut docker(&["start", &exited.container])).is_err() {
-            // Docker gives up too. No event follows, and if Docker is lost, the thread that follows them reports it.
+            // Docker would not retry a failed start either. No event follows, so refresh here. If that fails because
+            // Docker is lost, the event thread reports it.
             self.hold(exited);
             let _ = self.refresh();
         }
@@ -215,7 +220,7 @@ impl Watch {
         let mut found: Vec<_> = match &self.selection {
             Selection::Container(id) => inspect("container", [id.as_str()])?
                 .iter()
-                .filter_map(single)
+                .filter_map(parse_single_container)
                 .collect(),
             Selection::Project(name) => {
                 let ids = output(&mut docker(&[
@@ -227,14 +232,14 @@ impl Watch {
                 ]))?;
                 inspect("container", ids.lines())?
                     .iter()
-                    .filter_map(member)
+                    .filter_map(parse_project_container)
                     .collect()
             }
         };
-        found.sort_by_key(|one| one.number);
-        for one in &mut found {
-            self.remember_exit_code(&mut one.instance);
-            self.apply_restart_policy(&mut one.instance);
+        found.sort_by_key(|tracked| tracked.number);
+        for tracked in &mut found {
+            self.remember_exit_code(&mut tracked.instance);
+            self.apply_restart_policy(&mut tracked.instance);
         }
         *self.containers() = found;
         Ok(())
@@ -242,7 +247,7 @@ impl Watch {
 }
 
 /// A container that is reached at its published port. No agent enters it, and only the `ready` probe says whether it serves.
-fn single(inspected: &Value) -> Option<Container> {
+fn parse_single_container(inspected: &Value) -> Option<Container> {
     let (state, status) = state(&inspected["State"]);
     let id = inspected["Id"].as_str()?;
     Some(Container {
@@ -269,7 +274,7 @@ fn single(inspected: &Value) -> Option<Container> {
 }
 
 /// A container of a project.
-fn member(inspected: &Value) -> Option<Container> {
+fn parse_project_container(inspected: &Value) -> Option<Container> {
     let label = |name: &str| inspected["Config"]["Labels"][format!("com.docker.compose.{name}")].as_str();
     let id = inspected["Id"].as_str()?;
     let mode = inspected["HostConfig"]["NetworkMode"]
@@ -279,7 +284,7 @@ fn member(inspected: &Value) -> Option<Container> {
         mut instance,
         is_paused,
         ..
-    } = single(inspected)?;
+    } = parse_single_container(inspected)?;
     instance.state = state(&inspected["State"]).0;
     instance.is_unhealthy = inspected["State"]["Health"]["Status"] == "unhealthy";
     instance.shares_network = mode == "host";
@@ -292,13 +297,18 @@ fn member(inspected: &Value) -> Option<Container> {
 
     let mut process = None;
     if instance.is_running() {
+        // Docker has a single machine, which needs no name.
         instance.machine = Some(String::new());
         let cgroups = std::fs::read_to_string(format!("/proc/{}/cgroup", inspected["State"]["Pid"]))
             .unwrap_or_default();
-        if cgroups.contains(id) && !instance.shares_network {
+        // With a remote daemon, the process id means something else on this host.
+        let is_local = cgroups.contains(id);
+        if is_local && !instance.shares_network {
             process = inspected["State"]["Pid"].as_u64();
         }
-        instance.direct = (mode == "host" && cgroups.contains(id)).then_some(Ipv4Addr::LOCALHOST.into());
+        if is_local && mode == "host" {
+            instance.direct = Some(Ipv4Addr::LOCALHOST.into());
+        }
         for network in inspected["NetworkSettings"]["Networks"]
             .as_object()
             .into_iter()
@@ -326,6 +336,7 @@ fn member(inspected: &Value) -> Option<Container> {
     })
 }
 
+/// Reads `State` of an inspected container. Also returns a description for messages.
 fn state(state: &Value) -> (State, String) {
     let (code, health) = (state["ExitCode"].as_i64().unwrap_or_default(), &state["Health"]);
     match (
@@ -374,7 +385,9 @@ mod tests {
 
     fn watch() -> Watch {
         let watch = Watch::new(Selection::Project("shop".to_owned()));
-        watch.containers().extend(member(&inspected("net")));
+        watch
+            .containers()
+            .extend(parse_project_container(&inspected("net")));
         watch
     }
 
@@ -420,14 +433,17 @@ mod tests {
     #[test]
     fn a_container_on_the_network_of_another_is_reached_through_that_one() {
         assert_eq!(
-            member(&inspected("container:owner")).unwrap().instance.sandbox,
+            parse_project_container(&inspected("container:owner"))
+                .unwrap()
+                .instance
+                .sandbox,
             "owner"
         );
     }
 
     #[test]
     fn a_single_container_needs_no_agent_and_no_health_check() {
-        let instance = single(&inspected("host")).unwrap().instance;
+        let instance = parse_single_container(&inspected("host")).unwrap().instance;
         assert_eq!((instance.machine, instance.state), (None, State::Healthy));
     }
 }

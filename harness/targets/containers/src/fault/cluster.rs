@@ -1,12 +1,15 @@
-//! `rollout` and `node-kill` of pods that are nodes. The engine carries them out; this keeps track of the nodes that they replace.
+//! The Kubernetes faults `rollout` and `node-kill`. The engine carries them out. This wrapper records which pods they
+//! replace, so that those restarts are not blamed on the service.
+//!
+//! Here a node is a pod of the service. A Kubernetes node, which `node-kill` kills, is called a machine.
 
 use tally_core::{Fault, FaultError, Injection, PodFault};
 use tally_history::{Effect, FaultScope, Victim};
 
-use super::process::Subject;
+use super::process::FaultSubject;
 
 pub(crate) struct ClusterFault<'a> {
-    subject: &'a dyn Subject,
+    subject: &'a dyn FaultSubject,
     fault: Box<dyn Fault + 'a>,
     injection: Injection<'a>,
     is_rollout: bool,
@@ -17,7 +20,7 @@ pub(crate) struct ClusterFault<'a> {
 
 impl<'a> ClusterFault<'a> {
     pub(crate) fn new(
-        subject: &'a dyn Subject,
+        subject: &'a dyn FaultSubject,
         kind: PodFault,
         injection: Injection<'a>,
     ) -> Result<Self, FaultError> {
@@ -39,7 +42,7 @@ impl<'a> ClusterFault<'a> {
         })
     }
 
-    /// Takes the victims' present containers for the expected ones.
+    /// Records the victims' current containers as expected, so that they do not count as unplanned restarts.
     fn note_starts(&self) {
         let fleet = self.subject.fleet();
         for node in &self.victims {
@@ -94,19 +97,21 @@ impl Fault for ClusterFault<'_> {
             return self.fault.inject();
         }
 
-        fleet.dismiss(&self.target);
+        fleet.stop_agent(&self.target);
         self.fault.inject().inspect_err(|why| {
-            fleet.broken.get_or_init(|| format!("`node-kill` failed: {why}"));
+            fleet
+                .access_error
+                .get_or_init(|| format!("`node-kill` failed: {why}"));
         })
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         self.fault.confirm_effect().inspect_err(|why| {
-            // Its nodes may still run, but Tally has closed the way to them.
+            // The machine's pods may still run, but Tally has stopped the agent that reaches them.
             if !self.is_rollout {
                 self.subject
                     .fleet()
-                    .broken
+                    .access_error
                     .get_or_init(|| format!("`node-kill` failed: {why}"));
             }
         })
@@ -126,7 +131,7 @@ impl Fault for ClusterFault<'_> {
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
         let Effect { evidence, .. } = self.fault.confirm_recovery()?;
         self.note_starts();
-        if self.is_rollout && !self.subject.is_loaded() {
+        if self.is_rollout && !self.subject.is_load_running() {
             return Err("the load ended before the rollout did; lengthen `measure`".into());
         }
 

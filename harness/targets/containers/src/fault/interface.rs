@@ -1,4 +1,7 @@
 //! A network fault on all traffic of one pod, whoever is at the other end.
+//!
+//! The node agent, Tally's helper on the pod's machine, applies it with a tap: packet rules in the pod's network
+//! namespace.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -8,7 +11,7 @@ use tally_core::{Direction, Fault, FaultError, Injection, NetworkFault};
 use tally_history::Effect;
 use tally_network::{Action, Counts, Rule, TapReport, TapSpec};
 
-use super::OVERTIME;
+use super::EXPIRY_MARGIN;
 use crate::agent::{Agent, Call};
 use crate::fleet::Fleet;
 
@@ -28,7 +31,7 @@ pub(crate) struct InterfaceFault<'a> {
 }
 
 impl InterfaceFault<'_> {
-    fn spec(&self, own: &[IpAddr]) -> TapSpec {
+    fn spec(&self, pod_addresses: &[IpAddr]) -> TapSpec {
         let action = tally_host::packet_action(&self.network);
         let inward = self.network.direction != Direction::Downstream;
         let outward = self.network.direction != Direction::Upstream;
@@ -40,6 +43,7 @@ impl InterfaceFault<'_> {
             upstream: inward,
             downstream: outward,
         }];
+        // `refuse` affects only connections to the pod. Other faults also affect the connections that the pod opens.
         if action != Action::Refuse {
             rules.push(Rule {
                 client: POD,
@@ -54,7 +58,7 @@ impl InterfaceFault<'_> {
             (Ipv4Addr::UNSPECIFIED.into(), OTHERS),
             (Ipv6Addr::UNSPECIFIED.into(), OTHERS),
         ];
-        addresses.extend(own.iter().map(|address| (*address, POD)));
+        addresses.extend(pod_addresses.iter().map(|address| (*address, POD)));
         TapSpec {
             node: POD,
             addresses,
@@ -94,7 +98,7 @@ impl Fault for InterfaceFault<'_> {
             id,
             spec: self.spec(&pod.addresses),
             sandbox: pod.sandbox,
-            limit: self.injection.duration + OVERTIME,
+            limit: self.injection.duration + EXPIRY_MARGIN,
         })?;
         if !is_open {
             return Err(FaultError(format!(

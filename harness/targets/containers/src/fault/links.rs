@@ -16,7 +16,7 @@ use tally_core::{FaultError, Injection};
 use tally_host::{PeerFault, PeerNetwork};
 use tally_network::{Action, Counts, Rule, TapReport, TapSpec};
 
-use super::OVERTIME;
+use super::EXPIRY_MARGIN;
 use crate::agent::{Agent, Call};
 use crate::engine::Instance;
 use crate::fleet::Fleet;
@@ -59,7 +59,7 @@ impl PeerNetwork for Links {
                 rules: rules.to_vec(),
                 seed: injection.seed,
             },
-            deadline: Instant::now() + injection.duration + OVERTIME,
+            deadline: Instant::now() + injection.duration + EXPIRY_MARGIN,
             // The clients come after the nodes and the API server.
             addresses: self
                 .clients
@@ -85,20 +85,20 @@ impl PeerNetwork for Links {
 
         let taps = Arc::new(Mutex::new(taps));
         let (stop_tx, stop_rx) = sync_channel(0);
-        let followed = Arc::clone(&taps);
-        let follower = std::thread::spawn(move || {
+        let shared_taps = Arc::clone(&taps);
+        let updater = std::thread::spawn(move || {
             // `HalfOpen` affects only the connections that exist when the fault begins, so its taps need no updates.
             while action != Action::HalfOpen
                 && stop_rx.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout)
             {
-                lock(&followed).update()?;
+                lock(&shared_taps).update()?;
             }
             Ok(())
         });
 
-        Ok(Box::new(Tapped {
+        Ok(Box::new(ActiveLinkFault {
             taps,
-            follower: Some((stop_tx, follower)),
+            updater: Some((stop_tx, updater)),
         }))
     }
 
@@ -113,13 +113,13 @@ impl PeerNetwork for Links {
     }
 }
 
-struct Tapped {
+struct ActiveLinkFault {
     taps: Arc<Mutex<Taps>>,
     /// The thread that reopens taps after restarts. Dropping the sender stops it.
-    follower: Option<(SyncSender<()>, JoinHandle<Result<(), String>>)>,
+    updater: Option<(SyncSender<()>, JoinHandle<Result<(), String>>)>,
 }
 
-impl PeerFault for Tapped {
+impl PeerFault for ActiveLinkFault {
     fn counts(&self) -> BTreeMap<(usize, usize), Counts> {
         let (taps, mut totals) = (lock(&self.taps), BTreeMap::<_, Counts>::new());
         let open = taps
@@ -136,12 +136,12 @@ impl PeerFault for Tapped {
     }
 
     fn heal(&mut self) -> Result<(), FaultError> {
-        let Some((stop_tx, follower)) = self.follower.take() else {
+        let Some((stop_tx, updater)) = self.updater.take() else {
             return Ok(());
         };
         drop(stop_tx);
-        let follower_result = follower.join().map_err(|_| "a thread panicked")?;
-        Ok(lock(&self.taps).close_all().and(follower_result)?)
+        let updater_result = updater.join().map_err(|_| "a thread panicked")?;
+        Ok(lock(&self.taps).close_all().and(updater_result)?)
     }
 }
 
@@ -165,7 +165,9 @@ struct Taps {
 }
 
 impl Taps {
-    /// A rule is carried out at its server, which sees the client's address even behind a Service. A cut is made at both ends.
+    /// The rules that the tap of `node` applies. A rule is applied at its server, which sees the client's address even
+    /// behind a Service. The client applies it if it is a cut, which is made at both ends, or if the server is not a
+    /// node and so has no tap.
     fn spec_for_node(&self, node: usize) -> TapSpec {
         let is_at_client =
             |rule: &Rule| self.full_spec.action == Action::Cut || rule.server >= self.fleet.names.len();
@@ -199,29 +201,31 @@ impl Taps {
                 .filter(|(_, instance)| !instance.shares_network && !instance.addresses.is_empty())
         };
         track_owners(&mut self.addresses, &instances);
+        let api_server_index = instances.len();
         self.addresses.extend(
             self.fleet
                 .agents()
                 .iter()
-                .find_map(|agent| Some((agent.api_server?, instances.len()))),
+                .find_map(|agent| Some((agent.api_server?, api_server_index))),
         );
         for address in self.fleet.engine.api_servers() {
-            self.addresses.insert(*address, instances.len());
+            self.addresses.insert(*address, api_server_index);
         }
 
-        let wanted = tapped()
+        let to_open = tapped()
             .map(|(node, instance)| (self.spec_for_node(node), instance))
             .filter(|(spec, instance)| {
                 let is_current = |tap: &OpenTap| tap.spec == *spec && tap.incarnation == instance.incarnation;
                 !spec.rules.is_empty() && !self.open.get(&spec.node).is_some_and(is_current)
             });
         let (mut outdated, mut missing, mut result) = (Vec::new(), Vec::new(), Ok(()));
-        for (node, opened) in in_parallel(wanted, |(spec, instance)| {
+        for (node, opened) in in_parallel(to_open, |(spec, instance)| {
             (spec.node, self.open_one(spec, instance))
         }) {
             match opened {
                 Ok(Some(tap)) => outdated.extend(self.open.insert(node, tap)),
-                Ok(None) => missing.extend(instances[node].is_running().then_some(node)),
+                Ok(None) if instances[node].is_running() => missing.push(node),
+                Ok(None) => {}
                 Err(why) => result = Err(format!("at `{}`, {why}", self.fleet.names[node])),
             }
         }
@@ -274,8 +278,8 @@ impl Drop for Taps {
     }
 }
 
-/// Updates the owners of addresses. A container that is down keeps its own: it mostly gets them back, and is then cut off from its
-/// first packet. A pod that is gone never does.
+/// Updates which node owns each address. A stopped container keeps its addresses: it usually gets them back, and the
+/// fault then applies from its first packet. A deleted pod loses them.
 fn track_owners(owners: &mut BTreeMap<IpAddr, usize>, instances: &[Instance]) {
     for (node, instance) in instances
         .iter()

@@ -1,4 +1,10 @@
 //! `kill`, `stop`, `pause`, `pod-delete` and `evict` of containers.
+//!
+//! Each fault has four steps: disrupt the victims, wait until they are down, release them, and wait until they are
+//! ready. A step may return evidence, a phrase for the report that says what was observed.
+//!
+//! The engine (Docker or Kubernetes) acts where it can; otherwise the node agent does, Tally's helper process on the
+//! victim's machine. An incarnation identifies one start of a container.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +13,7 @@ use tally_core::{Fault, FaultError, Injection, Stop, sleep_until};
 use tally_history::{Effect, FaultScope, Victim};
 use tally_supervisor::poll_until;
 
-use super::OVERTIME;
+use super::EXPIRY_MARGIN;
 use crate::agent::Call;
 use crate::engine::Instance;
 use crate::fleet::Fleet;
@@ -20,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// What a fault does to its victims.
 #[derive(Clone, Copy, PartialEq)]
-pub(crate) enum Blow {
+pub(crate) enum Disruption {
     Kill,
     Stop(Stop),
     Pause,
@@ -29,18 +35,19 @@ pub(crate) enum Blow {
 }
 
 /// What these faults need of a deployment.
-pub(crate) trait Subject: Sync {
+pub(crate) trait FaultSubject: Sync {
     fn fleet(&self) -> &Fleet;
     /// The error says why the node does not serve.
     fn serves(&self, node: usize) -> Result<(), String>;
+    /// How long a restarted node may take to become ready.
     fn restart_limit(&self) -> Duration;
     /// Whether the load is still being sent.
-    fn is_loaded(&self) -> bool;
+    fn is_load_running(&self) -> bool;
     fn save_log(&self, node: usize);
 }
 
 /// One victim, while the fault acts on it.
-struct Hit {
+struct ActiveVictim {
     node: usize,
     /// The victim's container as it was before the fault.
     before: Instance,
@@ -50,40 +57,45 @@ struct Hit {
     is_held: bool,
 }
 
-impl Hit {
+impl ActiveVictim {
     fn stop_signal(&self, stop: Stop) -> String {
         match self.before.stop_signal.as_deref() {
-            Some(own) if stop.prefers_own_signal => own.to_owned(),
+            Some(declared) if stop.prefers_own_signal => declared.to_owned(),
             _ => stop.signal.name().to_owned(),
         }
     }
 }
 
 pub(crate) struct ContainerFault<'a> {
-    subject: &'a dyn Subject,
-    blow: Blow,
+    subject: &'a dyn FaultSubject,
+    disruption: Disruption,
     injection: Injection<'a>,
     victims: Vec<usize>,
     /// The victims that are being hit now: all of them, or in a rolling stop one at a time.
-    hit: Vec<Hit>,
+    active: Vec<ActiveVictim>,
     evidence: Vec<String>,
 }
 
 impl<'a> ContainerFault<'a> {
-    pub(crate) const fn new(subject: &'a dyn Subject, blow: Blow, injection: Injection<'a>) -> Self {
+    pub(crate) const fn new(
+        subject: &'a dyn FaultSubject,
+        disruption: Disruption,
+        injection: Injection<'a>,
+    ) -> Self {
         Self {
             subject,
-            blow,
+            disruption,
             injection,
             victims: Vec::new(),
-            hit: Vec::new(),
+            active: Vec::new(),
             evidence: Vec::new(),
         }
     }
 
-    const fn rolling(&self) -> Option<Duration> {
-        match self.blow {
-            Blow::Stop(stop) => stop.rolling,
+    /// The pause between two victims, if this is a rolling stop.
+    const fn rolling_pause(&self) -> Option<Duration> {
+        match self.disruption {
+            Disruption::Stop(stop) => stop.rolling,
             _ => None,
         }
     }
@@ -91,11 +103,11 @@ impl<'a> ContainerFault<'a> {
     /// Runs a step for all victims at once, and collects its evidence.
     fn for_each_victim(
         &mut self,
-        step: fn(&Self, &mut Hit) -> Result<Option<String>, String>,
+        step: fn(&Self, &mut ActiveVictim) -> Result<Option<String>, String>,
     ) -> Result<(), FaultError> {
-        let mut hit = std::mem::take(&mut self.hit);
-        let results = in_parallel(&mut hit, |hit| (hit.node, step(self, hit)));
-        self.hit = hit;
+        let mut active = std::mem::take(&mut self.active);
+        let results = in_parallel(&mut active, |victim| (victim.node, step(self, victim)));
+        self.active = active;
         for (node, result) in results {
             let name = &self.subject.fleet().names[node];
             self.evidence.extend(
@@ -107,65 +119,69 @@ impl<'a> ContainerFault<'a> {
         Ok(())
     }
 
-    fn strike_all(&mut self, nodes: Vec<usize>) -> Result<(), FaultError> {
+    fn disrupt_all(&mut self, nodes: Vec<usize>) -> Result<(), FaultError> {
         let fleet = self.subject.fleet();
-        self.hit.clear();
+        self.active.clear();
         for node in nodes {
             let (before, notes) = (fleet.engine.instance(node), &mut fleet.notes()[node]);
             if !before.is_running() || notes.is_down {
                 return Err(FaultError(format!("`{}` was already down", fleet.names[node])));
             }
             (notes.is_down, notes.awaits_start) = (true, true);
-            self.hit.push(Hit {
+            self.active.push(ActiveVictim {
                 node,
                 before,
                 id: fleet.next_id(),
                 is_held: false,
             });
         }
-        self.for_each_victim(Self::strike)
+        self.for_each_victim(Self::disrupt)
     }
 
-    fn strike(&self, hit: &mut Hit) -> Result<Option<String>, String> {
+    fn disrupt(&self, victim: &mut ActiveVictim) -> Result<Option<String>, String> {
         let fleet = self.subject.fleet();
-        match self.blow {
-            Blow::Kill => fleet.end(hit.node, &hit.before.clone(), || self.signal(hit, "SIGKILL"))?,
-            Blow::Stop(stop) => {
-                fleet.notes()[hit.node].stopping = Some(hit.before.incarnation.clone());
-                let signal = hit.stop_signal(stop);
-                self.signal(hit, &signal)?;
+        match self.disruption {
+            Disruption::Kill => fleet.end(victim.node, &victim.before.clone(), || {
+                self.signal(victim, "SIGKILL")
+            })?,
+            Disruption::Stop(stop) => {
+                fleet.notes()[victim.node].stopping = Some(victim.before.incarnation.clone());
+                let signal = victim.stop_signal(stop);
+                self.signal(victim, &signal)?;
             }
-            Blow::Delete | Blow::Evict => {
-                fleet.end(hit.node, &hit.before, || {
-                    fleet.engine.delete(&hit.before, self.blow == Blow::Evict)
+            Disruption::Delete | Disruption::Evict => {
+                fleet.end(victim.node, &victim.before, || {
+                    fleet
+                        .engine
+                        .delete(&victim.before, self.disruption == Disruption::Evict)
                 })?;
-                self.subject.save_log(hit.node);
+                self.subject.save_log(victim.node);
             }
-            Blow::Pause => {
-                hit.is_held = true;
-                if fleet.engine.pause(&hit.before)? {
+            Disruption::Pause => {
+                victim.is_held = true;
+                if fleet.engine.pause(&victim.before)? {
                     return Ok(Some("has the status `paused` in Docker".to_owned()));
                 }
                 let call = Call::Pause {
-                    id: hit.id,
-                    container: hit.before.container.clone(),
-                    limit: self.injection.duration + OVERTIME,
+                    id: victim.id,
+                    container: victim.before.container.clone(),
+                    limit: self.injection.duration + EXPIRY_MARGIN,
                 };
-                let count: usize = fleet.agent(&hit.before, &|| false)?.call(&call)?;
+                let count: usize = fleet.agent(&victim.before, &|| false)?.call(&call)?;
                 return Ok(Some(format!("has {count} process(es), all stopped")));
             }
         }
         Ok(None)
     }
 
-    fn signal(&self, hit: &mut Hit, signal: &str) -> Result<(), String> {
+    fn signal(&self, victim: &mut ActiveVictim, signal: &str) -> Result<(), String> {
         let fleet = self.subject.fleet();
-        hit.is_held = fleet.engine.signal(&hit.before, signal)?;
-        if hit.is_held {
+        victim.is_held = fleet.engine.signal(&victim.before, signal)?;
+        if victim.is_held {
             return Ok(());
         }
-        fleet.agent(&hit.before, &|| false)?.call(&Call::Signal {
-            container: hit.before.container.clone(),
+        fleet.agent(&victim.before, &|| false)?.call(&Call::Signal {
+            container: victim.before.container.clone(),
             signal: signal.to_owned(),
         })
     }
@@ -175,15 +191,15 @@ impl<'a> ContainerFault<'a> {
         let give_up = || {
             begun.elapsed() >= limit
                 || self.injection.cx.is_cancelled()
-                || self.subject.fleet().broken.get().is_some()
+                || self.subject.fleet().access_error.get().is_some()
         };
 
         poll_until(POLL_INTERVAL, give_up, probe)
             .map_err(|why| format!("after {:.1?}, {why}", begun.elapsed()))
     }
 
-    fn until_gone(&self, hit: &mut Hit) -> Result<Option<String>, String> {
-        let (node, old_incarnation) = (hit.node, hit.before.incarnation.clone());
+    fn wait_until_down(&self, victim: &mut ActiveVictim) -> Result<Option<String>, String> {
+        let (node, old_incarnation) = (victim.node, victim.before.incarnation.clone());
         let exit_status = || {
             let now = self.subject.fleet().engine.instance(node);
             if now.is_running() && now.incarnation == old_incarnation {
@@ -193,69 +209,74 @@ impl<'a> ContainerFault<'a> {
             }
         };
 
-        let how = match self.blow {
-            Blow::Pause => return Ok(None),
-            Blow::Kill => "was killed".to_owned(),
-            Blow::Delete | Blow::Evict => {
+        let outcome = match self.disruption {
+            Disruption::Pause => return Ok(None),
+            Disruption::Kill => "was killed".to_owned(),
+            Disruption::Delete | Disruption::Evict => {
                 // It may go on serving for its grace period.
                 self.wait_for(START_TIMEOUT, || {
                     match self.subject.fleet().engine.instance(node) {
-                        now if now.sandbox == hit.before.sandbox => Err("its pod is still there".to_owned()),
+                        now if now.sandbox == victim.before.sandbox => {
+                            Err("its pod is still there".to_owned())
+                        }
                         _ => Ok(()),
                     }
                 })?;
-                format!("lost its pod {}", hit.before.name)
+                format!("lost its pod {}", victim.before.name)
             }
             // After the grace period, the victim is killed. SIGKILL fails if it has exited just now; the next arm covers that.
-            Blow::Stop(stop)
+            Disruption::Stop(stop)
                 if self.wait_for(stop.grace, exit_status).is_err()
                     && !self.injection.cx.is_cancelled()
-                    && self.signal(hit, "SIGKILL").is_ok() =>
+                    && self.signal(victim, "SIGKILL").is_ok() =>
             {
-                let how = format!(
+                let outcome = format!(
                     "still ran {:?} after {}, and was killed",
                     stop.grace,
-                    hit.stop_signal(stop)
+                    victim.stop_signal(stop)
                 );
-                self.subject.fleet().notes()[node].forced_stop = Some(how.clone());
-                how
+                self.subject.fleet().notes()[node].forced_stop = Some(outcome.clone());
+                outcome
             }
-            Blow::Stop(stop) => format!("exited after {}", hit.stop_signal(stop)),
+            Disruption::Stop(stop) => format!("exited after {}", victim.stop_signal(stop)),
         };
 
         Ok(Some(format!(
-            "{how} ({})",
+            "{outcome} ({})",
             self.wait_for(EXIT_TIMEOUT, exit_status)?
         )))
     }
 
-    fn release(&self, hit: &mut Hit) -> Result<Option<String>, String> {
+    /// Resumes or starts a victim that Tally holds down. The engine restarts any other victim by itself.
+    fn release(&self, victim: &mut ActiveVictim) -> Result<Option<String>, String> {
         let fleet = self.subject.fleet();
-        match (std::mem::take(&mut hit.is_held), self.blow) {
-            (true, Blow::Pause) => self.resume(hit)?,
-            (true, _) => fleet.engine.start(&hit.before)?,
-            (false, _) => {}
+        if std::mem::take(&mut victim.is_held) {
+            if self.disruption == Disruption::Pause {
+                self.resume(victim)?;
+            } else {
+                fleet.engine.start(&victim.before)?;
+            }
         }
-        fleet.notes()[hit.node].is_down = false;
+        fleet.notes()[victim.node].is_down = false;
         Ok(None)
     }
 
-    fn resume(&self, hit: &Hit) -> Result<(), String> {
+    fn resume(&self, victim: &ActiveVictim) -> Result<(), String> {
         let fleet = self.subject.fleet();
-        if fleet.engine.resume(&hit.before)? {
+        if fleet.engine.resume(&victim.before)? {
             return Ok(());
         }
-        let end = Call::End(hit.id);
-        let Err(lost) = fleet.agent(&hit.before, &|| false)?.call::<()>(&end) else {
+        let end = Call::End(victim.id);
+        let Err(agent_error) = fleet.agent(&victim.before, &|| false)?.call::<()>(&end) else {
             return Ok(());
         };
 
         // Stopped processes outlive an agent that is killed, so another one takes the pause over and ends it.
-        let resumed = fleet.spare_agent(&hit.before).and_then(|agent| {
+        let resumed = fleet.spare_agent(&victim.before).and_then(|agent| {
             let pause = Call::Pause {
-                id: hit.id,
-                container: hit.before.container.clone(),
-                limit: OVERTIME,
+                id: victim.id,
+                container: victim.before.container.clone(),
+                limit: EXPIRY_MARGIN,
             };
             let ended = agent.call::<usize>(&pause).and_then(|_| agent.call::<()>(&end));
             agent.stop();
@@ -263,39 +284,40 @@ impl<'a> ContainerFault<'a> {
         });
         resumed.map_err(|why| {
             let what = format!(
-                "{lost}, and {} may stay frozen until you restart it: {why}",
-                hit.before.name
+                "{agent_error}, and {} may stay frozen until you restart it: {why}",
+                victim.before.name
             );
             self.injection.cx.event(&what);
             what
         })
     }
 
-    fn until_back(&self, hit: &mut Hit) -> Result<Option<String>, String> {
+    fn wait_until_ready(&self, victim: &mut ActiveVictim) -> Result<Option<String>, String> {
         let (fleet, begun) = (self.subject.fleet(), Instant::now());
-        let mut how = "was resumed".to_owned();
-        if self.blow != Blow::Pause {
-            let now = self.wait_for(START_TIMEOUT, || match fleet.engine.instance(hit.node) {
-                now if now.incarnation.is_empty() || now.incarnation == hit.before.incarnation => {
+        let mut outcome = "was resumed".to_owned();
+        if self.disruption != Disruption::Pause {
+            let now = self.wait_for(START_TIMEOUT, || match fleet.engine.instance(victim.node) {
+                now if now.incarnation.is_empty() || now.incarnation == victim.before.incarnation => {
                     Err(format!("it has not been started again: {}", now.status))
                 }
                 now => Ok(now),
             })?;
-            how = format!("waited {:.1?} for its start as {}", begun.elapsed(), now.name);
-            let notes = &mut fleet.notes()[hit.node];
+            outcome = format!("waited {:.1?} for its start as {}", begun.elapsed(), now.name);
+            let notes = &mut fleet.notes()[victim.node];
             notes.incarnation = Some(now.incarnation);
             notes.start_delay = notes.start_delay.max(begun.elapsed());
         }
-        fleet.notes()[hit.node].awaits_start = false;
-        self.wait_for(self.subject.restart_limit(), || self.subject.serves(hit.node))?;
-        Ok(Some(format!("{how}, and is ready")))
+        fleet.notes()[victim.node].awaits_start = false;
+        self.wait_for(self.subject.restart_limit(), || self.subject.serves(victim.node))?;
+        Ok(Some(format!("{outcome}, and is ready")))
     }
 
     fn release_when_due(&mut self) -> Result<(), FaultError> {
-        if matches!(self.blow, Blow::Stop(_)) {
+        // The time that the victims took to shut down does not count towards the fault's duration.
+        if matches!(self.disruption, Disruption::Stop(_)) {
             self.injection.extend();
         }
-        if self.hit.iter().any(|hit| hit.is_held) {
+        if self.active.iter().any(|victim| victim.is_held) {
             self.injection.wait();
         }
         self.for_each_victim(Self::release)
@@ -303,11 +325,13 @@ impl<'a> ContainerFault<'a> {
 
     /// Lets the victims run again. Fails if they took so long to shut down that no request could notice their exit.
     fn release_victims(&mut self) -> Result<(), FaultError> {
-        let is_late =
-            matches!(self.blow, Blow::Stop(_) | Blow::Delete | Blow::Evict) && !self.subject.is_loaded();
+        let is_late = matches!(
+            self.disruption,
+            Disruption::Stop(_) | Disruption::Delete | Disruption::Evict
+        ) && !self.subject.is_load_running();
         self.release_when_due()?;
         if is_late {
-            self.for_each_victim(Self::until_back)?;
+            self.for_each_victim(Self::wait_until_ready)?;
             return Err("the load ended before the victim had exited; lengthen `measure`".into());
         }
         Ok(())
@@ -360,12 +384,12 @@ impl Fault for ContainerFault<'_> {
 
     fn inject(&mut self) -> Result<(), FaultError> {
         self.injection.begin();
-        let at_once = self.rolling().map_or(self.victims.len(), |_| 1);
-        self.strike_all(self.victims[..at_once].to_vec())
+        let at_once = self.rolling_pause().map_or(self.victims.len(), |_| 1);
+        self.disrupt_all(self.victims[..at_once].to_vec())
     }
 
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
-        self.for_each_victim(Self::until_gone)?;
+        self.for_each_victim(Self::wait_until_down)?;
         let evidence = self.take_evidence();
         Ok(self.injection.effect(evidence))
     }
@@ -373,24 +397,24 @@ impl Fault for ContainerFault<'_> {
     fn recover(&mut self) -> Result<(), FaultError> {
         self.release_victims()?;
         // Only a rolling stop has victims left. Each is hit once the previous one is ready again.
-        for turn in self.hit.len()..self.victims.len() {
-            self.for_each_victim(Self::until_back)?;
-            sleep_until(Instant::now() + self.rolling().unwrap_or_default(), &|| {
+        for turn in self.active.len()..self.victims.len() {
+            self.for_each_victim(Self::wait_until_ready)?;
+            sleep_until(Instant::now() + self.rolling_pause().unwrap_or_default(), &|| {
                 self.injection.cx.is_cancelled()
             });
-            if !self.subject.is_loaded() {
+            if !self.subject.is_load_running() {
                 return Err("the load ended before every victim had its turn; lengthen `measure`".into());
             }
-            self.strike_all(vec![self.victims[turn]])?;
-            self.for_each_victim(Self::until_gone)?;
+            self.disrupt_all(vec![self.victims[turn]])?;
+            self.for_each_victim(Self::wait_until_down)?;
             self.release_victims()?;
         }
         Ok(())
     }
 
     fn confirm_recovery(&mut self) -> Result<Effect, FaultError> {
-        self.for_each_victim(Self::until_back)?;
-        self.hit.clear();
+        self.for_each_victim(Self::wait_until_ready)?;
+        self.active.clear();
         let evidence = self.take_evidence();
         Ok(self.injection.recovery(evidence))
     }

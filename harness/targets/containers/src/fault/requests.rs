@@ -1,6 +1,8 @@
-//! Faults of HTTP requests between containers: which proxy goes where, also after a node has restarted.
+//! Injects faults into the HTTP requests between containers.
 //!
-//! The proxies are there from before the load, because a connection cannot be led through one once it is open.
+//! Each node that such a fault may hit gets an interceptor: a proxy in its network namespace, which Tally's node agent
+//! runs. Interceptors are opened before the load begins, because an open connection cannot be diverted, and again after
+//! a node restarts. A link is the traffic from one node to one port of another.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
@@ -11,7 +13,7 @@ use tally_core::{FaultError, Injection, Primitive};
 use tally_host::{ActiveHttpFault, HttpLinks};
 use tally_proxy::{HttpCounts, HttpFault};
 
-use super::OVERTIME;
+use super::EXPIRY_MARGIN;
 use crate::agent::{Agent, Call, InterceptedLink, InterceptorSpec};
 use crate::engine::Instance;
 use crate::fleet::Fleet;
@@ -33,7 +35,7 @@ struct OpenInterceptor {
 }
 
 impl Interceptors {
-    /// Opens none yet.
+    /// Collects the links that the HTTP faults of `plan` may hit. No proxy is opened yet.
     pub(crate) fn new(fleet: Arc<Fleet>, service: &Service, plan: &Plan) -> Self {
         let mut links = Vec::new();
         for fault in &plan.faults {
@@ -43,6 +45,7 @@ impl Interceptors {
             };
 
             for to in service.nodes() {
+                // A fault may also name, by number, a port that the node does not declare.
                 let is_declared = |name: &&String| to.ports.iter().any(|port| port.name == **name);
                 let undeclared = network.links.ports.iter().filter(|name| !is_declared(name));
                 let undeclared = undeclared.map(|number| Port {
@@ -135,7 +138,8 @@ impl Interceptors {
         Ok(())
     }
 
-    /// A peer that is down keeps the addresses that it had `before`, while nobody else takes them: it mostly gets them back.
+    /// The links to `node`, with each client's current addresses. A client that is down usually gets its addresses
+    /// back, so it keeps those in `before` unless another node has taken them.
     fn intercepted_links(
         &self,
         node: usize,
@@ -151,7 +155,9 @@ impl Interceptors {
             let link = &self.links[index];
             let peer = self.fleet.index(&link.from).map(|peer| &instances[peer]);
             let mut client = peer.map(ipv4_addresses).unwrap_or_default();
-            if let (true, Some(before)) = (client.is_empty(), before) {
+            if client.is_empty()
+                && let Some(before) = before
+            {
                 client.extend(
                     before.links[route]
                         .client
@@ -168,7 +174,7 @@ impl Interceptors {
     }
 }
 
-/// None for a node on the network of another, whose addresses are that one's.
+/// The node's own IPv4 addresses. It has none if it uses the network of its machine or of another container.
 fn ipv4_addresses(instance: &Instance) -> Vec<Ipv4Addr> {
     let own = instance.addresses.iter().filter_map(|address| match address {
         IpAddr::V4(address) if !instance.shares_network => Some(*address),
@@ -191,7 +197,7 @@ impl HttpLinks for Interceptors {
         self.update()?;
         let mut injected = Injected {
             fleet: &self.fleet,
-            parts: Vec::new(),
+            node_faults: Vec::new(),
         };
 
         for (node, name) in self.fleet.names.iter().enumerate() {
@@ -215,9 +221,9 @@ impl HttpLinks for Interceptors {
                 routes,
                 fault: fault.clone(),
                 seed: injection.seed.wrapping_add((node as u64) << 32),
-                limit: injection.duration + OVERTIME,
+                limit: injection.duration + EXPIRY_MARGIN,
             })?;
-            injected.parts.push(Part {
+            injected.node_faults.push(NodeFault {
                 id,
                 node,
                 agent: Arc::clone(&proxy.agent),
@@ -229,7 +235,7 @@ impl HttpLinks for Interceptors {
 }
 
 /// A fault at one victim.
-struct Part {
+struct NodeFault {
     id: u64,
     node: usize,
     agent: Arc<Agent>,
@@ -238,29 +244,34 @@ struct Part {
 
 struct Injected<'a> {
     fleet: &'a Fleet,
-    parts: Vec<Part>,
+    node_faults: Vec<NodeFault>,
 }
 
 impl ActiveHttpFault for Injected<'_> {
     fn counts(&self) -> Result<Vec<HttpCounts>, FaultError> {
         let mut all = Vec::new();
-        for part in &self.parts {
-            all.extend(part.agent.call::<Vec<HttpCounts>>(&Call::Report(part.id))?);
+        for node_fault in &self.node_faults {
+            all.extend(
+                node_fault
+                    .agent
+                    .call::<Vec<HttpCounts>>(&Call::Report(node_fault.id))?,
+            );
         }
         Ok(all)
     }
 
     fn heal(&self) -> Result<(), FaultError> {
-        for part in &self.parts {
-            part.agent.call::<()>(&Call::HealHttp(part.id))?;
+        for node_fault in &self.node_faults {
+            node_fault.agent.call::<()>(&Call::HealHttp(node_fault.id))?;
         }
 
-        let has_restarted =
-            |part: &&Part| self.fleet.engine.instance(part.node).incarnation != part.incarnation;
-        match self.parts.iter().find(has_restarted) {
-            Some(part) => Err(FaultError(format!(
+        let has_restarted = |node_fault: &&NodeFault| {
+            self.fleet.engine.instance(node_fault.node).incarnation != node_fault.incarnation
+        };
+        match self.node_faults.iter().find(has_restarted) {
+            Some(node_fault) => Err(FaultError(format!(
                 "it ended early, because `{}` restarted",
-                self.fleet.names[part.node]
+                self.fleet.names[node_fault.node]
             ))),
             None => Ok(()),
         }
@@ -269,8 +280,8 @@ impl ActiveHttpFault for Injected<'_> {
 
 impl Drop for Injected<'_> {
     fn drop(&mut self) {
-        for part in &self.parts {
-            let _ends_by_itself = part.agent.call::<()>(&Call::End(part.id));
+        for node_fault in &self.node_faults {
+            let _ends_by_itself = node_fault.agent.call::<()>(&Call::End(node_fault.id));
         }
     }
 }

@@ -6,17 +6,19 @@ use tally_history::{Effect, FaultScope};
 use crate::engine::State;
 use crate::fleet::Fleet;
 
-/// A fault that takes its victims out of service.
-pub(crate) struct Limited<'a> {
+/// Wraps a fault that takes its victims out of service, and refuses it if fewer than `min_ready` nodes would stay
+/// ready.
+pub(crate) struct MinReadyGuard<'a> {
     pub(crate) fault: Box<dyn Fault + 'a>,
     pub(crate) fleet: &'a Fleet,
     pub(crate) min_ready: usize,
     /// Whether it hits one victim at a time.
     pub(crate) is_rolling: bool,
+    /// The victims of this fault. Until it is cleaned up, overlapping faults do not count them as ready.
     pub(crate) claimed: Vec<usize>,
 }
 
-impl Fault for Limited<'_> {
+impl Fault for MinReadyGuard<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
         let target = self.fault.set_up()?;
         let victims: Vec<usize> = self
@@ -29,14 +31,14 @@ impl Fault for Limited<'_> {
         let (instances, mut notes) = (self.fleet.instances(), self.fleet.notes());
         let ready = (0..notes.len())
             .filter(|node| instances[*node].state == State::Healthy && notes[*node].claims == 0);
-        let left = if self.is_rolling {
+        let still_ready = if self.is_rolling {
             ready.count().saturating_sub(1)
         } else {
             ready.filter(|node| !victims.contains(node)).count()
         };
-        if left < self.min_ready {
+        if still_ready < self.min_ready {
             return Err(FaultError(format!(
-                "it would leave {left} pod(s) ready, and `min_ready = {}` must stay",
+                "it would leave {still_ready} pod(s) ready, and `min_ready = {}` must stay",
                 self.min_ready
             )));
         }

@@ -121,7 +121,7 @@ fn an_address_that_outlives_its_container_is_not_dialled() {
         lock(&node.reported).instance.is_leaving = is_leaving;
 
         assert!(!node.is_dialled(), "{state:?}");
-        assert_eq!(node.relay.fleet.broken.get(), None);
+        assert_eq!(node.relay.fleet.access_error.get(), None);
     }
 }
 
@@ -161,7 +161,7 @@ fn a_lost_watch_closes_the_relay_and_is_not_blamed_on_the_service() {
 
     assert!(!node.is_dialled());
     assert_eq!(node.relay.fleet.live(0), None);
-    assert_eq!(node.relay.fleet.broken.get().unwrap(), "the watch broke");
+    assert_eq!(node.relay.fleet.access_error.get().unwrap(), "the watch broke");
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn an_agent_that_does_not_start_is_not_blamed_on_the_service() {
     lock(&node.reported).instance.direct = None;
 
     assert!(!node.is_dialled());
-    assert!(node.relay.fleet.broken.get().unwrap().contains("no image"));
+    assert!(node.relay.fleet.access_error.get().unwrap().contains("no image"));
 }
 
 #[test]

@@ -1,4 +1,5 @@
-//! One node with all its values filled in, and the preparation of its data directory.
+//! One node (a process of the service) with the templates in its command, environment and files expanded, and the
+//! preparation of its data directory.
 
 use std::fs::File;
 use std::io::{self, Write as _};
@@ -32,7 +33,8 @@ pub(crate) struct Node {
 }
 
 impl Node {
-    /// Creates its data directory in `data`, and starts nothing.
+    /// Expands the templates of `spec` with the values in `scope`, and creates the data directory in `data`. Starts
+    /// nothing. Also returns the `Member` through which the node is probed.
     pub(crate) fn bind(
         spec: &tally_config::Program,
         experiment: &Experiment,
@@ -50,7 +52,7 @@ impl Node {
             .as_ref()
             .map_or_else(|| service.folder.clone(), |own| service.folder.join(own));
 
-        // Like environment variables, the user has to exist only for a run.
+        // `any_environment` is set when an experiment is only validated. The user need not exist then.
         let user = match spec.user.as_deref() {
             Some(user) if !scope.any_environment => User::if_root(user),
             _ => Ok(None),
@@ -89,7 +91,8 @@ impl Node {
         } else {
             None
         };
-        let address = |port: Option<&str>| routes.unaffected(spec.port_key(port.or(load_port)), &scope);
+        let address =
+            |port: Option<&str>| routes.fault_free_address(spec.port_key(port.or(load_port)), &scope);
         let init = spec
             .init
             .iter()

@@ -1,4 +1,8 @@
-//! Network faults. The proxy injects them into the connections that it relays, and the switch into the packets between namespaces.
+//! Injects a network fault, and collects evidence that it took effect and that it ended.
+//!
+//! A link is the traffic from a client (a node, or the load) to a node's port. A fault has up to two parts. Tally's TCP
+//! proxy affects the links that it relays, each of which is a route. A `PacketFault` affects the packets between
+//! network namespaces, in Tally's virtual switch or inside containers.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -78,7 +82,7 @@ impl<'a> LinkFault<'a> {
         used.map(|(link, _)| link)
     }
 
-    fn is_in_cluster(&self) -> bool {
+    fn has_cluster(&self) -> bool {
         self.service.client.service.has_cluster()
     }
 
@@ -118,10 +122,10 @@ impl<'a> LinkFault<'a> {
     }
 
     /// What the switch and the proxy counted since the fault began, in words.
-    fn counted(&self) -> Option<String> {
+    fn describe_counts(&self) -> Option<String> {
         let both = [
-            self.packets.as_ref().and_then(PacketFault::counted),
-            self.counted_by_proxy(),
+            self.packets.as_ref().and_then(PacketFault::describe_counts),
+            self.describe_proxy_counts(),
         ];
         both.into_iter()
             .flatten()
@@ -129,7 +133,7 @@ impl<'a> LinkFault<'a> {
     }
 
     /// A clause that names the affected nodes that never talked to each other, if there are any.
-    fn unused(&self) -> String {
+    fn describe_unused_links(&self) -> String {
         // For an HTTP fault, the proxy relays connections between nodes, whose packets the switch then never sees.
         let service = &self.service.client.service;
         let is_between_nodes = |link: &Link| link.from != LOAD && !service.nodes_of(&link.to).is_empty();
@@ -137,11 +141,11 @@ impl<'a> LinkFault<'a> {
             return String::new();
         }
 
-        let unused = self.packets.as_ref().and_then(PacketFault::unused);
+        let unused = self.packets.as_ref().and_then(PacketFault::describe_unused_links);
         unused.map_or_else(String::new, |unused| format!("; {unused}"))
     }
 
-    fn counted_by_proxy(&self) -> Option<String> {
+    fn describe_proxy_counts(&self) -> Option<String> {
         let counts = self.injected.iter().map(Injected::counts);
         let (connections, bytes) = counts.fold((0, 0), |(connections, bytes), counts| {
             (connections + counts.connections, bytes + counts.bytes)
@@ -163,7 +167,7 @@ impl<'a> LinkFault<'a> {
     }
 
     /// Verifies by connecting that the kernel refuses connections.
-    fn is_refused(&self) -> Result<String, FaultError> {
+    fn confirm_refusal(&self) -> Result<String, FaultError> {
         for (index, link) in self.links() {
             let closed = self
                 .proxy
@@ -177,10 +181,10 @@ impl<'a> LinkFault<'a> {
             }
         }
         if let Some(packets) = &self.packets {
-            packets.refuses(CONNECT_TIMEOUT).map_err(FaultError)?;
+            packets.confirm_refusal(CONNECT_TIMEOUT).map_err(FaultError)?;
         }
         let reset = self
-            .counted()
+            .describe_counts()
             .map_or_else(String::new, |reset| format!("; {reset}"));
         Ok(format!("a new connection was refused{reset}"))
     }
@@ -195,8 +199,8 @@ impl<'a> LinkFault<'a> {
                 .is_some_and(|cluster| cluster.is_down(&link.to))
     }
 
-    /// Makes a connection and sees that it gets to the program.
-    fn passes(&self, index: usize, link: &Link) -> Result<(), String> {
+    /// Checks that a new connection on the route `index` reaches the program.
+    fn confirm_passage(&self, index: usize, link: &Link) -> Result<(), String> {
         let before = self.proxy.status(index).reached;
         let connected = self
             .proxy
@@ -209,7 +213,7 @@ impl<'a> LinkFault<'a> {
         if reached.is_none() {
             return Err(format!("nothing gets from {}", describe(link)));
         }
-        if link.from == LOAD && !self.is_in_cluster() {
+        if link.from == LOAD && !self.has_cluster() {
             self.service.client.probe.ask()
         } else {
             Ok(())
@@ -236,12 +240,12 @@ impl Fault for LinkFault<'_> {
         let mut victims: Vec<&String> = among.iter().collect();
         victims.shuffle(&mut ChaCha8Rng::seed_from_u64(self.injection.seed));
         victims.truncate(self.injection.selector.pick.of(among.len()));
-        let is_hit = |name: &str| victims.iter().any(|victim| *victim == name);
+        let is_victim = |name: &str| victims.iter().any(|victim| *victim == name);
 
         let links = self.service.routes.all.iter().enumerate();
         let links = links.filter(|(_, link)| self.network.links.has_port(&link.port.name));
         let affected_routes = links.filter_map(|(index, link)| {
-            Some((index, self.network.direction_on(&link.from, &link.to, is_hit)?))
+            Some((index, self.network.direction_on(&link.from, &link.to, is_victim)?))
         });
         self.affected_routes = affected_routes.collect();
 
@@ -259,7 +263,7 @@ impl Fault for LinkFault<'_> {
             );
         }
         self.packets = switch.and_then(|switch| {
-            PacketFault::new(switch, &self.network, service, scope, is_hit, &client_links)
+            PacketFault::new(switch, &self.network, service, scope, is_victim, &client_links)
         });
 
         if self.affected_routes.is_empty() && self.packets.is_none() {
@@ -270,6 +274,8 @@ impl Fault for LinkFault<'_> {
             )));
         }
 
+        // The rest describes the fault's target for the report: the sides of a partition (`a b | c`), the victims in a
+        // cluster, or else the links.
         if !self.network.links.sets.is_empty() {
             let describe_set = |set: &Vec<String>| {
                 let names: Vec<_> = set.iter().map(|name| node_name(name)).collect();
@@ -278,8 +284,8 @@ impl Fault for LinkFault<'_> {
             let sets: Vec<_> = self.network.links.sets.iter().map(describe_set).collect();
             return Ok(sets.join(" | "));
         }
-        self.victims = among.iter().filter(|name| is_hit(name)).cloned().collect();
-        if self.is_in_cluster() {
+        self.victims = among.iter().filter(|name| is_victim(name)).cloned().collect();
+        if self.has_cluster() {
             return Ok(self.victims.join(", "));
         }
 
@@ -291,8 +297,9 @@ impl Fault for LinkFault<'_> {
             .map(|(from, to, _)| (from, to));
         let links = relayed
             .chain(switched)
-            .map(|(from, to)| match (is_hit(to), among) {
+            .map(|(from, to)| match (is_victim(to), among) {
                 (false, _) => format!("to {to}"),
+                // The only candidate need not be named.
                 (true, [_]) => format!("from {from}"),
                 (true, _) => format!("{to} from {from}"),
             });
@@ -324,16 +331,16 @@ impl Fault for LinkFault<'_> {
         let relayed =
             relayed.map(|((_, link), (_, direction))| (node_name(&link.from), link.to.as_str(), *direction));
         for (client, server, direction) in relayed.chain(self.packets.iter().flat_map(PacketFault::links)) {
-            // Each one-way link is listed with the only direction of the fault that leaves it unaffected.
-            let ways = [
-                (client, server, tally_core::Direction::Downstream),
-                (server, client, tally_core::Direction::Upstream),
-            ];
-            let ways = ways.into_iter().filter(|(_, _, opposite)| *opposite != direction);
-            links.extend(ways.map(|(from, to, _)| tally_history::Link {
+            let one_way = |from: &str, to: &str| tally_history::Link {
                 from: from.to_owned(),
                 to: to.to_owned(),
-            }));
+            };
+            if direction != tally_core::Direction::Downstream {
+                links.insert(one_way(client, server));
+            }
+            if direction != tally_core::Direction::Upstream {
+                links.insert(one_way(server, client));
+            }
         }
 
         FaultScope {
@@ -352,17 +359,17 @@ impl Fault for LinkFault<'_> {
     fn confirm_effect(&mut self) -> Result<Effect, FaultError> {
         let can_probe =
             !self.affected_routes.is_empty() || self.packets.as_ref().is_some_and(PacketFault::can_probe);
-        let seen = if self.network.failure == NetworkFailure::Refuse && can_probe {
-            self.is_refused()?
+        let evidence = if self.network.failure == NetworkFailure::Refuse && can_probe {
+            self.confirm_refusal()?
         } else {
             loop {
-                if let Some(seen) = self.counted() {
-                    break format!("its first effect: {seen}");
+                if let Some(evidence) = self.describe_counts() {
+                    break format!("its first effect: {evidence}");
                 }
                 if self.injection.remaining().is_zero() || self.injection.cx.is_cancelled() {
                     return Err(FaultError(format!(
                         "nothing on its way was late or lost while it lasted, so nobody felt it{}",
-                        self.unused()
+                        self.describe_unused_links()
                     )));
                 }
                 match self.injected.first() {
@@ -373,7 +380,7 @@ impl Fault for LinkFault<'_> {
                 }
             }
         };
-        Ok(self.injection.effect(seen))
+        Ok(self.injection.effect(evidence))
     }
 
     fn recover(&mut self) -> Result<(), FaultError> {
@@ -397,15 +404,17 @@ impl Fault for LinkFault<'_> {
 
         let mut proof = "it was removed from its links, which another fault still affects";
         if let Some(packets) = &self.packets {
-            let shown = poll_until(POLL_INTERVAL, give_up, || packets.passes(PROBE_RETRY_INTERVAL))
-                .map_err(FaultError)?;
+            let shown = poll_until(POLL_INTERVAL, give_up, || {
+                packets.confirm_passage(PROBE_RETRY_INTERVAL)
+            })
+            .map_err(FaultError)?;
             proof = shown.unwrap_or(proof);
         }
 
         for (index, link) in links {
             let probed = poll_until(POLL_INTERVAL, give_up, || {
                 if !self.is_obstructed(index, link) {
-                    self.passes(index, link)?;
+                    self.confirm_passage(index, link)?;
                     proof = "a new connection gets through";
                 }
                 Ok(())
@@ -420,18 +429,21 @@ impl Fault for LinkFault<'_> {
             .map_or_else(String::new, |nanos| {
                 format!(", for {:.1} ms at most", nanos as f64 / 1e6)
             });
-        let all = self
-            .counted()
+        let totals = self
+            .describe_counts()
             .unwrap_or_else(|| "no open connection was affected".to_owned());
         let used: BTreeSet<String> = self.used_links().map(|(_, link)| describe(link)).collect();
-        let used = if self.is_in_cluster() && !used.is_empty() {
+        let used = if self.has_cluster() && !used.is_empty() {
             format!(": {}", Vec::from_iter(used).join(", "))
         } else {
             String::new()
         };
         Ok(Effect {
             at,
-            evidence: format!("{proof}; in all {all}{longest}{used}{}", self.unused()),
+            evidence: format!(
+                "{proof}; in all {totals}{longest}{used}{}",
+                self.describe_unused_links()
+            ),
         })
     }
 

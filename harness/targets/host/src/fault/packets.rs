@@ -1,4 +1,8 @@
-//! The part of a network fault that lies between nodes in namespaces. The switch injects it, and counts packets for each link.
+//! The packet-level part of a network fault, between nodes that have their own network namespaces.
+//!
+//! It turns the fault into one rule for each affected pair of client and server. A `PeerNetwork` applies the rules and
+//! counts packets: either Tally's virtual switch, which can also probe a link, or the network of containers, which
+//! cannot.
 
 use std::num::NonZeroU64;
 use std::time::Duration;
@@ -17,7 +21,8 @@ const MAX_LISTED_LINKS: usize = 24;
 
 pub(super) struct PacketFault<'a> {
     network: &'a dyn PeerNetwork,
-    /// The name of each node index: the service's nodes, its outsiders, and last the clients.
+    /// The name for each index in a rule: the service's nodes, the outside servers that they use, and last the load's
+    /// clients.
     names: Vec<&'a str>,
     action: Action,
     rules: Vec<Rule>,
@@ -62,6 +67,7 @@ impl<'a> PacketFault<'a> {
                 .filter_map(|port| switched::number(port, scope))
                 .chain(numeric_ports.clone())
                 .collect();
+            // The fault is limited to ports that this server does not have.
             if ports.is_empty() && !fault.links.ports.is_empty() {
                 continue;
             }
@@ -83,6 +89,7 @@ impl<'a> PacketFault<'a> {
                 }
             }
             if let Some((_, direction)) = client_links.iter().find(|(node, _)| node == to) {
+                // The clients get the next index; their name is added below.
                 rules.push(rule(names.len(), *direction));
             }
         }
@@ -128,7 +135,7 @@ impl<'a> PacketFault<'a> {
     }
 
     /// What it has done on each link, in words; none if it has done nothing.
-    pub(super) fn counted(&self) -> Option<String> {
+    pub(super) fn describe_counts(&self) -> Option<String> {
         let counts = self.injected.as_ref()?.counts();
         let clause = |what: &str, count: fn(&Counts) -> u64| {
             let total: u64 = counts.values().map(count).sum();
@@ -136,7 +143,7 @@ impl<'a> PacketFault<'a> {
             let links = links.map(|((from, to), counts)| {
                 format!("{} to {}: {}", self.name(*from), self.name(*to), count(counts))
             });
-            (total > 0).then(|| format!("{total} {what} ({})", list(links.collect())))
+            (total > 0).then(|| format!("{total} {what} ({})", abbreviated_list(links.collect())))
         };
         let broken = match self.action {
             Action::HalfOpen => "connection(s) ended for the server alone",
@@ -154,8 +161,9 @@ impl<'a> PacketFault<'a> {
             .reduce(|first, second| format!("{first} and {second}"))
     }
 
-    /// Names the affected pairs of nodes that have not exchanged a packet since they started or, without a switch, felt the fault.
-    pub(super) fn unused(&self) -> Option<String> {
+    /// Names the affected pairs of nodes that have never exchanged a packet. Only a switch knows that; without one, it
+    /// names the pairs for which the fault counted no packet.
+    pub(super) fn describe_unused_links(&self) -> Option<String> {
         let mut pairs: Vec<_> = self
             .rules
             .iter()
@@ -176,11 +184,11 @@ impl<'a> PacketFault<'a> {
         let names = pairs
             .iter()
             .map(|(one, other)| format!("{} and {}", self.name(*one), self.name(*other)));
-        (!pairs.is_empty()).then(|| format!("no packet {what} between {}", list(names.collect())))
+        (!pairs.is_empty()).then(|| format!("no packet {what} between {}", abbreviated_list(names.collect())))
     }
 
     /// Checks that every link refuses connections.
-    pub(super) fn refuses(&self, timeout: Duration) -> Result<(), String> {
+    pub(super) fn confirm_refusal(&self, timeout: Duration) -> Result<(), String> {
         self.rules
             .iter()
             .try_for_each(|rule| self.probe(rule, Probe::Refused, "was not refused", timeout))
@@ -188,7 +196,7 @@ impl<'a> PacketFault<'a> {
 
     /// Checks that packets pass on the links that no other fault affects, and returns the proof if there is such a link. Of those on which
     /// the fault did nothing, at most one is probed: a large cluster has hundreds, which would delay the recorded end.
-    pub(super) fn passes(&self, timeout: Duration) -> Result<Option<&'static str>, String> {
+    pub(super) fn confirm_passage(&self, timeout: Duration) -> Result<Option<&'static str>, String> {
         let Some(switch) = self.network.switch() else {
             return Ok(Some("the kernel has removed its rules"));
         };
@@ -197,32 +205,39 @@ impl<'a> PacketFault<'a> {
             .as_ref()
             .map(|injected| injected.counts())
             .unwrap_or_default();
-        let mut is_shown = false;
+        let mut has_probed = false;
         for rule in &self.rules {
             let (client, server) = (rule.client, rule.server);
-            let was_felt = counts.contains_key(&(client, server)) || counts.contains_key(&(server, client));
-            if (was_felt || !is_shown) && !switch.has_fault(client, server) {
+            let was_affected =
+                counts.contains_key(&(client, server)) || counts.contains_key(&(server, client));
+            if (was_affected || !has_probed) && !switch.has_fault(client, server) {
                 self.probe(rule, Probe::Replied, "did not get through", timeout)?;
-                is_shown = true;
+                has_probed = true;
             }
         }
-        Ok(is_shown.then_some("packets get through again"))
+        Ok(has_probed.then_some("packets get through again"))
     }
 
-    fn probe(&self, rule: &Rule, expected: Probe, otherwise: &str, timeout: Duration) -> Result<(), String> {
+    fn probe(
+        &self,
+        rule: &Rule,
+        expected: Probe,
+        failure_text: &str,
+        timeout: Duration,
+    ) -> Result<(), String> {
         let (client, server) = (self.name(rule.client), self.name(rule.server));
         let Some(switch) = self.network.switch() else {
             return Ok(());
         };
         match switch.probe(rule.client, rule.server, timeout) {
             Ok(seen) if seen == expected => Ok(()),
-            Ok(_) => Err(format!("a probe from {client} to {server} {otherwise}")),
+            Ok(_) => Err(format!("a probe from {client} to {server} {failure_text}")),
             Err(error) => Err(format!("cannot send a probe from {client} to {server}: {error}")),
         }
     }
 }
 
-fn list(items: Vec<String>) -> String {
+fn abbreviated_list(items: Vec<String>) -> String {
     match items.split_at_checked(MAX_LISTED_LINKS) {
         Some((listed, rest)) if !rest.is_empty() => format!("{}, and {} more", listed.join(", "), rest.len()),
         _ => items.join(", "),

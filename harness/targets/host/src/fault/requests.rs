@@ -1,4 +1,6 @@
-//! Faults of HTTP requests between nodes, and their proofs. A proxy carries them out: that of this process, or one in a container.
+//! The `http` fault, which delays requests between nodes or answers them with a status, and the evidence that it did. A
+//! proxy carries it out, in this process or in a container. A link is the traffic from one client to one port of a
+//! node.
 
 use std::time::{Duration, Instant};
 
@@ -82,7 +84,7 @@ pub struct RequestFault<'a> {
     injection: Injection<'a>,
     victims: Vec<&'a str>,
     /// The indices of the affected links.
-    hit: Vec<usize>,
+    affected_links: Vec<usize>,
     active: Option<Box<dyn ActiveHttpFault + 'a>>,
 }
 
@@ -107,7 +109,7 @@ impl<'a> RequestFault<'a> {
             direction.is_some() && network.links.has_port(&link.port.name)
         };
         let links = proxied.links();
-        let hit = (0..links.len()).filter(|index| is_hit(&links[*index])).collect();
+        let affected_links = (0..links.len()).filter(|index| is_hit(&links[*index])).collect();
 
         Ok(Box::new(Self {
             proxied,
@@ -121,13 +123,15 @@ impl<'a> RequestFault<'a> {
             },
             injection,
             victims,
-            hit,
+            affected_links,
             active: None,
         }))
     }
 
     fn links(&self) -> impl Iterator<Item = &Link> {
-        self.hit.iter().map(|index| &self.proxied.links()[*index])
+        self.affected_links
+            .iter()
+            .map(|index| &self.proxied.links()[*index])
     }
 
     fn victim_names(&self) -> String {
@@ -194,7 +198,7 @@ impl<'a> RequestFault<'a> {
 
 impl Fault for RequestFault<'_> {
     fn set_up(&mut self) -> Result<String, FaultError> {
-        if self.hit.is_empty() {
+        if self.affected_links.is_empty() {
             return Err(FaultError(format!(
                 "no connection to {} passes through Tally",
                 self.victim_names()
@@ -220,7 +224,10 @@ impl Fault for RequestFault<'_> {
 
     fn inject(&mut self) -> Result<(), FaultError> {
         self.injection.begin();
-        self.active = Some(self.proxied.inject(&self.hit, &self.fault, &self.injection)?);
+        self.active = Some(
+            self.proxied
+                .inject(&self.affected_links, &self.fault, &self.injection)?,
+        );
         Ok(())
     }
 
