@@ -468,7 +468,7 @@ impl WorkerRole {
                     incarnation,
                     source: Accusation {
                         accuser: self.node,
-                        reason,
+                        reason: &reason,
                     }
                     .to_string(),
                     noticed: now,
