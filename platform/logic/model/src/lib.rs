@@ -6,6 +6,7 @@ mod accusation;
 mod config;
 mod fault;
 pub mod function;
+mod hold_reason;
 pub mod http;
 mod id;
 mod layer;
@@ -28,6 +29,7 @@ pub use config::{
     WorkKind,
 };
 pub use fault::{FaultEvent, FaultType};
+pub use hold_reason::HoldReason;
 pub use id::{Epoch, NodeId, RequestId, SetId, TaskId};
 pub use layer::{ByLayer, Layer};
 pub use machine::{Deadline, Machine};

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tally_history::reversals;
-use tally_model::{Layer, Observation, SetId, Step};
+use tally_model::{HoldReason, Layer, Observation, SetId, Step};
 
 /// When sets changed their view: the first replica of a set that enters a view counts, and the view an epoch opens with does not.
 pub(crate) fn view_changes(events: &[Observation]) -> Vec<u64> {
@@ -46,7 +46,8 @@ pub(crate) fn policy_reversals(events: &[Observation]) -> Option<Vec<u64>> {
 /// The distinct reasons why the scaling policy made no decision, over all layers.
 pub(crate) fn reasons_for_holding(events: &[Observation]) -> BTreeSet<&str> {
     let held = events.iter().filter(|event| event.step == Step::DecisionHeld);
-    held.filter_map(|event| event.note.as_deref()?.split(": holding").next())
+    held.filter_map(|event| event.note.as_deref())
+        .map(HoldReason::text_in)
         .collect()
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tally_model::{ByLayer, Depth, Instant, Layer, Observation, Precondition, QueueName, Step};
+use tally_model::{ByLayer, Depth, HoldReason, Instant, Layer, Observation, Precondition, QueueName, Step};
 use tally_scaling::{Decision, Decisions, Interval, PolicySet, Reading, Rules, Signal};
 
 use super::starts::StartupTimes;
@@ -51,8 +51,8 @@ pub(super) struct LayerScaler {
     wanted: Option<u32>,
     why: String,
     decided_at: Instant,
-    /// Why the decision is held for lack of a usable signal; digits are removed, so that reasons can be compared.
-    held: Option<String>,
+    /// Why the decision is held for lack of a usable signal.
+    held: Option<HoldReason>,
     /// The last decision of each shadow policy: the sets that it wanted, and whether it held for lack of a signal.
     shadows: Vec<(u32, bool)>,
     /// The number of sets that the store has; none if that is unknown.
@@ -322,14 +322,19 @@ impl LayerScaler {
 
     /// Records that the decision is held for lack of a usable signal, once until the reason changes.
     fn record_hold(&mut self, now: Instant, decision: &Decision, out: &mut Vec<Command>) {
-        let reason = decision
-            .held
-            .then(|| decision.why.replace(|letter: char| letter.is_ascii_digit(), ""));
-        let is_known = self.held == reason;
-        self.held = reason;
-        if is_known || !decision.held {
+        if !decision.held {
+            self.held = None;
             return;
         }
+        let reason = HoldReason::from_stored(&decision.why);
+        if self
+            .held
+            .as_ref()
+            .is_some_and(|known| known.has_same_cause(&reason))
+        {
+            return;
+        }
+        self.held = Some(reason);
         let held = Observation::new(now, Step::DecisionHeld)
             .with_operation(self.layer)
             .with_value(f64::from(decision.wanted))
