@@ -162,7 +162,10 @@ fn dispatch(
         Command::Run(args) => run::run(&args, None, global, output),
         Command::Hunt(args) => hunt::run(&args, global, output),
         Command::Init(args) => init::run(&args, output),
-        Command::Import(args) => import::run(&args, output),
+        Command::Import(args) => {
+            let given = matches.subcommand_matches("import").unwrap_or(matches);
+            import::run(&args, given, output)
+        }
         Command::Validate(args) => validate::run(&args, output),
         Command::Explain(args) => explain::run(&args, output),
         Command::Report(mut args) => {

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::overwrite;
-use clap::Args;
+use clap::{ArgMatches, Args};
 use serde_json::json;
 use tally_tables::{Table, TableError};
 use tally_workloads::{Recorded, TracePart, read_trace};
@@ -77,9 +77,9 @@ const BUCKET_SECONDS: std::ops::RangeInclusive<f64> = 0.01..=86_400.0;
 /// The value of `--function` that adds all functions up.
 const ALL_AS_ONE: &str = "*";
 
-/// Prints or writes the experiment.
-pub(crate) fn run(args: &Import, output: &Output) -> Exit {
-    match requests::import(args, output) {
+/// Prints or writes the experiment. `given` shows which of `args` are on the command line, and which are defaults.
+pub(crate) fn run(args: &Import, given: &ArgMatches, output: &Output) -> Exit {
+    match requests::import(args, given, output) {
         Some(exit) => exit,
         None => trace(args, output),
     }

@@ -7,6 +7,7 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 
+use clap::ArgMatches;
 use serde_json::json;
 use tally_output::{Exit, Output};
 use tally_request::import::{Imported, Recorded, curl, har, is_curl, is_har, unsupported_format};
@@ -14,6 +15,7 @@ use tally_request::{Name, Template, body_text};
 use tally_tables::{TableError, too_large};
 
 use super::{Import, secrets, written};
+use crate::unused_flags::is_given;
 
 /// The largest HAR file; it may hold every response of a long recording.
 const MAX_HAR_BYTES: u64 = 1 << 30;
@@ -47,14 +49,14 @@ struct Converted {
 }
 
 /// Makes an experiment from a file of requests; none if the file is a trace.
-pub(super) fn import(args: &Import, output: &Output) -> Option<Exit> {
+pub(super) fn import(args: &Import, given: &ArgMatches, output: &Output) -> Option<Exit> {
     let converted = match read(&args.file) {
-        Ok(None) if !has_request_flags(args) => return None,
+        Ok(None) if !has_request_flags(given) => return None,
         Ok(None) => Err(TableError::new(
             "this is neither a HAR file nor curl commands, which `--rate`, `--for`, `--host`, `--no-static` and `--secrets` are for",
             "for a trace, leave them out",
         )),
-        Ok(Some(_)) if has_trace_flags(args) => Err(TableError::new(
+        Ok(Some(_)) if has_trace_flags(given) => Err(TableError::new(
             "this file has requests; a second file and the flags of traces mean nothing for it",
             "leave them out",
         )),
@@ -124,19 +126,18 @@ fn is_meant_as_har(file: &Path, start: &str) -> bool {
     is_har(start) || (resembles && !is_curl(start) && !is_trace())
 }
 
-fn has_request_flags(args: &Import) -> bool {
-    args.host.is_some()
-        || args.no_static
-        || args.secrets.is_some()
-        || args.rate != "10/s"
-        || args.length != "30s"
+/// Whether the command line has a flag that applies only to HAR files and curl commands.
+fn has_request_flags(given: &ArgMatches) -> bool {
+    ["rate", "length", "host", "no_static", "secrets"]
+        .into_iter()
+        .any(|id| is_given(given, id))
 }
 
-fn has_trace_flags(args: &Import) -> bool {
-    args.durations.is_some()
-        || args.function.is_some()
-        || (args.from, args.minutes) != (0, 60)
-        || (args.scale, args.bucket) != (1.0, 60.0)
+/// Whether the command line has an argument that applies only to traces.
+fn has_trace_flags(given: &ArgMatches) -> bool {
+    ["durations", "function", "from", "minutes", "scale", "bucket"]
+        .into_iter()
+        .any(|id| is_given(given, id))
 }
 
 /// The text of a file of requests; none if it is another kind of file.
@@ -360,4 +361,32 @@ fn print(args: &Import, converted: &Converted, output: &Output) -> Exit {
         output.note(&format!("`. {folder}{}` sets every one", file.display()));
     }
     exit
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Args as _;
+
+    use super::*;
+
+    fn parse(flags: &[&str]) -> ArgMatches {
+        Import::augment_args(clap::Command::new("import"))
+            .try_get_matches_from(["import", "file"].iter().chain(flags).copied())
+            .unwrap()
+    }
+
+    #[test]
+    fn a_flag_is_noticed_even_if_it_has_its_default_value() {
+        let given = parse(&[]);
+        assert!(!has_request_flags(&given) && !has_trace_flags(&given));
+
+        for flag in ["--rate=10/s", "--for=30s"] {
+            let given = parse(&[flag]);
+            assert!(has_request_flags(&given) && !has_trace_flags(&given), "{flag}");
+        }
+        for flag in ["--from=0", "--minutes=60", "--scale=1", "--bucket=60"] {
+            let given = parse(&[flag]);
+            assert!(has_trace_flags(&given) && !has_request_flags(&given), "{flag}");
+        }
+    }
 }
