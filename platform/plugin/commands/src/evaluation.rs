@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use tally_commands::overwrite::{self, Kind};
+use tally_config::{Expectation, Metric, MetricRef};
 use tally_history::write_documents;
 use tally_output::{Exit, Output};
 use tally_platform_reports::{
@@ -154,7 +155,7 @@ impl Schedule {
                 return (unfinished.worse(Exit::Inconclusive), None);
             };
 
-            match self.section(topic, &directory, into) {
+            match self.section(topic, plan, &directory, into) {
                 Ok(section) => {
                     exit = if result.exit == Exit::Unsafe && topic.is_recovery() {
                         // The exit codes of a recovery do not count the wrong answers of a lying worker without replicas.
@@ -180,7 +181,13 @@ impl Schedule {
     }
 
     /// Compares the arms of the finished comparison in `directory`.
-    fn section(&self, topic: &Topic, directory: &Path, into: &Path) -> Result<EvaluationSection, String> {
+    fn section(
+        &self,
+        topic: &Topic,
+        plan: &ComparisonPlan,
+        directory: &Path,
+        into: &Path,
+    ) -> Result<EvaluationSection, String> {
         let (mut comparison, arms) = write_comparison(&self.root, directory)?;
         for metric in evaluation_metrics(&arms) {
             comparison.numbers.retain(|other| other.key != metric.key);
@@ -192,7 +199,10 @@ impl Schedule {
         } else {
             &[]
         };
-        let recoveries = recovering.iter().map(|arm| Recovery::read(&arms[0], arm));
+        let broken_by_lies = expectations_about_wrong_answers(plan);
+        let recoveries = recovering
+            .iter()
+            .map(|arm| Recovery::read(&arms[0], arm, &broken_by_lies));
         let has_summary = self.plans.iter().any(|(topic, _)| topic.summarized > 0);
         Ok(EvaluationSection {
             name: topic.name,
@@ -215,6 +225,19 @@ impl Schedule {
             },
         })
     }
+}
+
+/// The expectations that use the metric `wrong`, by the text that identifies them in reports.
+fn expectations_about_wrong_answers(plan: &ComparisonPlan) -> Vec<String> {
+    let uses_wrong = |expectation: &&Expectation| {
+        let mut metrics = expectation.metrics().into_iter().flat_map(MetricRef::metrics);
+        metrics.any(|metric| metric == Metric::Wrong)
+    };
+    let expectations = plan
+        .first()
+        .into_iter()
+        .flat_map(|experiment| &experiment.expectations);
+    expectations.filter(uses_wrong).map(Expectation::text).collect()
 }
 
 pub(crate) const fn venue(target: Location) -> Venue {
@@ -293,4 +316,23 @@ pub(crate) fn write(evaluation: &Evaluation, into: &Path) -> Result<PathBuf, Str
         write_documents(into, &[(&name, text)]).map_err(|error| error.to_string())?;
     }
     Ok(into.join(REPORT))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lying_worker_excuses_only_the_expectation_about_wrong_answers() {
+        let plan = TOPICS
+            .iter()
+            .find(|topic| topic.is_recovery())
+            .unwrap()
+            .plan(Venue::Cluster, None)
+            .unwrap();
+        assert_eq!(
+            expectations_about_wrong_answers(&plan),
+            ["lost == 0 && wrong == 0 && conflicting == 0 && duplicated == 0"]
+        );
+    }
 }

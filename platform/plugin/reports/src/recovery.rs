@@ -138,11 +138,12 @@ impl ComparedWindow {
 }
 
 impl Recovery {
-    /// Reads the histories of two arms, whose runs are in the order of their pairs.
+    /// Reads the histories of two arms, whose runs are in the order of their pairs. `broken_by_lies` lists the expectations
+    /// that an arm without replicas may fail when its worker lies.
     ///
     /// # Errors
     /// If a run cannot be read.
-    pub fn read(baseline: &Arm, own: &Arm) -> Result<Self, String> {
+    pub fn read(baseline: &Arm, own: &Arm, broken_by_lies: &[String]) -> Result<Self, String> {
         let planned = own.runs.first().and_then(|run| run.settings["faults"].as_array());
         let faults: Vec<String> = planned
             .into_iter()
@@ -152,7 +153,9 @@ impl Recovery {
         let read = |arm: &Arm| -> Result<Vec<Trial>, String> {
             arm.runs
                 .iter()
-                .map(|run| Trial::read(run, &faults).map_err(|error| format!("{}: {error}", run.id)))
+                .map(|run| {
+                    Trial::read(run, &faults, broken_by_lies).map_err(|error| format!("{}: {error}", run.id))
+                })
                 .collect()
         };
         let trials = [read(baseline)?, read(own)?];

@@ -36,7 +36,11 @@ pub(super) struct Trial {
 
 impl Trial {
     /// Splits the measure phase of a run's only trial evenly into a control and a window for each of `faults`.
-    pub(super) fn read(run: &ComparedRun, faults: &[String]) -> Result<Self, Box<dyn std::error::Error>> {
+    pub(super) fn read(
+        run: &ComparedRun,
+        faults: &[String],
+        broken_by_lies: &[String],
+    ) -> Result<Self, Box<dyn std::error::Error>> {
         let readers = RunReader::open(&run.directory, &run.directory.display().to_string())?.trials()?;
         let (reader, report) = readers
             .first()
@@ -99,7 +103,7 @@ impl Trial {
             .report
             .expectations
             .iter()
-            .any(|line| line.held == Some(false) && !line.text.contains("wrong == 0"))
+            .any(|line| line.held == Some(false) && !broken_by_lies.contains(&line.text))
         {
             FAIL
         } else if is_valid && report.faults.iter().all(|fault| fault.problem.is_none()) {
