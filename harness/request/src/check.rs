@@ -1,4 +1,7 @@
-//! A condition on a response: `status == 201 && json('$.key') == id`.
+//! Conditions on a response, such as `status == 201 && json('$.key') == id`, and expressions that extract a value from one.
+//!
+//! A [`Check`] is the parsed syntax tree. Binding it resolves its names (columns, variables, the environment) once, and gives a
+//! [`BoundCheck`], which is evaluated for each response. The `asks_*` methods tell which parts of a response it reads.
 
 mod absence;
 mod clauses;
@@ -46,11 +49,11 @@ pub struct BoundCheck {
 /// Whether a response passes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CheckOutcome {
-    /// The answer passes.
+    /// The response passes.
     Passed,
     /// What was asked for is not there at all: `$.user` leads to nothing, or the status says so (404, 410).
     Gone(String),
-    /// The answer fails, with the reason: `status is 500, not 201`.
+    /// The response fails, with the reason: `status is 500, not 201`.
     Failed(String),
     /// The condition reads JSON, and the body is something else. It does not hold, even under `!` or with `count(...) == 0`.
     /// A 404 page or an empty body is [`Self::Gone`] instead if the condition needs a value to be there.
@@ -90,7 +93,7 @@ impl Check {
     /// # Errors
     /// The first mistake in it; a condition that is always true or always false is a mistake too.
     pub fn parse(text: &str) -> Result<Self, ParseError> {
-        Self::read(text, Statuses::Http)
+        Self::parse_for(text, Statuses::Http)
     }
 
     /// Like [`Self::parse`], where there may have been no response, so that the status is 0.
@@ -98,7 +101,7 @@ impl Check {
     /// # Errors
     /// See [`Self::parse`].
     pub fn of_attempt(text: &str) -> Result<Self, ParseError> {
-        Self::read(text, Statuses::HttpOrNone)
+        Self::parse_for(text, Statuses::HttpOrNone)
     }
 
     /// Reads a condition on responses to gRPC calls, whose `status` is a name or a number from 0 to 16.
@@ -106,7 +109,7 @@ impl Check {
     /// # Errors
     /// See [`Self::parse`].
     pub fn of_grpc(text: &str) -> Result<Self, ParseError> {
-        Self::read(text, Statuses::Grpc)
+        Self::parse_for(text, Statuses::Grpc)
     }
 
     /// Reads a condition on responses to commands, whose `status` is a name.
@@ -114,12 +117,12 @@ impl Check {
     /// # Errors
     /// See [`Self::parse`].
     pub fn of_commands(text: &str, syntax: Syntax) -> Result<Self, ParseError> {
-        Self::read(text, Statuses::Named(syntax))
+        Self::parse_for(text, Statuses::Named(syntax))
     }
 
-    fn read(text: &str, statuses: Statuses) -> Result<Self, ParseError> {
+    fn parse_for(text: &str, statuses: Statuses) -> Result<Self, ParseError> {
         let root = parse::parse(text)?;
-        // `statu == 200` does not depend on the response, but its mistake is the name.
+        // `statu == 200` is rejected for not depending on the response, but the misspelling is the more helpful error.
         let misspelled = || {
             let others = [&parse::NAMES[..], &parse::FUNCTIONS].concat();
             root.names().into_iter().find_map(|(name, start)| match name {
@@ -199,7 +202,7 @@ impl Check {
         self.root.names().into_iter().map(|(name, _)| name).collect()
     }
 
-    /// The same, each with its position.
+    /// The names in the condition, each with its byte offset.
     pub fn located_names(&self) -> Vec<(Name, usize)> {
         self.root.names()
     }
@@ -305,7 +308,7 @@ impl BoundCheck {
         })
     }
 
-    /// Why no response to the gRPC `call` can have a field that the condition reads; none if its type allows them all.
+    /// An error message if the condition reads a field that the response type of the gRPC `call` does not have.
     pub fn never(&self, call: &Call) -> Option<String> {
         let mut why = None;
         self.root.any(&mut |node| {
@@ -404,7 +407,7 @@ impl Operator {
 enum Function {
     UrlDecode,
     HtmlDecode,
-    /// A random one of a list or of all matches; with its seed.
+    /// A random element of a list, or a random match. The number is the seed.
     Pick(u64),
     /// All matches as a list.
     All,

@@ -1,4 +1,4 @@
-//! Requests outside the HTTP family: commands with arguments, separated by `;`.
+//! Requests that are commands with arguments, separated by `;`, such as those of Redis or SQL statements.
 //!
 //! The text is split before any value is filled in, so a value can never end an argument or begin a command.
 
@@ -30,7 +30,7 @@ impl Syntax {
     /// # Errors
     /// The first mistake in it.
     pub fn split(self, text: &str) -> Result<Vec<Vec<Template>>, ParseError> {
-        check(text)?;
+        check_size_and_braces(text)?;
         let commands = match self {
             Self::Words => words::split(text)?,
             Self::Sql => sql::split(text)?,
@@ -49,7 +49,7 @@ impl Syntax {
 }
 
 /// Refuses a text that is too long, or has a `{{` that is not closed: searching for its end again and again would be quadratic.
-fn check(text: &str) -> Result<(), ParseError> {
+fn check_size_and_braces(text: &str) -> Result<(), ParseError> {
     if text.len() > MAX_BYTES {
         let help = "put long values into a `data` file, and write `{{ row.COLUMN }}`";
         return Err(ParseError::new(0, 0, "a request has at most 1 MiB", help));
@@ -62,20 +62,20 @@ fn check(text: &str) -> Result<(), ParseError> {
 /// # Errors
 /// The first mistake in `text`.
 pub fn separate_lines(text: &str, is_command: &dyn Fn(&str) -> bool) -> Result<String, ParseError> {
-    check(text)?;
+    check_size_and_braces(text)?;
     words::separate_lines(text, is_command)
 }
 
 /// How values are escaped in an argument: for JSON if it is a JSON document with a string in it, and otherwise not at all. That
 /// leaves out PostgreSQL's arrays and ranges, and text such as `[{{ level }}]`.
-pub(crate) fn context(argument: &Template) -> Within {
+pub(crate) fn argument_format(argument: &Template) -> Within {
     let text = argument.text();
     if Within::guess(text) != Some(Within::Json) || argument.names().next().is_none() {
         return Within::Text;
     }
     // With `1` in place of each placeholder, the text can be tested for being valid JSON.
     let (mut sample, mut at) = (String::new(), 0);
-    while let Some(next) = unit(&text[at..]) {
+    while let Some(next) = next_symbol(&text[at..]) {
         sample.push_str(if next.starts_with("{{") { "1" } else { next });
         at += next.len();
     }
@@ -86,10 +86,10 @@ pub(crate) fn context(argument: &Template) -> Within {
     }
 }
 
-/// The placeholder or the character that `text` begins with.
-fn unit(text: &str) -> Option<&str> {
+/// The first symbol of `text`: a whole `{{ placeholder }}`, or else one character.
+fn next_symbol(text: &str) -> Option<&str> {
     match text.strip_prefix("{{").and_then(|rest| rest.find("}}")) {
-        Some(length) => Some(&text[..length + 4]),
+        Some(length) => Some(&text[..length + "{{}}".len()]),
         None => text.chars().next().map(|first| &text[..first.len_utf8()]),
     }
 }

@@ -84,12 +84,12 @@ impl CookieJar {
         is_secure: bool,
         next: Option<&mut Vec<u8>>,
     ) {
-        let next = next.map(|next| (next, self.clone()));
+        let redirect = next.map(|next_request| (next_request, self.clone()));
         for header in headers {
             self.store(header, request, is_secure);
         }
-        if let Some((next, before)) = next {
-            self.refresh(&before, next);
+        if let Some((next_request, jar_before)) = redirect {
+            self.refresh(&jar_before, next_request);
         }
     }
 
@@ -134,7 +134,8 @@ impl CookieJar {
         }
     }
 
-    /// Leaves `head` with one `Cookie` header: those of its own cookies that `keeps` accepts, then the jar's of other names.
+    /// Rewrites `head` to have at most one `Cookie` header. It lists the cookies already in `head` whose name and value `keeps`
+    /// accepts, then the jar's cookies with other names.
     fn merge(&self, head: &mut String, keeps: impl Fn(&str, &str) -> bool) {
         let path = head.split([' ', '?']).nth(1).unwrap_or_default();
         // RFC 6265, sections 5.1.4 and 5.4.

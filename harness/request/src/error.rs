@@ -34,16 +34,20 @@ impl fmt::Display for ParseError {
 
 impl std::error::Error for ParseError {}
 
-/// The name that `word` is a misspelling of. A long word is none, and comparing it would take long.
+/// The known name that `word` is probably a misspelling of. Very long words are skipped, because comparing them is slow.
 pub(crate) fn closest<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
-    (word.len() <= 100).then(|| tally_base::did_you_mean(word, known))?
+    const MAX_WORD_BYTES: usize = 100;
+    if word.len() > MAX_WORD_BYTES {
+        return None;
+    }
+    tally_base::did_you_mean(word, known)
 }
 
-/// `did you mean X?`, or a list of what there is.
-pub(crate) fn suggest(word: &str, known: &[&str], none: &str) -> String {
+/// Help for an unknown `word`: the closest known name, or else all of them.
+pub(crate) fn suggest(word: &str, known: &[&str], help_if_empty: &str) -> String {
     match closest(word, known.iter().copied()) {
         Some(name) => format!("did you mean `{name}`?"),
-        None if known.is_empty() => none.to_owned(),
+        None if known.is_empty() => help_if_empty.to_owned(),
         None => format!("there is {}", known.join(", ")),
     }
 }

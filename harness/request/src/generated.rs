@@ -50,7 +50,7 @@ impl Random {
 pub struct Draws {
     seed: u64,
     /// How many seeds have been handed out.
-    bound: Arc<AtomicU64>,
+    seeds_used: Arc<AtomicU64>,
 }
 
 impl Draws {
@@ -58,7 +58,7 @@ impl Draws {
     pub fn new(seed: u64) -> Self {
         Self {
             seed,
-            bound: Arc::default(),
+            seeds_used: Arc::default(),
         }
     }
 
@@ -66,13 +66,13 @@ impl Draws {
     pub fn fork(&self) -> Self {
         Self {
             seed: self.seed,
-            bound: Arc::new(self.bound.load(Ordering::Relaxed).into()),
+            seeds_used: Arc::new(self.seeds_used.load(Ordering::Relaxed).into()),
         }
     }
 
     /// The next seed of the sequence.
     pub fn next_seed(&self) -> u64 {
-        Random::new(self.seed, self.bound.fetch_add(1, Ordering::Relaxed)).word()
+        Random::new(self.seed, self.seeds_used.fetch_add(1, Ordering::Relaxed)).word()
     }
 }
 
@@ -217,7 +217,12 @@ fn parse_time(word: &str) -> Option<Result<Generator, &'static str>> {
 fn decimal_generator(arguments: &[String]) -> Option<Generator> {
     let [lowest, highest] = arguments else { return None };
     let ends = [lowest, highest].map(|end| end.split_once('.').unwrap_or((end, "")));
-    let places = Some(ends[0].1.len().max(ends[1].1.len())).filter(|places| (1..=18).contains(places))?;
+    let [(_, lowest_fraction), (_, highest_fraction)] = ends;
+    let places = lowest_fraction.len().max(highest_fraction.len());
+    // Both ends are scaled to integers, and an `i64` holds any number of 18 digits.
+    if !(1..=18).contains(&places) {
+        return None;
+    }
     let [lowest, highest] = ends.map(|(whole, fraction)| format!("{whole}{fraction:0<places$}").parse().ok());
     (lowest <= highest).then_some(Generator::Decimal(lowest?, highest?, places))
 }

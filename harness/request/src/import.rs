@@ -1,6 +1,6 @@
-//! Requests that were recorded or written down elsewhere: HAR files of browsers, and command lines of curl.
+//! Imports requests from the HAR files of browsers and from curl command lines.
 //!
-//! What looks like a secret becomes a value of the environment, so that the result can be kept and shown.
+//! A value that looks like a secret is replaced with `{{ env.NAME }}`, so that the result can be stored and shown.
 
 mod ansi;
 mod call;
@@ -78,14 +78,14 @@ pub struct ConnectionOptions {
     pub certificate: Option<String>,
     /// File of its key.
     pub key: Option<String>,
-    /// How long a response may take.
+    /// The request timeout, from `--max-time`.
     pub patience: Option<Duration>,
     /// `HOST:PORT:HOST:PORT`: connect to the second address instead of the first.
     pub connect_to: Option<String>,
 }
 
-/// Adds a header. Several of a name are one list, however many lines they were written in (RFC 9110, section 5.3).
-fn put(headers: &mut Vec<(String, Text)>, name: &str, value: Text) {
+/// Adds a header, or appends its value to an earlier header of the same name (RFC 9110, section 5.3).
+fn merge_header(headers: &mut Vec<(String, Text)>, name: &str, value: Text) {
     let existing = headers
         .iter_mut()
         .find(|(known, _)| known.eq_ignore_ascii_case(name));
@@ -119,7 +119,7 @@ fn recorded(
     for (name, value) in headers {
         let value = match value.plain() {
             Some(codings) if name.eq_ignore_ascii_case("accept-encoding") => {
-                decodable(codings).as_str().into()
+                decodable_codings(codings).as_str().into()
             }
             _ => value,
         };
@@ -151,7 +151,7 @@ fn has_static_extension(target: &str) -> bool {
 }
 
 /// Reduces `Accept-Encoding` to the codings that Tally can decode.
-fn decodable(codings: &str) -> String {
+fn decodable_codings(codings: &str) -> String {
     let known = |coding: &&str| {
         let name = coding
             .split(';')
@@ -166,7 +166,7 @@ fn decodable(codings: &str) -> String {
 }
 
 /// Whether a header belongs to the recorded connection or is generated for each request.
-fn is_of_the_connection(name: &str) -> bool {
+fn is_connection_header(name: &str) -> bool {
     const CONNECTION_HEADERS: [&str; 10] = [
         "host",
         "connection",
@@ -190,7 +190,7 @@ pub fn is_har(start: &str) -> bool {
     start.starts_with('{') && start[..start.floor_char_boundary(4096)].contains("\"log\"")
 }
 
-/// Whether a text has command lines of curl: the first word of some line says so.
+/// Whether some line of the text begins with `curl`, possibly after a shell prompt.
 pub fn is_curl(start: &str) -> bool {
     let mut lines = start
         .lines()

@@ -1,4 +1,5 @@
-//! A JSONPath (RFC 9535): plain ones, `$.items[0].key`, are walked; the others are left to the library.
+//! Evaluates a JSONPath (RFC 9535) on a response. A *plain* path has only keys and indices, like `$.items[0].key`, and is
+//! followed directly in the JSON text. Any other path is evaluated by the library `serde_json_path`.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap};
@@ -125,15 +126,16 @@ impl Path {
     pub(crate) fn find<'a>(&self, view: &'a ResponseView<'_>) -> Result<Vec<Json<'a>>, Unreadable> {
         let root = view.raw_json()?;
         if let Some(steps) = &self.plain {
-            let mut last = root;
+            let mut parent = root;
             let found = steps.iter().try_fold(root, |at, step| {
-                last = at;
+                parent = at;
                 match step {
                     Step::Key(key) => at.member(key),
                     Step::Index(index) => at.element(*index),
                 }
             });
-            if found.is_none() && view.is_message() && last.member(UNDECODED).is_some() {
+            // The field may be inside a protobuf `Any` that Tally could not decode, so it cannot be called absent.
+            if found.is_none() && view.is_message() && parent.member(UNDECODED).is_some() {
                 return Err(undecoded_error());
             }
             return Ok(Vec::from_iter(found));
@@ -148,11 +150,14 @@ impl Path {
         }
         let found = matches.locations().filter_map(|location| {
             location.iter().try_fold(root, |at, step| {
-                let place = at.text().as_ptr();
+                // The address of a container's text identifies the container.
+                let address = at.text().as_ptr();
                 let next = match step {
-                    PathElement::Name(key) => objects.entry(place).or_insert_with(|| at.members()).get(*key),
+                    PathElement::Name(key) => {
+                        objects.entry(address).or_insert_with(|| at.members()).get(*key)
+                    }
                     PathElement::Index(index) => {
-                        arrays.entry(place).or_insert_with(|| at.elements()).get(*index)
+                        arrays.entry(address).or_insert_with(|| at.elements()).get(*index)
                     }
                 };
                 next.copied()
@@ -213,17 +218,17 @@ fn parse_plain_steps(text: &str) -> Option<Vec<Step>> {
     while !rest.is_empty() {
         if let Some(after) = rest.strip_prefix('.') {
             let end = after.find(['.', '[']).unwrap_or(after.len());
-            let (key, left) = after.split_at(end);
+            let (key, remainder) = after.split_at(end);
             let is_key_char = |c: char| c.is_ascii_alphanumeric() || c == '_';
             if key.is_empty() || !key.chars().all(is_key_char) {
                 return None;
             }
             steps.push(Step::Key(key.to_owned()));
-            rest = left;
+            rest = remainder;
         } else {
-            let (index, left) = rest.strip_prefix('[')?.split_once(']')?;
+            let (index, remainder) = rest.strip_prefix('[')?.split_once(']')?;
             steps.push(Step::Index(index.parse().ok()?));
-            rest = left;
+            rest = remainder;
         }
     }
     Some(steps)

@@ -21,10 +21,10 @@ pub use row_files::{RowFiles, has_placeholder, media_type};
 
 /// In place of a method: a call of a gRPC method, as in `GRPC shop.Orders/Create`.
 const GRPC: &str = "GRPC";
-/// The words of commands that [`Request::line`] shows.
-const LINE_WORDS: usize = 16;
+/// How many words of a command request [`Request::line`] shows.
+const MAX_SHOWN_WORDS: usize = 16;
 
-/// A method: letters, as RFC 9110 has them.
+/// An HTTP method name, or `GRPC`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Method(String);
@@ -136,8 +136,8 @@ impl Request {
             return Self::parse_call(method, path, start);
         }
 
-        let is_value = || Template::parse(path).is_ok_and(|path| path.starts_with_url());
-        if !path.starts_with('/') && !is_value() {
+        let starts_with_url_value = || Template::parse(path).is_ok_and(|path| path.starts_with_url());
+        if !path.starts_with('/') && !starts_with_url_value() {
             return Err(ParseError::new(
                 start.min(line.len()),
                 line.len(),
@@ -146,14 +146,14 @@ impl Request {
             ));
         }
 
-        let shift = |invalid: ParseError| ParseError {
+        let relative_to_line = |invalid: ParseError| ParseError {
             start: invalid.start + start,
             end: invalid.end + start,
             ..invalid
         };
-        let path = Template::parse(path).map_err(shift)?;
+        let path = Template::parse(path).map_err(relative_to_line)?;
 
-        // In a query, a blank is part of a value, and is encoded.
+        // A space in a query is part of a value and gets encoded, unless the user pasted a request line with ` HTTP/1.1`.
         let is_in_query =
             |blank: &usize| path.text()[..*blank].contains('?') && !path.text().contains(" HTTP/");
         if let Some(blank) = literal_blank(path.text()).filter(|blank| !is_in_query(blank)) {
@@ -232,18 +232,19 @@ impl Request {
         self.method.name() == GRPC
     }
 
-    /// `POST /orders/{{ id }}`.
+    /// The request on one line, for display: `POST /orders/{{ id }}`, or the first words of its commands.
     pub fn line(&self) -> String {
         if let (Some(_), Some(body)) = (self.syntax, &self.body) {
             // Cut between words: a part of a secret would not be masked.
             let mut words: Vec<&str> = body.text().split_whitespace().collect();
-            if words.len() > LINE_WORDS {
-                words.truncate(LINE_WORDS);
+            if words.len() > MAX_SHOWN_WORDS {
+                words.truncate(MAX_SHOWN_WORDS);
                 words.push("...");
             }
             return words.join(" ");
         }
         let path = self.path.text();
+        // A gRPC method is shown without its leading slash.
         let path = if self.is_call() { &path[1..] } else { path };
         [self.method.name(), path].join(if path.is_empty() { "" } else { " " })
     }

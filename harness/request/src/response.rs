@@ -30,6 +30,7 @@ pub struct ResponseView<'a> {
     /// The gRPC call that this is the response to, if the body is a protobuf message.
     call: Option<&'a Call>,
     took: Duration,
+    /// The body as validated JSON text. Like `tree` and `unquoted`, it is computed on first use.
     json: OnceCell<Result<Cow<'a, str>, Unreadable>>,
     /// The size of a body that was counted but not kept.
     pub discarded: Option<usize>,
@@ -39,7 +40,7 @@ pub struct ResponseView<'a> {
     pub is_json_lines: bool,
     tree: OnceCell<Result<Value, Unreadable>>,
     unquoted: OnceCell<Option<Box<Self>>>,
-    /// Its request, and the target that redirects led to.
+    /// The request and, if it was redirected, its final target. Both are needed for `response.url`.
     pub(crate) source: Option<(&'a dyn HasUrl, Option<&'a str>)>,
 }
 
@@ -173,7 +174,7 @@ impl<'a> ResponseView<'a> {
 
     /// The body as JSON, validated once.
     pub(crate) fn raw_json(&self) -> Result<Json<'_>, Unreadable> {
-        match self.json.get_or_init(|| self.validate()) {
+        match self.json.get_or_init(|| self.body_as_json()) {
             Ok(text) => Ok(Json::validated(text)),
             Err(why) => Err(why.clone()),
         }
@@ -214,7 +215,7 @@ impl<'a> ResponseView<'a> {
             .is_some_and(|kind| kind.to_ascii_lowercase().starts_with("text/event-stream"))
     }
 
-    fn validate(&self) -> Result<Cow<'a, str>, Unreadable> {
+    fn body_as_json(&self) -> Result<Cow<'a, str>, Unreadable> {
         let bytes = self.bytes()?;
         if let Some(call) = self.call {
             let message = call.read(bytes).map_err(Unreadable::Undecided)?;
@@ -236,6 +237,7 @@ impl<'a> ResponseView<'a> {
             (false, text) if self.is_event_stream() => Ok(crate::events::to_json(&text).into()),
             (false, _) => Err(Unreadable::NotJson),
             (true, Cow::Borrowed(text)) => Ok(text.into()),
+            // The lossy conversion copies the text only if it had to replace invalid UTF-8.
             (true, Cow::Owned(_)) => Err(Unreadable::Undecided(
                 "the body is JSON in an encoding other than UTF-8".to_owned(),
             )),

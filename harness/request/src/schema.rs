@@ -40,14 +40,17 @@ pub struct Files {
 }
 
 impl Files {
-    /// Adds a `FileDescriptorProto` in base64, unless it is there, and what it imports of protobuf's own files: not every server has those.
+    /// Adds a base64-encoded `FileDescriptorProto`, unless it is already present. The well-known protobuf files that it imports
+    /// are added too, because not every server provides them.
     ///
     /// # Errors
     /// If it is not a valid descriptor.
     pub fn add(&mut self, file: &str) -> Result<(), String> {
-        let wrong = |why: String| format!("a file of descriptors cannot be read: {why}");
-        let bytes = STANDARD.decode(file).map_err(|error| wrong(error.to_string()))?;
-        let file = editions::file(&bytes).map_err(wrong)?;
+        let invalid = |why: String| format!("a file of descriptors cannot be read: {why}");
+        let bytes = STANDARD
+            .decode(file)
+            .map_err(|error| invalid(error.to_string()))?;
+        let file = editions::file(&bytes).map_err(invalid)?;
         let known = DescriptorPool::global();
         let mut pending = vec![file];
         while let Some(file) = pending.pop() {
@@ -171,10 +174,10 @@ impl Schema {
     /// # Errors
     /// If there is no such method, or it is not unary.
     pub fn call(&self, name: &str) -> Result<Call, ParseError> {
-        let wrong = |message: String, help: String| Err(ParseError::new(0, name.len(), message, help));
+        let invalid = |message: String, help: String| Err(ParseError::new(0, name.len(), message, help));
         let name = name.trim_start_matches('/');
         let Some((service, method)) = name.rsplit_once(['/', '.']) else {
-            return wrong(
+            return invalid(
                 format!("`{}` names no method of a service", name.escape_debug()),
                 "write `GRPC shop.Orders/Create`".to_owned(),
             );
@@ -182,7 +185,7 @@ impl Schema {
         let services: Vec<_> = any::with_placeholder(&self.pool).services().collect();
         let Some(found) = services.iter().find(|known| known.full_name() == service) else {
             let names: Vec<&str> = services.iter().map(|known| known.full_name()).collect();
-            return wrong(
+            return invalid(
                 format!("there is no service `{}`", service.escape_debug()),
                 suggest(service, &names, "these descriptors have no service at all"),
             );
@@ -190,13 +193,13 @@ impl Schema {
         let Some(method) = found.methods().find(|known| known.name() == method) else {
             let methods: Vec<_> = found.methods().collect();
             let names: Vec<&str> = methods.iter().map(|known| known.name()).collect();
-            return wrong(
+            return invalid(
                 format!("`{service}` has no method `{}`", method.escape_debug()),
                 suggest(method, &names, "it has no method at all"),
             );
         };
         if method.is_client_streaming() || method.is_server_streaming() {
-            return wrong(
+            return invalid(
                 format!("`{}` is a stream of messages", method.full_name()),
                 "only unary methods can be called".to_owned(),
             );
@@ -221,6 +224,7 @@ impl Call {
     /// # Errors
     /// What is wrong with it, and in which field.
     pub fn write(&self, json: &str, out: &mut Vec<u8>) -> Result<(), String> {
+        // `serde_json` may round a long number wrongly, so such a body takes a slower, exact route.
         let read = if may_round(json) {
             exact_tree(json).and_then(|tree| self.input.clone().deserialize(tree))
         } else {
@@ -243,9 +247,9 @@ impl Call {
     /// # Errors
     /// If it is no message of that type.
     pub fn read(&self, message: &[u8]) -> Result<Value, String> {
-        let wrong = |why: String| format!("the response is not a `{}`: {why}", self.output.full_name());
+        let invalid = |why: String| format!("the response is not a `{}`: {why}", self.output.full_name());
         let message = DynamicMessage::decode(self.output.clone(), message);
-        let mut message = message.map_err(|error| wrong(error.to_string()))?;
+        let mut message = message.map_err(|error| invalid(error.to_string()))?;
         any::repack_unknown(&mut message);
         let options = SerializeOptions::new().skip_default_fields(false);
         let tree = message.serialize_with_options(serde_json::value::Serializer, &options);
@@ -258,7 +262,7 @@ impl Call {
             message.serialize_with_options(&mut text, &options)?;
             exact_tree(&String::from_utf8_lossy(&text.into_inner()))
         });
-        tree.map_err(|error| wrong(error.to_string()))
+        tree.map_err(|error| invalid(error.to_string()))
     }
 
     /// Explains an error and names its field, by parsing the message again with path tracking.
@@ -275,7 +279,7 @@ impl Call {
             .clone()
             .deserialize(Deserializer::new(&mut reader, &mut track));
         let path = track.path();
-        let (place, message_type) = self.walk(&path);
+        let (place, message_type) = self.locate_field(&path);
         let unknown = why
             .strip_prefix("unrecognized field name '")
             .and_then(|rest| rest.strip_suffix('\''));
@@ -292,8 +296,8 @@ impl Call {
         }
     }
 
-    /// The path in words, and the message that it ends in.
-    fn walk(&self, path: &Path) -> (String, MessageDescriptor) {
+    /// Formats `path` like `items[0].sku`, and finds the type of the innermost message on it.
+    fn locate_field(&self, path: &Path) -> (String, MessageDescriptor) {
         let (mut place, mut message_type) = (String::new(), self.input.clone());
         for segment in path {
             match segment {

@@ -1,4 +1,7 @@
-//! What templates and checks may name: the request's own values, rows of a data file, the environment, ports of programs.
+//! The names that templates and checks can use, such as `id`, `row.user` and `env.TOKEN`, and how they get their values.
+//!
+//! A [`Name`] is parsed from text. Before a trial (one execution of an experiment) sends requests, the name is *bound* in a
+//! [`Scope`]: `env.TOKEN` becomes its text, and `row.user` a column index. Each request then supplies its [`Values`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +25,7 @@ pub enum Name {
     Row(String),
     /// A variable of the environment. Its value is in no record.
     Environment(String),
-    /// The port of a program that Tally starts; of the first without a name.
+    /// The port of the named program that Tally starts, or of the first program if no name is given.
     Port(Option<String>),
     /// A folder of the trial's own, which stays while programs are killed and started again.
     Folder,
@@ -43,7 +46,7 @@ pub struct Scope {
     pub columns: Vec<String>,
     /// Variables of the environment.
     pub environment: BTreeMap<String, String>,
-    /// Whether every other variable is taken to be `0`, because nothing is sent.
+    /// Whether unset environment variables read as `0` instead of being an error. Used when nothing will be sent.
     pub any_environment: bool,
     /// Ports of programs by name.
     pub ports: Vec<(String, u16)>,
@@ -151,7 +154,7 @@ fn is_identifier(word: &str) -> bool {
 }
 
 impl Name {
-    /// What it means where `variables` are declared: one that is called `id` replaces [`Name::Id`].
+    /// The meaning of this name given the declared `variables`: a variable called `id` shadows [`Name::Id`].
     pub fn among(&self, variables: &[String]) -> Self {
         match variables.iter().find(|name| *self == Self::Id && *name == "id") {
             Some(name) => Self::Variable(name.clone()),
@@ -223,7 +226,7 @@ impl Name {
             _ if is_identifier(word) => Ok(Self::Variable(word.to_owned())),
             _ if ["json", "header", "answer", "response"]
                 .iter()
-                .any(|stated| first.trim_start().starts_with(stated)) =>
+                .any(|prefix| first.trim_start().starts_with(prefix)) =>
             {
                 Err(ParseError::new(
                     start,
@@ -276,8 +279,8 @@ impl Name {
                 }
             }
             Self::Row(column) => {
-                let place = scope.columns.iter().position(|name| name == column);
-                let place = place.or_else(|| {
+                let index = scope.columns.iter().position(|name| name == column);
+                let index = index.or_else(|| {
                     scope
                         .columns
                         .iter()
@@ -293,9 +296,9 @@ impl Name {
                         help + "; if the file has no header, name its `columns` in the load"
                     }
                 };
-                place.map_or_else(
+                index.map_or_else(
                     || invalid(format!("there is no column `{}`", column.escape_debug()), help()),
-                    |place| Ok(Bound::Column(place)),
+                    |index| Ok(Bound::Column(index)),
                 )
             }
             Self::Folder => match &scope.folder {
@@ -339,7 +342,7 @@ impl Bound {
     /// The type of its value for a request.
     pub(crate) fn kind(&self, values: &Values<'_>) -> CellType {
         match self {
-            Self::Column(place) => values.row.get(*place).map_or(CellType::Untyped, Cell::kind),
+            Self::Column(index) => values.row.get(*index).map_or(CellType::Untyped, Cell::kind),
             Self::Variable(index) => values.variables.get(*index).map_or(CellType::Untyped, Cell::kind),
             Self::Generated(Generator::Text(..) | Generator::Characters(..), _) => CellType::String,
             Self::Row(_) => CellType::Json,
@@ -372,7 +375,7 @@ impl Bound {
                 });
                 out.extend(["{", &members.collect::<Vec<_>>().join(","), "}"]);
             }
-            Self::Column(place) => out.push_str(values.row.get(*place).map_or("", Cell::text)),
+            Self::Column(index) => out.push_str(values.row.get(*index).map_or("", Cell::text)),
             Self::Variable(index) => out.push_str(values.variables.get(*index).map_or("", Cell::text)),
             Self::Cookie(name) => out.extend(values.cookies.and_then(|jar| jar.get(name))),
             Self::Generated(generator, seed) => generator.write(Random::new(*seed, values.draw), out),

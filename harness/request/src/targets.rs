@@ -23,7 +23,7 @@ pub struct Target {
     pub request: Request,
 }
 
-/// Reads all of them; `read` returns the content of a body file.
+/// Parses a targets file in either format; `read` returns the content of a body file.
 ///
 /// # Errors
 /// The first invalid line, with what is wrong.
@@ -56,11 +56,18 @@ fn parse_blocks(text: &str, read: Read<'_>) -> Result<Vec<Target>, String> {
         if line.is_empty() {
             in_block = false;
         } else if line.starts_with('#') {
-        } else if let (Some(file), Some(last), true) = (line.strip_prefix('@'), all.last_mut(), in_block) {
+            // A comment does not end the block.
+        } else if let Some(file) = line.strip_prefix('@')
+            && in_block
+            && let Some(last) = all.last_mut()
+        {
             let body = read(file.trim()).map_err(|why| format!("line {number}: {why}"))?;
             set_body(&mut last.request, body);
             in_block = false;
-        } else if let (Some((name, value)), Some(last), true) = (header(line), all.last_mut(), in_block) {
+        } else if let Some((name, value)) = parse_header(line)
+            && in_block
+            && let Some(last) = all.last_mut()
+        {
             last.request
                 .headers
                 .push((name.to_owned(), Template::literal(value)));
@@ -81,7 +88,7 @@ fn parse_blocks(text: &str, read: Read<'_>) -> Result<Vec<Target>, String> {
 }
 
 /// Parses `Name: value`; a URL is not a header.
-fn header(line: &str) -> Option<(&str, &str)> {
+fn parse_header(line: &str) -> Option<(&str, &str)> {
     let (name, value) = line.split_once(':')?;
     let name = name.trim_end();
     (is_header_name(name) && !value.starts_with("//") && !value.trim().is_empty())
@@ -110,11 +117,11 @@ fn target(line: usize, method: &str, url: &str) -> Option<Target> {
 fn parse_json_lines(text: &str) -> Result<Vec<Target>, String> {
     let lines = text.lines().zip(1..).filter(|(line, _)| has_content(line));
     lines
-        .map(|(line, number)| object(line, number).map_err(|why| format!("line {number}: {why}")))
+        .map(|(line, number)| parse_json_target(line, number).map_err(|why| format!("line {number}: {why}")))
         .collect()
 }
 
-fn object(line: &str, number: usize) -> Result<Target, String> {
+fn parse_json_target(line: &str, number: usize) -> Result<Target, String> {
     const KEYS: [&str; 4] = ["method", "url", "body", "header"];
     let object: Map<String, Value> = serde_json::from_str(line).map_err(|error| {
         let why = error.to_string();
@@ -160,7 +167,10 @@ fn object(line: &str, number: usize) -> Result<Target, String> {
             .as_array()
             .map_or(std::slice::from_ref(values), Vec::as_slice)
         {
-            let value = value.as_str().filter(|_| is_header_name(name)).ok_or(wrong)?;
+            if !is_header_name(name) {
+                return Err(wrong.to_owned());
+            }
+            let value = value.as_str().ok_or(wrong)?;
             target
                 .request
                 .headers

@@ -20,9 +20,9 @@ pub use bound::BoundTemplate;
 use filter::{Filter, Operation};
 use slot::breaks_header;
 
-/// More than fit into an experiment file; only a `body_file` can have them.
+/// The limit on placeholders in a template. Only a `body_file` is large enough to reach it.
 const MAX_PLACEHOLDERS: usize = 250_000;
-/// Each filter may multiply the length of its value.
+/// The limit on filters in a placeholder, since each may multiply the length of the value.
 const MAX_FILTERS: usize = 8;
 /// The most characters that all `text(...)` of a template generate: as many as a body may have.
 const MAX_GENERATED: i64 = 64 << 20;
@@ -84,6 +84,7 @@ pub struct Template {
     is_structured: bool,
 }
 
+/// The serialized form of a template.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum Stored {
@@ -123,7 +124,7 @@ impl Template {
         let mut parts = Vec::new();
         let mut at = 0;
         let mut placeholders = 0;
-        let mut generated = 0;
+        let mut generated_length = 0;
         while let Some(found) = text[at..].find("{{") {
             let open = at + found;
             placeholders += 1;
@@ -153,7 +154,7 @@ impl Template {
             let inside = &text[inner..inner + length];
             parts.push(match quoted(inside.trim()) {
                 Some(literal) => Part::literal(literal),
-                None => value(inside, inner)?,
+                None => parse_placeholder(inside, inner)?,
             });
             at = inner + length + 2;
 
@@ -162,9 +163,9 @@ impl Template {
                 ..
             }) = parts.last()
             {
-                generated += max_length;
+                generated_length += max_length;
             }
-            if generated > MAX_GENERATED {
+            if generated_length > MAX_GENERATED {
                 let message = "a template generates at most 64 MiB of text";
                 return Err(ParseError::new(open, at, message, "give `text` a shorter length"));
             }
@@ -230,9 +231,9 @@ impl Template {
             } => Some(((name, *start), filters)),
             Part::Literal(_) => None,
         });
-        values.flat_map(|(own, filters)| {
+        values.flat_map(|(value_name, filters)| {
             let arguments = filters.iter().filter_map(|filter| filter.name.as_ref());
-            [own]
+            [value_name]
                 .into_iter()
                 .chain(arguments.map(|(name, start)| (name, *start)))
         })
@@ -299,8 +300,9 @@ impl Template {
 
     /// Whether its own text, apart from values, has a character that no header may have.
     pub(crate) fn has_control_character(&self) -> bool {
-        let has = |part: &Part| matches!(part, Part::Literal(text) if text.contains(breaks_header));
-        self.parts.iter().any(has)
+        let breaks_a_header =
+            |part: &Part| matches!(part, Part::Literal(text) if text.contains(breaks_header));
+        self.parts.iter().any(breaks_a_header)
     }
 }
 
@@ -339,7 +341,7 @@ fn quoted(inside: &str) -> Option<&str> {
 }
 
 /// Parses `inner`, the text between the braces of a placeholder, which is at the offset `start` of the template.
-fn value(inner: &str, start: usize) -> Result<Part, ParseError> {
+fn parse_placeholder(inner: &str, start: usize) -> Result<Part, ParseError> {
     let mut words = Vec::new();
     let mut at = start;
     for word in inner.split('|') {
@@ -392,7 +394,7 @@ fn value(inner: &str, start: usize) -> Result<Part, ParseError> {
     }
 
     if has_default(&filters)
-        && matches!(&name, Name::Environment(own) if tally_secrets::is_credential_header(own))
+        && matches!(&name, Name::Environment(variable) if tally_secrets::is_credential_header(variable))
     {
         return Err(ParseError::new(
             offset,

@@ -1,4 +1,7 @@
-//! Tells a response that fails a condition only for lack of a header or a field from one that fails it anyway.
+//! Diagnoses a condition that reads a header or JSON field which the response lacks, perhaps because its name is misspelled.
+//!
+//! It finds what the response has in the field's place, and whether the condition would have failed anyway:
+//! `status == 200 && json('$.nmae') == 'a'` fails on a 500 whatever the field holds.
 
 use super::evaluate::judge;
 use super::{BoundCheck, CheckOutcome, Node};
@@ -37,9 +40,9 @@ pub enum Presence {
 
 impl JsonField {
     fn new(path: &Path) -> Self {
-        let cuts = path.text().rmatch_indices(['.', '[']);
+        let step_starts = path.text().rmatch_indices(['.', '[']);
         Self {
-            parents: cuts
+            parents: step_starts
                 .filter_map(|(at, _)| Path::parse(&path.text()[..at]).ok())
                 .collect(),
             path: path.clone(),
@@ -53,25 +56,26 @@ impl JsonField {
 
     /// Looks for it in a response.
     pub fn presence(&self, view: &ResponseView<'_>) -> Presence {
+        // A database reply may hold its JSON inside a string.
         let view = view.unquoted().unwrap_or(view);
         if self.path.find(view).is_ok_and(|found| !found.is_empty()) {
             return Presence::Present;
         }
-        let nearest = self
+        let deepest_existing_parent = self
             .parents
             .iter()
             .find_map(|parent| Some((parent.text(), *parent.find(view).ok()?.first()?)));
-        let Some((parent, found)) = nearest.filter(|(_, found)| !is_empty(*found)) else {
+        let Some((parent, found)) = deepest_existing_parent.filter(|(_, found)| !is_empty(*found)) else {
             return Presence::Empty;
         };
         let members = found.members();
         let keys: Vec<&str> = members.keys().map(AsRef::as_ref).collect();
         let mut words = self.text()[parent.len()..].split(['.', '[', ']', '\'', '"']);
-        let wanted = words.find(|word| !word.is_empty()).unwrap_or_default();
-        let similar = closest(wanted, keys.iter().copied());
+        let missing_key = words.find(|word| !word.is_empty()).unwrap_or_default();
+        let similar = closest(missing_key, keys.iter().copied());
         let listed: Vec<&str> = similar.into_iter().chain(keys).take(MAX_LISTED_KEYS).collect();
         Presence::Other {
-            hint: suggest(wanted, &listed, &format!("the path ends at `{parent}`")),
+            hint: suggest(missing_key, &listed, &format!("the path ends at `{parent}`")),
             is_similar: similar.is_some(),
         }
     }

@@ -1,4 +1,8 @@
-//! Evaluates a condition on a response in three-valued (Kleene) logic, and gives the reason if it does not hold.
+//! Evaluates a condition on a response, and gives the reason if it does not hold.
+//!
+//! The logic is three-valued (Kleene): a part that needs an unreadable body is *unknown*. `unknown && false` is false and
+//! `unknown || true` is true; any other combination with unknown stays unknown. A false condition is also marked *gone* if
+//! the value that it asks for is absent, as opposed to wrong.
 
 mod functions;
 mod lists;
@@ -17,26 +21,26 @@ use crate::path::{Form, Path};
 use crate::response::{ResponseView, Unreadable};
 use crate::scope::{Bound, Values};
 
-pub(super) fn judge(root: &Node<Bound>, answer: &ResponseView<'_>, values: &Values<'_>) -> CheckOutcome {
-    let context = Context::new(answer, values);
-    let is_gone = |why: &Why| why.gone || answer.status().is_gone();
-    match context.holds(root) {
+pub(super) fn judge(root: &Node<Bound>, response: &ResponseView<'_>, values: &Values<'_>) -> CheckOutcome {
+    let context = Context::new(response, values);
+    let is_gone = |why: &Failure| why.gone || response.status().is_gone();
+    match context.find_failure(root) {
         Ok(None) => CheckOutcome::Passed,
         Ok(Some(why)) if is_gone(&why) => CheckOutcome::Gone(why.text),
         Ok(Some(why)) => CheckOutcome::Failed(why.text),
         Err(Unreadable::Undecided(why)) => CheckOutcome::Undecided(why),
         Err(unreadable @ Unreadable::NotJson) => {
             // A 404 page and an empty body are how services say that something does not exist.
-            let absent = Context {
-                not_json_is_missing: answer.status().is_gone() || answer.size() == 0,
+            let lenient = Context {
+                not_json_is_missing: response.status().is_gone() || response.size() == 0,
                 ..context
             };
-            match absent.holds(root) {
-                Ok(Some(why)) if is_gone(&why) && answer.size() == 0 => CheckOutcome::Gone(why.text),
+            match lenient.find_failure(root) {
+                Ok(Some(why)) if is_gone(&why) && response.size() == 0 => CheckOutcome::Gone(why.text),
                 Ok(Some(why)) if is_gone(&why) => {
-                    CheckOutcome::Gone(format!("the status is {}, and {}", answer.status(), why.text))
+                    CheckOutcome::Gone(format!("the status is {}, and {}", response.status(), why.text))
                 }
-                _ => CheckOutcome::NotJson(explain_unreadable(unreadable, answer)),
+                _ => CheckOutcome::NotJson(explain_unreadable(unreadable, response)),
             }
         }
     }
@@ -45,19 +49,20 @@ pub(super) fn judge(root: &Node<Bound>, answer: &ResponseView<'_>, values: &Valu
 /// The single value of an expression; none if it is absent or null.
 pub(super) fn extract<'a>(
     root: &'a Node<Bound>,
-    answer: &'a ResponseView<'_>,
+    response: &'a ResponseView<'_>,
     values: &'a Values<'_>,
 ) -> Result<Option<Value<'a>>, String> {
     let context = Context {
-        not_json_is_missing: answer.status().is_gone(),
-        ..Context::new(answer, values)
+        not_json_is_missing: response.status().is_gone(),
+        ..Context::new(response, values)
     };
-    match context.single(root) {
+    match context.single_value(root) {
         Ok(value) => Ok((!value.is_absent()).then_some(value)),
-        Err(unreadable) => Err(explain_unreadable(unreadable, answer)),
+        Err(unreadable) => Err(explain_unreadable(unreadable, response)),
     }
 }
 
+/// The value of an expression, to be stored in a variable; `None` if it is absent and not `optional(...)`.
 pub(super) fn capture(
     root: &Node<Bound>,
     view: &ResponseView<'_>,
@@ -75,12 +80,13 @@ pub(super) fn capture(
     }
 }
 
+/// The value of an expression as a sample of a metric: a number, nanoseconds, or 1 and 0 for true and false.
 pub(super) fn sample(
     root: &Node<Bound>,
     view: &ResponseView<'_>,
     values: &Values<'_>,
 ) -> Result<Option<f64>, String> {
-    match Context::new(view, values).single(root) {
+    match Context::new(view, values).single_value(root) {
         Err(Unreadable::NotJson) if root.is_condition() => Ok(Some(0.0)),
         Err(Unreadable::Undecided(why)) => Err(why),
         Ok(Value::Missing | Value::Null) | Err(Unreadable::NotJson) => Ok(None),
@@ -99,7 +105,7 @@ pub(super) fn sample(
 }
 
 /// The first group of the first match; the whole match if no group takes part.
-fn group<'t>(pattern: &regex::Regex, text: &'t str) -> Option<&'t str> {
+fn first_match<'t>(pattern: &regex::Regex, text: &'t str) -> Option<&'t str> {
     first_group(&pattern.captures(text)?)
 }
 
@@ -110,69 +116,73 @@ fn first_group<'t>(groups: &regex::Captures<'t>) -> Option<&'t str> {
 
 pub(super) fn extract_all(
     root: &Node<Bound>,
-    answer: &ResponseView<'_>,
+    response: &ResponseView<'_>,
     values: &Values<'_>,
 ) -> Result<String, String> {
-    match Context::new(answer, values).value(root) {
+    match Context::new(response, values).value(root) {
         Ok(value) => Ok(value.text().into_owned()),
-        Err(unreadable) => Err(explain_unreadable(unreadable, answer)),
+        Err(unreadable) => Err(explain_unreadable(unreadable, response)),
     }
 }
 
-fn explain_unreadable(unreadable: Unreadable, answer: &ResponseView<'_>) -> String {
+fn explain_unreadable(unreadable: Unreadable, response: &ResponseView<'_>) -> String {
     match unreadable {
         Unreadable::Undecided(why) => why,
-        Unreadable::NotJson if answer.size() == 0 => "the body is empty, not JSON".to_owned(),
-        Unreadable::NotJson => format!("the body is not JSON: {}", Value::Text(answer.text()).shown()),
+        Unreadable::NotJson if response.size() == 0 => "the body is empty, not JSON".to_owned(),
+        Unreadable::NotJson => format!("the body is not JSON: {}", Value::Text(response.text()).shown()),
     }
 }
 
 /// Why a condition is false.
-struct Why {
+struct Failure {
     text: String,
     /// What was asked for is not there.
     gone: bool,
 }
 
 /// True (`Ok(None)`), false with a reason, or unknown.
-type Truth = Result<Option<Why>, Unreadable>;
+type Truth = Result<Option<Failure>, Unreadable>;
 
 struct Context<'a, 'b, 'c> {
-    answer: &'a ResponseView<'b>,
+    response: &'a ResponseView<'b>,
     values: &'a Values<'c>,
     /// Whether paths find nothing in a body that is not JSON, instead of being unknown.
     not_json_is_missing: bool,
 }
 
 impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
-    const fn new(answer: &'a ResponseView<'b>, values: &'a Values<'c>) -> Self {
+    const fn new(response: &'a ResponseView<'b>, values: &'a Values<'c>) -> Self {
         Self {
-            answer,
+            response,
             values,
             not_json_is_missing: false,
         }
     }
 
-    fn holds(&self, node: &'a Node<Bound>) -> Truth {
+    /// Evaluates `node` as a condition. `Ok(None)` means that it holds.
+    fn find_failure(&self, node: &'a Node<Bound>) -> Truth {
         match node {
-            Node::And(left, right) => match self.holds(left) {
-                Ok(None) => self.holds(right),
+            Node::And(left, right) => match self.find_failure(left) {
+                Ok(None) => self.find_failure(right),
                 Ok(Some(why)) => Ok(Some(why)),
-                Err(unknown) => self.holds(right).ok().flatten().map(Some).ok_or(unknown),
+                Err(unknown) => match self.find_failure(right) {
+                    Ok(Some(why)) => Ok(Some(why)),
+                    _ => Err(unknown),
+                },
             },
-            Node::Or(left, right) => match self.holds(left) {
+            Node::Or(left, right) => match self.find_failure(left) {
                 Ok(None) => Ok(None),
-                Ok(Some(first)) => Ok(self.holds(right)?.map(|second| Why {
+                Ok(Some(first)) => Ok(self.find_failure(right)?.map(|second| Failure {
                     text: format!("{}; {}", first.text, second.text),
                     gone: first.gone && second.gone,
                 })),
-                Err(unknown) => match self.holds(right) {
+                Err(unknown) => match self.find_failure(right) {
                     Ok(None) => Ok(None),
                     Err(undecided @ Unreadable::Undecided(_)) => Err(undecided),
                     _ => Err(unknown),
                 },
             },
-            Node::Not(inner) => Ok(self.holds(inner)?.is_none().then(|| Why {
+            Node::Not(inner) => Ok(self.find_failure(inner)?.is_none().then(|| Failure {
                 text: format!("{} holds, and should not", display_name(inner)),
                 gone: false,
             })),
@@ -182,10 +192,10 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 right,
             } => self.compare(left, *operator, right),
             Node::Matches { left, pattern } => {
-                let value = self.single(left)?;
+                let value = self.single_value(left)?;
                 self.require_utf8(left, pattern.as_str())?;
                 let gone = matches!(value, Value::Missing);
-                Ok((gone || !pattern.is_match(&value.text())).then(|| Why {
+                Ok((gone || !pattern.is_match(&value.text())).then(|| Failure {
                     text: format!(
                         "{} is {}, which does not match",
                         display_name(left),
@@ -201,7 +211,9 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                     Node::Name {
                         name: name @ Bound::Variable(_),
                         ..
-                    } if name.kind(self.values) != CellType::String => self.parsed(node).map(Value::of),
+                    } if name.kind(self.values) != CellType::String => {
+                        self.variable_as_json(node).map(Value::of)
+                    }
                     _ => None,
                 };
 
@@ -209,7 +221,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 if let Some(flags) = value.flags() {
                     return self.list_holds(node, &flags);
                 }
-                Ok((!value.is_true()).then(|| Why {
+                Ok((!value.is_true()).then(|| Failure {
                     text: format!("{} is {}", display_name(node), value.shown()),
                     gone: value.is_absent(),
                 }))
@@ -221,11 +233,11 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
     fn require_utf8(&self, node: &Node<Bound>, compared: &str) -> Result<(), Unreadable> {
         if !matches!(node, Node::Body)
             || compared.is_ascii()
-            || str::from_utf8(self.answer.content()?).is_ok()
+            || str::from_utf8(self.response.content()?).is_ok()
         {
             return Ok(());
         }
-        let kind = self.answer.header("content-type").unwrap_or_default();
+        let kind = self.response.header("content-type").unwrap_or_default();
         match kind.to_ascii_lowercase().split_once("charset=") {
             Some((_, charset)) if !charset.contains("utf-8") => Err(Unreadable::Undecided(format!(
                 "the body is in the charset {}, and only UTF-8 is decoded",
@@ -242,43 +254,47 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
             return self.list_contains(left, &elements, right);
         }
 
-        let a = match operator {
-            Operator::Contains => match self.parsed(left) {
-                Some(list) if list.kind() == Kind::Array && is_given(right) => Value::Json(list),
+        let left_value = match operator {
+            Operator::Contains => match self.variable_as_json(left) {
+                Some(list) if list.kind() == Kind::Array && is_known_before_response(right) => {
+                    Value::Json(list)
+                }
                 _ => self.value(left)?,
             },
-            _ => self.single(left)?,
+            _ => self.single_value(left)?,
         };
-        let b = self.single(right)?;
-        let a = self.typed(left, a, &b);
-        let b = self.typed(right, b, &a);
+        let right_value = self.single_value(right)?;
+        let left_value = self.null_cell_as_null(left, left_value, &right_value);
+        let right_value = self.null_cell_as_null(right, right_value, &left_value);
 
-        for (node, other) in [(left, &b), (right, &a)] {
+        for (node, other) in [(left, &right_value), (right, &left_value)] {
             if matches!(node, Node::Body) {
                 self.require_utf8(node, &other.text())?;
             }
         }
 
-        let is_missing = matches!(a, Value::Missing) || matches!(b, Value::Missing);
+        let is_missing = matches!(left_value, Value::Missing) || matches!(right_value, Value::Missing);
         let holds = match operator {
-            Operator::Equal => a.equals(&b)?,
+            Operator::Equal => left_value.equals(&right_value)?,
             // A missing value equals nothing, but does not satisfy `!=` either.
-            Operator::Unequal => !is_missing && !a.equals(&b)?,
-            Operator::Less => a.order(&b).is_some_and(Ordering::is_lt),
-            Operator::AtMost => a.order(&b).is_some_and(Ordering::is_le),
-            Operator::More => a.order(&b).is_some_and(Ordering::is_gt),
-            Operator::AtLeast => a.order(&b).is_some_and(Ordering::is_ge),
-            Operator::Contains => a.contains(&b)?,
+            Operator::Unequal => !is_missing && !left_value.equals(&right_value)?,
+            Operator::Less => left_value.order(&right_value).is_some_and(Ordering::is_lt),
+            Operator::AtMost => left_value.order(&right_value).is_some_and(Ordering::is_le),
+            Operator::More => left_value.order(&right_value).is_some_and(Ordering::is_gt),
+            Operator::AtLeast => left_value.order(&right_value).is_some_and(Ordering::is_ge),
+            Operator::Contains => left_value.contains(&right_value)?,
         };
         if holds {
             return Ok(None);
         }
 
-        let (seen, value, operator, wanted) = if is_given(left) && !is_given(right) {
-            (right, b, operator.flipped(), a)
-        } else {
-            (left, a, operator, b)
-        };
+        // The message is about the side that comes from the response: `200 == status` reads like `status == 200`.
+        let (subject, value, operator, wanted) =
+            if is_known_before_response(left) && !is_known_before_response(right) {
+                (right, right_value, operator.flipped(), left_value)
+            } else {
+                (left, left_value, operator, right_value)
+            };
         let word = match operator {
             Operator::Equal => "not",
             Operator::Unequal => "as it must not be:",
@@ -286,26 +302,26 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
             Operator::AtMost => "not at most",
             Operator::More => "not above",
             Operator::AtLeast => "not at least",
-            Operator::Contains if !std::ptr::eq(seen, left) => "not part of",
+            Operator::Contains if !std::ptr::eq(subject, left) => "not part of",
             Operator::Contains if value.is_absent() => "and should contain",
             Operator::Contains => "without",
         };
 
         // The count is 0 although the condition expects some.
-        let is_none = matches!(seen, Node::Count(_)) && !value.is_true();
-        Ok(Some(Why {
+        let is_zero_count = matches!(subject, Node::Count(_)) && !value.is_true();
+        Ok(Some(Failure {
             text: format!(
                 "{} is {}, {word} {}",
-                display_name(seen),
+                display_name(subject),
                 value.shown(),
                 wanted.shown()
             ),
-            gone: is_none || value.is_absent() && !wanted.is_absent(),
+            gone: is_zero_count || value.is_absent() && !wanted.is_absent(),
         }))
     }
 
     /// A null cell is sent as null outside a JSON string and as empty text elsewhere, so it equals both.
-    fn typed(&self, node: &Node<Bound>, value: Value<'a>, other: &Value<'_>) -> Value<'a> {
+    fn null_cell_as_null(&self, node: &Node<Bound>, value: Value<'a>, other: &Value<'_>) -> Value<'a> {
         match node {
             Node::Name { name, .. } if other.is_absent() && name.kind(self.values) == CellType::Null => {
                 Value::Null
@@ -315,7 +331,7 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
     }
 
     /// The value of a node where a path may match only once.
-    fn single(&self, node: &'a Node<Bound>) -> Result<Value<'a>, Unreadable> {
+    fn single_value(&self, node: &'a Node<Bound>) -> Result<Value<'a>, Unreadable> {
         match self.value(node)? {
             Value::Several(all) => Err(Unreadable::Undecided(format!(
                 "{} matches {} values where one is needed; use `contains` or `count`",
@@ -326,39 +342,43 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
         }
     }
 
+    /// Whether the response is a reply to commands, such as those of Redis, that is neither a list nor an object.
     fn is_scalar_reply(&self) -> bool {
-        matches!(self.answer.status(), Status::Named(..))
-            && !matches!(self.answer.bytes(), Ok([b'[' | b'{', ..]))
+        matches!(self.response.status(), Status::Named(..))
+            && !matches!(self.response.bytes(), Ok([b'[' | b'{', ..]))
     }
 
+    /// The matches of `path`. If a reply to commands has none, the JSON documents inside its strings are searched too.
     fn find(&self, path: &Path) -> Result<Vec<Json<'a>>, Unreadable> {
-        match path.find(self.answer) {
+        match path.find(self.response) {
             Err(Unreadable::NotJson) if self.not_json_is_missing => Ok(Vec::new()),
-            Ok(found) if found.is_empty() => self.answer.unquoted().map_or(Ok(found), |view| path.find(view)),
+            Ok(found) if found.is_empty() => {
+                self.response.unquoted().map_or(Ok(found), |view| path.find(view))
+            }
             found => found,
         }
     }
 
     fn value(&self, node: &'a Node<Bound>) -> Result<Value<'a>, Unreadable> {
         Ok(match node {
-            Node::Status => match self.answer.status() {
+            Node::Status => match self.response.status() {
                 Status::Http(status) => Value::integer(status.into()),
                 Status::Grpc(code) => Value::Code(code),
                 named @ Status::Named(..) => Value::Text(named.to_string().into()),
             },
             // The reply to a command is compared as a value, without the quotes of JSON.
-            Node::Body if self.is_scalar_reply() => Value::of(self.answer.raw_json()?),
-            Node::Body => Value::Text(crate::decode::lossy(self.answer.content()?)),
-            Node::Size if let Some(size) = self.answer.discarded => Value::integer(size),
-            Node::Size => Value::integer(self.answer.bytes()?.len()),
-            Node::Took => Value::Time(self.answer.took().as_secs_f64()),
-            Node::Header(name) => match self.answer.header(name) {
+            Node::Body if self.is_scalar_reply() => Value::of(self.response.raw_json()?),
+            Node::Body => Value::Text(crate::decode::lossy(self.response.content()?)),
+            Node::Size if let Some(size) = self.response.discarded => Value::integer(size),
+            Node::Size => Value::integer(self.response.bytes()?.len()),
+            Node::Took => Value::Time(self.response.took().as_secs_f64()),
+            Node::Header(name) => match self.response.header(name) {
                 Some(value) => Value::Text(value.into()),
                 None => Value::Missing,
             },
             Node::Regex(pattern) => {
-                let body = crate::decode::lossy(self.answer.content()?);
-                group(pattern, &body).map_or(Value::Missing, |text| Value::Text(text.to_owned().into()))
+                let body = crate::decode::lossy(self.response.content()?);
+                first_match(pattern, &body).map_or(Value::Missing, |text| Value::Text(text.to_owned().into()))
             }
             Node::Name {
                 name: Bound::Cookie(name),
@@ -378,16 +398,16 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 (_, matches) => matches.len(),
             }),
             Node::Base64(inner) if matches!(**inner, Node::Body) && !self.is_scalar_reply() => {
-                Value::Text(STANDARD.encode(self.answer.content()?).into())
+                Value::Text(STANDARD.encode(self.response.content()?).into())
             }
-            Node::Base64(inner) => match self.single(inner)? {
+            Node::Base64(inner) => match self.single_value(inner)? {
                 Value::Missing => Value::Missing,
                 value => Value::Text(STANDARD.encode(value.text().as_bytes()).into()),
             },
             Node::Apply(function, inner) => self.apply(function, inner)?,
             Node::Url => {
                 let url = self
-                    .answer
+                    .response
                     .source
                     .and_then(|(request, redirected)| request.url(self.values, redirected));
                 url.map_or(Value::Missing, |url| Value::Text(url.into()))
@@ -407,14 +427,14 @@ impl<'a, 'b, 'c> Context<'a, 'b, 'c> {
                 Value::Cell(text.into())
             }
             Node::And(..) | Node::Or(..) | Node::Not(_) | Node::Compare { .. } | Node::Matches { .. } => {
-                Value::Flag(self.holds(node)?.is_none())
+                Value::Flag(self.find_failure(node)?.is_none())
             }
         })
     }
 }
 
 /// Whether a node's value is known before the response arrives.
-pub(super) fn is_given(node: &Node<Bound>) -> bool {
+pub(super) fn is_known_before_response(node: &Node<Bound>) -> bool {
     match node {
         Node::Name {
             name: Bound::Cookie(_),
@@ -426,7 +446,7 @@ pub(super) fn is_given(node: &Node<Bound>) -> bool {
         | Node::Flag(_)
         | Node::Null
         | Node::Name { .. } => true,
-        Node::Base64(inner) | Node::Apply(_, inner) => is_given(inner),
+        Node::Base64(inner) | Node::Apply(_, inner) => is_known_before_response(inner),
         _ => false,
     }
 }

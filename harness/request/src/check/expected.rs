@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::evaluate::{is_given, judge};
+use super::evaluate::{is_known_before_response, judge};
 use super::{CheckOutcome, Node, Operator};
 use crate::response::{Headers, ResponseView};
 use crate::scope::{Bound, Values};
@@ -81,5 +81,5 @@ fn stance(node: &Node<Bound>, negated: bool, status: Status, values: Option<&Val
 fn is_known(node: &Node<Bound>, values: Option<&Values<'_>>) -> bool {
     let varies =
         |node: &Node<Bound>| matches!(node, Node::Name { name, .. } if !matches!(name, Bound::Text(_)));
-    is_given(node) && (values.is_some() || !node.any(&mut |node| varies(node)))
+    is_known_before_response(node) && (values.is_some() || !node.any(&mut |node| varies(node)))
 }

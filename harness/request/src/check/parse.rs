@@ -1,4 +1,5 @@
-//! Gives the names and functions of a condition their meaning in a check.
+//! Converts the generic syntax tree of `tally_condition` into a check's [`Node`] tree, by resolving words such as `status`
+//! and functions such as `json(...)`.
 
 use tally_base::Span;
 use tally_condition::{Comparator, Expr, Kind, Quantity};
@@ -14,8 +15,8 @@ pub(super) const NAMES: [&str; 10] = [
     "status", "body", "size", "duration", "id", "n", "row", "env", "contains", "matches",
 ];
 
-/// Functions whose names are free for variables.
-const UNRESERVED: [(&str, Function); 5] = [
+/// Functions whose names may also be used for variables. `pick` gets its real seed when the check is bound.
+const UNRESERVED_FUNCTIONS: [(&str, Function); 5] = [
     ("pick", Function::Pick(0)),
     ("all", Function::All),
     ("optional", Function::Optional),
@@ -34,11 +35,11 @@ pub(super) fn parse(text: &str) -> Parsed {
         let span = error.span.unwrap_or(Span::new(0, text.len()));
         invalid(span, error.message, error.help.unwrap_or_default())
     })?;
-    node(&root)
+    parse_node(&root)
 }
 
-fn node(expr: &Expr<'_>) -> Parsed {
-    let boxed = |expr| node(expr).map(Box::new);
+fn parse_node(expr: &Expr<'_>) -> Parsed {
+    let boxed = |expr| parse_node(expr).map(Box::new);
     let compare = |left, operator, right| {
         Ok(Node::Compare {
             left: boxed(left)?,
@@ -47,21 +48,21 @@ fn node(expr: &Expr<'_>) -> Parsed {
         })
     };
     match &expr.kind {
-        Kind::Any(items) => chain(items, Node::Or),
-        Kind::All(items) => chain(items, Node::And),
+        Kind::Any(items) => join_all(items, Node::Or),
+        Kind::All(items) => join_all(items, Node::And),
         Kind::Not(inner) => Ok(Node::Not(boxed(inner)?)),
         Kind::Compare(left, comparator, right) => compare(left, operator(*comparator), right),
         Kind::Contains(left, right) => compare(left, Operator::Contains, right),
         Kind::Matches(left, right) => Ok(Node::Matches {
             left: boxed(left)?,
-            pattern: pattern(right, "matches")?,
+            pattern: parse_pattern(right, "matches")?,
         }),
-        Kind::Call(name, argument) => call(name, expr.head, argument),
-        Kind::Name(word) => name(word, expr.span),
+        Kind::Call(name, argument) => parse_call(name, expr.head, argument),
+        Kind::Name(word) => parse_name(word, expr.span),
         Kind::Text(text) => Ok(Node::Text(text.clone())),
-        Kind::Number(text) => number(text, expr.span),
+        Kind::Number(text) => parse_number(text, expr.span),
         Kind::Negative(inner) if let Kind::Number(text) = inner.kind => {
-            number(&format!("-{text}"), expr.span)
+            parse_number(&format!("-{text}"), expr.span)
         }
         // Responses are compared exactly, with numbers of any length; arithmetic would round them.
         Kind::Negative(_) | Kind::Arithmetic(..) => Err(invalid(
@@ -83,12 +84,12 @@ const fn operator(comparator: Comparator) -> Operator {
     }
 }
 
-fn chain(items: &[Expr<'_>], join: fn(Box<Node<Name>>, Box<Node<Name>>) -> Node<Name>) -> Parsed {
-    let link = |left, right| Ok(join(Box::new(left), Box::new(node(right)?)));
-    items[1..].iter().try_fold(node(&items[0])?, link)
+fn join_all(items: &[Expr<'_>], join: fn(Box<Node<Name>>, Box<Node<Name>>) -> Node<Name>) -> Parsed {
+    let link = |left, right| Ok(join(Box::new(left), Box::new(parse_node(right)?)));
+    items[1..].iter().try_fold(parse_node(&items[0])?, link)
 }
 
-fn number(text: &str, span: Span) -> Parsed {
+fn parse_number(text: &str, span: Span) -> Parsed {
     let has_unit = text.contains(|c: char| !c.is_ascii_digit() && c != '.' && c != '-');
     let node = if has_unit {
         let size = || {
@@ -107,7 +108,7 @@ fn number(text: &str, span: Span) -> Parsed {
     node.ok_or_else(|| invalid(span, format!("`{text}` is not a number"), help))
 }
 
-fn name(word: &str, Span { start, end }: Span) -> Parsed {
+fn parse_name(word: &str, Span { start, end }: Span) -> Parsed {
     Ok(match word {
         "status" => Node::Status,
         "body" => Node::Body,
@@ -125,7 +126,7 @@ fn name(word: &str, Span { start, end }: Span) -> Parsed {
             }
             Node::Apply(
                 Function::Field(path.to_owned()),
-                Box::new(name(variable, Span::new(start, start + variable.len()))?),
+                Box::new(parse_name(variable, Span::new(start, start + variable.len()))?),
             )
         }
         "true" => Node::Flag(true),
@@ -163,23 +164,28 @@ pub(super) fn is_keyword(word: &str) -> bool {
         || ["true", "false", "null", "and", "or", "not"].contains(&word)
 }
 
-fn call(function: &str, span: Span, argument: &Expr<'_>) -> Parsed {
+fn parse_call(function: &str, span: Span, argument: &Expr<'_>) -> Parsed {
     Ok(match (function, &argument.kind) {
         ("header", _) => {
             Node::Header(string_argument(argument, "header", "header('content-type')")?.to_owned())
         }
-        ("json" | "jsonpath", _) => Node::Json(path(argument)?),
-        ("count", Kind::Call("json" | "jsonpath", inner)) => Node::Count(path(inner)?),
-        ("count", Kind::Call(..) | Kind::Name(_)) => Node::Apply(Function::Count, Box::new(node(argument)?)),
-        ("count", _) => Node::Count(path(argument)?),
-        ("regex", _) => Node::Regex(pattern(argument, "regex")?),
+        ("json" | "jsonpath", _) => Node::Json(parse_path(argument)?),
+        ("count", Kind::Call("json" | "jsonpath", inner)) => Node::Count(parse_path(inner)?),
+        ("count", Kind::Call(..) | Kind::Name(_)) => {
+            Node::Apply(Function::Count, Box::new(parse_node(argument)?))
+        }
+        ("count", _) => Node::Count(parse_path(argument)?),
+        ("regex", _) => Node::Regex(parse_pattern(argument, "regex")?),
         ("cookie", _) => Node::Name {
             name: Name::Cookie(string_argument(argument, "cookie", "cookie('session')")?.to_owned()),
             start: span.start,
             end: span.end,
         },
-        ("base64", _) => Node::Base64(Box::new(node(argument)?)),
-        _ if let Some((_, known)) = UNRESERVED.into_iter().find(|(name, _)| *name == function) => {
+        ("base64", _) => Node::Base64(Box::new(parse_node(argument)?)),
+        _ if let Some((_, known)) = UNRESERVED_FUNCTIONS
+            .into_iter()
+            .find(|(name, _)| *name == function) =>
+        {
             if matches!(argument.kind, Kind::Text(_)) {
                 return Err(invalid(
                     argument.span,
@@ -187,7 +193,7 @@ fn call(function: &str, span: Span, argument: &Expr<'_>) -> Parsed {
                     format!("write `{function}(json('$.items'))`"),
                 ));
             }
-            Node::Apply(known, Box::new(node(argument)?))
+            Node::Apply(known, Box::new(parse_node(argument)?))
         }
         _ => {
             return Err(invalid(
@@ -195,7 +201,7 @@ fn call(function: &str, span: Span, argument: &Expr<'_>) -> Parsed {
                 format!("unknown function `{function}`"),
                 suggest(
                     function,
-                    &[&FUNCTIONS[..], &UNRESERVED.map(|(name, _)| name)].concat(),
+                    &[&FUNCTIONS[..], &UNRESERVED_FUNCTIONS.map(|(name, _)| name)].concat(),
                     "",
                 ),
             ));
@@ -227,7 +233,7 @@ fn placeholder_error(expr: &Expr<'_>, what: &str, example: &str) -> Option<Parse
     })
 }
 
-fn path(expr: &Expr<'_>) -> Result<Path, ParseError> {
+fn parse_path(expr: &Expr<'_>) -> Result<Path, ParseError> {
     Path::parse(string_argument(expr, "json", "json('$.key')")?).map_err(|why| {
         placeholder_error(expr, "a JSONPath", "json('$.items[*].id') contains item").unwrap_or_else(|| {
             invalid(
@@ -239,7 +245,7 @@ fn path(expr: &Expr<'_>) -> Result<Path, ParseError> {
     })
 }
 
-fn pattern(expr: &Expr<'_>, function: &str) -> Result<regex::Regex, ParseError> {
+fn parse_pattern(expr: &Expr<'_>, function: &str) -> Result<regex::Regex, ParseError> {
     super::patterns::compile(string_argument(expr, function, "'^[0-9]+$'")?).map_err(|why| {
         placeholder_error(
             expr,

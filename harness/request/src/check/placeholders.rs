@@ -8,16 +8,23 @@ use crate::template::Template;
 /// response may contain.
 pub(super) fn find(condition: &str, is_known_name: impl Fn(&Name) -> bool) -> Option<ParseError> {
     // Pairs each `}}` with the nearest `{{` after the previous `}}`.
-    condition.match_indices("}}").scan(0, |previous_close, (at, _)| {
-        let search_start = std::mem::replace(previous_close, at);
-        Some(condition[search_start..at].rfind("{{").map(|start| search_start + start..at + 2))
-    })
-    .flatten()
-    .find(|span| Template::parse(&condition[span.clone()]).is_ok_and(|template| template.names().any(&is_known_name)))
-    .map(|span| ParseError::new(
-        span.start,
-        span.end,
-        "a string in a condition cannot have a placeholder",
-        "name the value outside the string: `json('$.items[*].sku') contains sku`. To join it with text, `set` a variable",
-    ))
+    let mut previous_close = 0;
+    for (close, _) in condition.match_indices("}}") {
+        let search_start = std::mem::replace(&mut previous_close, close);
+        let Some(open) = condition[search_start..close].rfind("{{") else {
+            continue;
+        };
+        let start = search_start + open;
+        let end = close + "}}".len();
+        if Template::parse(&condition[start..end]).is_ok_and(|template| template.names().any(&is_known_name))
+        {
+            return Some(ParseError::new(
+                start,
+                end,
+                "a string in a condition cannot have a placeholder",
+                "name the value outside the string: `json('$.items[*].sku') contains sku`. To join it with text, `set` a variable",
+            ));
+        }
+    }
+    None
 }

@@ -1,12 +1,13 @@
 //! Rejects conditions that are always true or always false, before a run.
-//!
-//! A *problem* is a pair of an error message and its help text.
 
 use super::{Node, Operator};
 use crate::Code;
 use crate::command::Syntax;
 use crate::error::{ParseError, suggest};
 use crate::scope::Name;
+
+/// An error message and its help text.
+type Problem = (String, String);
 
 /// The statuses that responses can have.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -15,6 +16,7 @@ pub(super) enum Statuses {
     /// Also 0, for a request without a response.
     HttpOrNone,
     Grpc,
+    /// Names such as `OK`, in replies to Redis commands or SQL statements.
     Named(Syntax),
 }
 
@@ -78,7 +80,7 @@ fn depends_on_response(node: &Node<Name>) -> bool {
 }
 
 /// A comparison that can never hold or never fail, and what to write.
-fn find_constant_comparison(node: &Node<Name>, statuses: Statuses) -> Option<(String, String)> {
+fn find_constant_comparison(node: &Node<Name>, statuses: Statuses) -> Option<Problem> {
     match node {
         Node::And(left, right) => find_constant_comparison(left, statuses)
             .or_else(|| find_constant_comparison(right, statuses))
@@ -95,6 +97,7 @@ fn find_constant_comparison(node: &Node<Name>, statuses: Statuses) -> Option<(St
             let problem = |left: &Node<Name>, operator, right: &Node<Name>| match left {
                 Node::Status if statuses == Statuses::Grpc => grpc_status_problem(right),
                 Node::Status if matches!(statuses, Statuses::Named(_)) => command_status_problem(right),
+                // `status == 0` and `status < 200` can hold here: both mean that there was no response.
                 Node::Status
                     if statuses == Statuses::HttpOrNone
                         && matches!(right, Node::Number(number) if [0.0, 200.0].contains(&number.to_f64())) =>
@@ -115,9 +118,9 @@ fn find_constant_comparison(node: &Node<Name>, statuses: Statuses) -> Option<(St
     }
 }
 
-/// Two statuses that one response would have to have.
-fn conflicting_statuses(left: &Node<Name>, right: &Node<Name>) -> Option<(String, String)> {
-    let [one, other] = [left, right].map(status);
+/// Rejects `status == 200 && status == 201`.
+fn conflicting_statuses(left: &Node<Name>, right: &Node<Name>) -> Option<Problem> {
+    let [one, other] = [left, right].map(required_status);
     let (one, other) = (one?, other?);
     (one != other).then(|| {
         let message = format!("no response has the status {one} and the status {other}");
@@ -126,9 +129,9 @@ fn conflicting_statuses(left: &Node<Name>, right: &Node<Name>) -> Option<(String
 }
 
 /// The status that a condition demands.
-fn status(node: &Node<Name>) -> Option<f64> {
+fn required_status(node: &Node<Name>) -> Option<f64> {
     match node {
-        Node::And(left, right) => status(left).or_else(|| status(right)),
+        Node::And(left, right) => required_status(left).or_else(|| required_status(right)),
         Node::Compare {
             left,
             operator: Operator::Equal,
@@ -156,7 +159,7 @@ fn never_holds(operator: Operator, wanted: f64, lowest: f64, highest: f64) -> bo
 }
 
 /// Rejects a value that the status of commands cannot be compared with.
-fn command_status_problem(wanted: &Node<Name>) -> Option<(String, String)> {
+fn command_status_problem(wanted: &Node<Name>) -> Option<Problem> {
     match wanted {
         Node::Text(name) if !name.contains(char::is_lowercase) => None,
         Node::Name { .. } => None,
@@ -168,7 +171,7 @@ fn command_status_problem(wanted: &Node<Name>) -> Option<(String, String)> {
 }
 
 /// Rejects a value that a gRPC status cannot be compared with.
-fn grpc_status_problem(wanted: &Node<Name>) -> Option<(String, String)> {
+fn grpc_status_problem(wanted: &Node<Name>) -> Option<Problem> {
     let help = "write `status == 'OK'`, or a number from 0 to 16";
     match wanted {
         Node::Number(number) if !(0.0..=16.0).contains(&number.to_f64()) => Some((
@@ -186,7 +189,7 @@ fn grpc_status_problem(wanted: &Node<Name>) -> Option<(String, String)> {
     }
 }
 
-fn comparison_problem(left: &Node<Name>, operator: Operator, right: &Node<Name>) -> Option<(String, String)> {
+fn comparison_problem(left: &Node<Name>, operator: Operator, right: &Node<Name>) -> Option<Problem> {
     let is_equality = matches!(operator, Operator::Equal | Operator::Unequal);
     match (left, right) {
         // 101 is final too: it ends the handshake of a WebSocket.

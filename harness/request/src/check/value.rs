@@ -20,7 +20,7 @@ pub(super) enum Value<'a> {
     /// Seconds.
     Time(f64),
     Text(Cow<'a, str>),
-    /// A name's value, which has no type: a template writes the cell `null` into JSON as null, so it equals null as well.
+    /// The untyped text of a variable or a data column. A template writes the text `null` into JSON as null, so it equals null.
     Cell(Cow<'a, str>),
     /// An array or an object.
     Json(Json<'a>),

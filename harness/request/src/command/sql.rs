@@ -1,7 +1,7 @@
 //! Splits SQL into statements, and turns placeholders into bound parameters. Follows "Lexical Structure" in PostgreSQL's manual.
 
 use super::parameter::{self, is_word};
-use super::{unclosed, unit};
+use super::{next_symbol, unclosed};
 use crate::error::ParseError;
 
 /// The protocol counts the parameters of a statement in 16 bits.
@@ -34,6 +34,7 @@ impl Statement {
             .is_some_and(|before| !before.ends_with(is_word))
     }
 
+    /// Adds `template` as the next parameter, and writes its `$N` into the statement.
     fn bind(&mut self, template: String) -> Result<(), Problem> {
         // A parameter cannot continue a word, or be in a statement such as `SET`. The latter is checked at the first
         // parameter.
@@ -55,23 +56,27 @@ impl Statement {
     fn bind_string(&mut self, token: &str, rest: &str) -> Result<(), Problem> {
         let template = token[1..token.len() - 1].replace("''", "'");
         match parameter::take_type(&mut self.sql) {
-            Some(target) if parameter::has_interval_field(&target, rest) => {
+            Some(cast_type) if parameter::has_interval_field(&cast_type, rest) => {
                 return Err((
                     "the unit of this interval must be inside the string",
                     "write `interval '{{ n }} days'`",
                 ));
             }
-            Some(target) => {
+            Some(cast_type) => {
                 self.sql.push_str("CAST(");
                 self.bind(template)?;
-                self.sql.extend([" AS ", &target, ")"]);
+                self.sql.extend([" AS ", &cast_type, ")"]);
             }
             None => {
                 // `LIKE'a'` needs no space, but `E'a'` is one token.
                 let is_after_keyword = self.sql.chars().rev().take(2).all(is_word);
-                self.sql.extend(is_after_keyword.then_some(' '));
+                if is_after_keyword {
+                    self.sql.push(' ');
+                }
                 self.bind(template)?;
-                self.sql.extend(rest.starts_with(is_word).then_some(' '));
+                if rest.starts_with(is_word) {
+                    self.sql.push(' ');
+                }
             }
         }
         Ok(())
@@ -90,7 +95,7 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
     let mut statements = Vec::new();
     let mut statement = Statement::default();
     let mut at = 0;
-    while let Some(next) = unit(&text[at..]) {
+    while let Some(next) = next_symbol(&text[at..]) {
         let rest = &text[at..];
         if rest.starts_with("--") || rest.starts_with("/*") {
             at += comment_length(rest).ok_or_else(|| unclosed(at, text, "*/"))?;
@@ -133,9 +138,9 @@ pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
     Ok(statements)
 }
 
-/// Whether `unit` is a placeholder that is neither raw nor the escape for literal braces.
-fn is_parameter(unit: &str) -> bool {
-    let inner = unit.strip_prefix("{{").and_then(|rest| rest.strip_suffix("}}"));
+/// Whether `symbol` is a placeholder that is neither raw nor the escape for literal braces.
+fn is_parameter(symbol: &str) -> bool {
+    let inner = symbol.strip_prefix("{{").and_then(|rest| rest.strip_suffix("}}"));
     inner.is_some_and(|inner| {
         !inner.trim_start().starts_with(['"', '\''])
             && inner.split('|').skip(1).all(|filter| filter.trim() != "raw")
@@ -152,8 +157,9 @@ fn dollar_quote(text: &str) -> Option<&str> {
 fn quoted<'a>(text: &'a str, quote: &str, has_escapes: bool) -> Option<(&'a str, bool)> {
     let (mut at, mut has_parameter) = (quote.len(), false);
     loop {
-        let next = unit(&text[at..])?;
+        let next = next_symbol(&text[at..])?;
         at += match text[at..].strip_prefix(quote) {
+            // A doubled quote is an escaped quote.
             Some(after) if quote.len() == 1 && after.starts_with(quote) => 2,
             Some(_) => return Some((&text[..at + quote.len()], has_parameter)),
             None if has_escapes && next == "\\" && text[at + 1..].starts_with(['\\', '\'']) => 2,

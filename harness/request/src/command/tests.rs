@@ -110,7 +110,7 @@ fn values_are_escaped_only_in_json_documents() {
         (r#"[info] "{{ id }}""#, Within::Text),
     ] {
         assert_eq!(
-            context(&Template::parse(argument).unwrap()),
+            argument_format(&Template::parse(argument).unwrap()),
             expected,
             "{argument}"
         );

@@ -1,12 +1,13 @@
 //! Splits commands at whitespace. An argument that begins with a quote ends with that quote.
 
-use super::{unclosed, unit};
+use super::{next_symbol, unclosed};
 use crate::error::ParseError;
 
+/// The words of each command. A symbol is one character or a whole `{{ placeholder }}`, so placeholders are never split.
 pub(super) fn split(text: &str) -> Result<Vec<Vec<String>>, ParseError> {
     let (mut commands, mut words, mut word) = (Vec::new(), Vec::new(), None::<String>);
     let mut at = 0;
-    while let Some(next) = unit(&text[at..]) {
+    while let Some(next) = next_symbol(&text[at..]) {
         at += next.len();
         match next {
             "\"" | "'" if word.is_none() => word = Some(quoted(text, &mut at, next)?),
@@ -29,7 +30,7 @@ pub(super) fn separate_lines(text: &str, is_command: &dyn Fn(&str) -> bool) -> R
     let (mut separated, mut at) = (text.to_owned(), 0);
     // The line break before the next word, unless a command has just ended anyway.
     let (mut line_break, mut is_in_word, mut is_in_command) = (None, false, false);
-    while let Some(next) = unit(&text[at..]) {
+    while let Some(next) = next_symbol(&text[at..]) {
         let start = at;
         at += next.len();
         match next {
@@ -57,7 +58,7 @@ pub(super) fn separate_lines(text: &str, is_command: &dyn Fn(&str) -> bool) -> R
 /// Reads from `at`, which is after the opening `quote`, to after the closing one.
 fn quoted(text: &str, at: &mut usize, quote: &str) -> Result<String, ParseError> {
     let (start, mut word) = (*at - 1, String::new());
-    while let Some(next) = unit(&text[*at..]) {
+    while let Some(next) = next_symbol(&text[*at..]) {
         *at += next.len();
         if next == quote {
             return Ok(word);

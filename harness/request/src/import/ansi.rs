@@ -1,4 +1,4 @@
-//! `$'...'`: texts with backslashes, as shells read them and browsers write them.
+//! Decodes the shell's ANSI-C quoting, `$'a\nb'`, which browsers use for special characters in "Copy as cURL".
 
 use std::iter::Peekable;
 use std::str::CharIndices;
@@ -59,7 +59,7 @@ impl Unescaped {
     }
 }
 
-/// Reads what stands between the quotes, and the closing one; none if there is no closing one.
+/// Decodes the text after the opening quote and consumes the closing quote; `None` if that is missing.
 pub(super) fn read(characters: &mut Peekable<CharIndices<'_>>) -> Option<String> {
     let mut out = Unescaped::default();
     loop {
@@ -68,16 +68,16 @@ pub(super) fn read(characters: &mut Peekable<CharIndices<'_>>) -> Option<String>
                 out.flush_pending();
                 return Some(out.text);
             }
-            '\\' => escape(characters, &mut out)?,
+            '\\' => read_escape(characters, &mut out)?,
             other => out.push(other),
         }
     }
 }
 
 /// What follows a backslash (Bash Reference Manual, section 3.1.2.4).
-fn escape(characters: &mut Peekable<CharIndices<'_>>, out: &mut Unescaped) -> Option<()> {
+fn read_escape(characters: &mut Peekable<CharIndices<'_>>, out: &mut Unescaped) -> Option<()> {
     let (_, letter) = characters.next()?;
-    let mut number = |radix: u32, max_digits: usize, start: u32| {
+    let mut read_digits = |radix: u32, max_digits: usize, start: u32| {
         let (mut value, mut count) = (start, 0);
         while count < max_digits
             && let Some(digit) = characters.peek().and_then(|(_, next)| next.to_digit(radix))
@@ -97,12 +97,12 @@ fn escape(characters: &mut Peekable<CharIndices<'_>>, out: &mut Unescaped) -> Op
         'e' | 'E' => out.push('\x1b'),
         'f' => out.push('\x0c'),
         'v' => out.push('\x0b'),
-        'x' => out.byte(number(16, 2, 0) as u8),
-        'u' => out.push_code_point(number(16, 4, 0)),
-        'U' => out.push_code_point(number(16, 8, 0)),
+        'x' => out.byte(read_digits(16, 2, 0) as u8),
+        'u' => out.push_code_point(read_digits(16, 4, 0)),
+        'U' => out.push_code_point(read_digits(16, 8, 0)),
         '0'..='7' => {
             let first = letter.to_digit(8).unwrap_or_default();
-            out.byte(number(8, 2, first) as u8);
+            out.byte(read_digits(8, 2, first) as u8);
         }
         '\\' | '\'' | '"' | '?' => out.push(letter),
         other => {

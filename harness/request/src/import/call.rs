@@ -1,17 +1,18 @@
-//! The options of one curl call, and the requests that result from them.
+//! Collects the flags of one curl *call*, and builds a request for each of its URLs. A call is a whole command, or the part
+//! of it between two `--next` flags.
 
 use super::limits::{Budget, MAX_HEADERS, MAX_REQUEST_BYTES, request_too_large};
 use super::secrets::Secrets;
 use super::shell::Word;
 use super::text::Text;
 use super::url::{UrlProblem, parts};
-use super::{Recorded, is_of_the_connection, put, recorded};
+use super::{Recorded, is_connection_header, merge_header, recorded};
 use crate::error::ParseError;
 use crate::location::normalize;
 use crate::request::{Method, Request};
 use crate::template::Template;
 
-const FORM: &str = "application/x-www-form-urlencoded";
+const FORM_MEDIA_TYPE: &str = "application/x-www-form-urlencoded";
 
 /// The options of one call.
 #[derive(Default)]
@@ -21,9 +22,9 @@ pub(super) struct Call {
     /// Whether `--head` was given.
     pub(super) head: bool,
     /// The body goes into the query.
-    pub(super) get: bool,
+    pub(super) data_in_query: bool,
     /// Braces and brackets in URLs are literal.
-    pub(super) literal: bool,
+    pub(super) no_globbing: bool,
     pub(super) data: Option<Text>,
     pub(super) query: Vec<Text>,
     headers: Vec<(String, Text)>,
@@ -38,8 +39,8 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// Counts the text that `flag` adds to the body or the query, before further files are read.
-    pub(super) fn count(&mut self, addition: &Text, flag: &Word) -> Result<(), ParseError> {
+    /// Counts what `flag` adds to the body or the query, and fails at the size limit before further files are read.
+    pub(super) fn count_bytes(&mut self, addition: &Text, flag: &Word) -> Result<(), ParseError> {
         self.bytes += addition.len() + 1;
         if self.bytes > MAX_REQUEST_BYTES {
             return Err(request_too_large(flag.start, flag.end));
@@ -60,11 +61,11 @@ impl Call {
 
     /// Adds the cookies of `-b 'a=b'`, which may be repeated.
     pub(super) fn add_cookies(&mut self, cookies: Text) {
-        put(&mut self.headers, "Cookie", cookies);
+        merge_header(&mut self.headers, "Cookie", cookies);
     }
 
     /// Sets a header that a flag implies; the last flag wins.
-    pub(super) fn set(&mut self, name: &str, value: impl Into<Text>) {
+    pub(super) fn imply_header(&mut self, name: &str, value: impl Into<Text>) {
         self.implied.retain(|(known, _)| known != name);
         self.implied.push((name.to_owned(), value.into()));
     }
@@ -77,6 +78,7 @@ impl Call {
                 .iter()
                 .any(|known| known.eq_ignore_ascii_case(name))
         };
+        // A removed header that Tally would add by default is kept with an empty value, which turns the default off.
         let removed = Request::OPTIONAL_HEADERS
             .into_iter()
             .filter(|name| is_removed(name));
@@ -84,7 +86,7 @@ impl Call {
         let form = self
             .data
             .as_ref()
-            .map(|_| ("Content-Type".to_owned(), FORM.into()));
+            .map(|_| ("Content-Type".to_owned(), FORM_MEDIA_TYPE.into()));
         let login = login.map(|login| ("Authorization".to_owned(), login));
         let implied = self.implied.iter().cloned().chain(form).chain(login);
         for (name, value) in implied.filter(|(name, _)| !is_removed(name)).chain(removed) {
@@ -97,13 +99,13 @@ impl Call {
 
     /// Reads `Name: value`; `Name;` has no value, and `Name:` takes a header away.
     pub(super) fn add_header(&mut self, word: &Word) -> Result<(), ParseError> {
-        let wrong = |message: &str, help: &str| Err(word.flaw(message, help));
+        let reject = |message: &str, help: &str| Err(word.error(message, help));
         if self.headers.len() + self.removed_headers.len() >= MAX_HEADERS {
             let message = format!("this request has more than {MAX_HEADERS} headers");
-            return wrong(&message, "check that each command starts on a new line");
+            return reject(&message, "check that each command starts on a new line");
         }
         if word.text.start().starts_with('@') {
-            return wrong(
+            return reject(
                 "headers of a file are not read",
                 "write each of them: `-H 'Name: value'`",
             );
@@ -111,33 +113,35 @@ impl Call {
         let Some((name, value)) = word.text.split_once(':') else {
             return match word.text.plain().and_then(|text| text.trim().strip_suffix(';')) {
                 Some(name) => {
-                    put(&mut self.headers, name, Text::default());
+                    merge_header(&mut self.headers, name, Text::default());
                     Ok(())
                 }
-                None => wrong("this is no header", "write `-H 'Accept: application/json'`"),
+                None => reject("this is no header", "write `-H 'Accept: application/json'`"),
             };
         };
         let Some(name) = name.plain().map(|name| name.trim().to_owned()) else {
-            return wrong("the name of this header is a variable", "write its name");
+            return reject("the name of this header is a variable", "write its name");
         };
         let value = value.trim();
         if value.is_empty() {
             self.removed_headers.push(name);
-        } else if name.eq_ignore_ascii_case("host") || !is_of_the_connection(&name) {
-            put(&mut self.headers, &name, value);
+        } else if name.eq_ignore_ascii_case("host") || !is_connection_header(&name) {
+            merge_header(&mut self.headers, &name, value);
         }
         Ok(())
     }
 
-    fn verb(&self) -> Result<Method, ParseError> {
+    fn effective_method(&self) -> Result<Method, ParseError> {
         if let Some(word) = &self.method {
             let method = word.text.plain().and_then(Method::new);
-            return method.ok_or_else(|| word.flaw("this is no method", "write `-X POST`"));
+            return method.ok_or_else(|| word.error("this is no method", "write `-X POST`"));
         }
-        Ok(match (self.head, self.get, &self.data) {
-            (true, ..) => Method::head(),
-            (_, false, Some(_)) => Method::post(),
-            _ => Method::get(),
+        Ok(if self.head {
+            Method::head()
+        } else if self.data.is_some() && !self.data_in_query {
+            Method::post()
+        } else {
+            Method::get()
         })
     }
 
@@ -150,10 +154,10 @@ impl Call {
     ) -> Result<Vec<Recorded>, ParseError> {
         if self.urls.is_empty() {
             let help = "write where it goes: `curl http://127.0.0.1:8080/`";
-            return Err(program.flaw("this command has no URL", help));
+            return Err(program.error("this command has no URL", help));
         }
-        let method = self.verb()?;
-        if self.get {
+        let method = self.effective_method()?;
+        if self.data_in_query {
             self.query.extend(self.data.take());
         }
         let urls = std::mem::take(&mut self.urls);
@@ -171,16 +175,16 @@ impl Call {
     }
 
     fn request(&self, word: &Word, method: &Method, secrets: &mut Secrets) -> Result<Recorded, ParseError> {
-        let url = if self.literal {
+        let url = if self.no_globbing {
             word.text.clone()
         } else {
             unglobbed(word)?
         };
         let mut url = parts(&url).map_err(|problem| match problem {
-            UrlProblem::Scheme => word.flaw("only http and https are spoken here", "leave this command out"),
+            UrlProblem::Scheme => word.error("only http and https are spoken here", "leave this command out"),
             UrlProblem::Host => {
                 let help = "write it out: `http://127.0.0.1:8080/`";
-                word.flaw("the host of this URL is not there, or a variable", help)
+                word.error("the host of this URL is not there, or a variable", help)
             }
         })?;
         let has_query = url.path.split_once('?').is_some();
@@ -220,7 +224,7 @@ fn unglobbed(word: &Word) -> Result<Text, ParseError> {
         // An address of IPv6 has brackets of its own.
         let starts_glob = character == '{' || (character == '[' && place > path);
         if starts_glob && previous != '\\' {
-            return Err(word.flaw(
+            return Err(word.error(
                 "curl would make several URLs of this one",
                 "write each of them, or `--globoff` if it means itself",
             ));

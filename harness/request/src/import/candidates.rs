@@ -1,4 +1,5 @@
-//! Finds the values of a response that a later request may send back, and writes the `capture` for each.
+//! Finds the values in a recorded response that a later request may send back, such as a CSRF token in a hidden form field.
+//! For each *candidate* it can write a *capture*: the expression, such as `json('$.token')`, that extracts it in a replay.
 
 use std::sync::LazyLock;
 
@@ -9,7 +10,7 @@ use crate::decode::{html_decode, url_decode};
 use crate::request::is_header_name;
 
 /// The longest name or JSON path of a value, in bytes.
-const MAX_NAME: usize = 200;
+const MAX_NAME_BYTES: usize = 200;
 /// How many matches a pattern may skip, for a field that a page has several times.
 const MAX_SKIPPED: usize = 20;
 
@@ -27,7 +28,7 @@ static ASSIGNMENT: Pattern = LazyLock::new(|| {
 });
 const TOKEN: &str = "[A-Za-z0-9_+/=%.~|:-]+";
 /// Attributes whose name does not identify a value, and the version parameter of static files.
-const UNSPECIFIC: [&str; 9] = [
+const GENERIC_NAMES: [&str; 9] = [
     "value", "content", "name", "class", "for", "href", "src", "action", "ver",
 ];
 
@@ -49,7 +50,7 @@ type Visit<'v> = &'v mut dyn FnMut(Candidate<'_>);
 /// Visits the value of a response header, or the path segments and parameters of a `Location`.
 pub(super) fn in_header(name: &str, value: &str, visit: Visit<'_>) {
     if !name.eq_ignore_ascii_case("location") {
-        let is_usable = is_header_name(name) && name.len() <= MAX_NAME;
+        let is_usable = is_header_name(name) && name.len() <= MAX_NAME_BYTES;
         return visit(Candidate {
             name,
             value,
@@ -72,6 +73,7 @@ pub(super) fn in_header(name: &str, value: &str, visit: Visit<'_>) {
         });
     };
     let (path, query) = value.split_at(value.find(['?', '#']).unwrap_or(value.len()));
+    // A segment is identified by the number of segments after it.
     for (after, segment) in path.rsplit('/').enumerate().take(MAX_SKIPPED) {
         visit_part("location", segment, &|| {
             format!("/([^/?#]+){}(?:[?#]|$)", "/[^/?#]*".repeat(after))
@@ -95,7 +97,7 @@ pub(super) fn in_body(body: &str, visit: Visit<'_>) {
     }
     for found in ASSIGNMENT.iter().flat_map(|pattern| pattern.captures_iter(body)) {
         let (whole, [name, raw]) = found.extract();
-        if UNSPECIFIC.contains(&name) || !is_quotable(name) {
+        if GENERIC_NAMES.contains(&name) || !is_quotable(name) {
             continue;
         }
         let before = &whole[..whole.len() - raw.len()];
@@ -117,7 +119,7 @@ pub(super) fn in_body(body: &str, visit: Visit<'_>) {
 /// Visits each string in `json`, which is the field `name` at the JSONPath `path`. The JSON parser limits the depth.
 fn in_json(json: &Value, name: &str, path: &str, visit: Visit<'_>) {
     match json {
-        _ if path.len() > MAX_NAME => {}
+        _ if path.len() > MAX_NAME_BYTES => {}
         Value::String(value) => visit(Candidate {
             name,
             value,
@@ -148,6 +150,7 @@ fn in_json(json: &Value, name: &str, path: &str, visit: Visit<'_>) {
 
 /// Visits a hidden `<input>` or a `<meta>` tag, whatever the order and the quotes of its attributes.
 fn in_tag(tag: &str, body: &str, visit: Visit<'_>) {
+    // Finds an attribute, and returns the whole `name="value"` and the value with its quotes.
     let attribute = |names: &[&str]| {
         let mut all = ATTRIBUTE.iter().flat_map(|pattern| pattern.captures_iter(tag));
         let found = all.find(|found| names.iter().any(|name| found[1].eq_ignore_ascii_case(name)))?;
@@ -214,10 +217,10 @@ fn regex_capture(body: &str, [before, value, after]: [&str; 3], raw: &str) -> Op
 
 /// Whether a name can stand in a pattern or a JSON path.
 fn is_quotable(name: &str) -> bool {
-    name.len() <= MAX_NAME && !name.contains(|c: char| c.is_control() || "\\\"'{".contains(c))
+    name.len() <= MAX_NAME_BYTES && !name.contains(|c: char| c.is_control() || "\\\"'{".contains(c))
 }
 
-/// A string of a condition.
+/// Writes `text` as a string literal of the capture expression.
 fn quoted(text: &str) -> String {
     format!("'{}'", text.replace('\'', "\\'"))
 }

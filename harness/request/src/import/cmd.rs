@@ -1,4 +1,5 @@
-//! Commands and their words as `cmd.exe` and then the C library of Windows read them, and as browsers write them for both.
+//! Splits Windows command lines into commands and words. As on Windows, this takes two stages: `cmd.exe` resolves `^` escapes
+//! and separates commands, then the C runtime resolves quotes and backslashes and separates arguments.
 
 use super::limits::{MAX_WORDS, too_many_words};
 use super::shell::Word;
@@ -55,7 +56,7 @@ fn unescaped_lines(source: &str) -> Vec<Vec<LocatedChar>> {
                     source[at + 1..].len() - source[at + 1..].trim_start_matches([' ', '\t', '\r']).len();
                 if source[at + 1 + blank_bytes..].starts_with('\n') {
                     while characters
-                        .next_if(|(place, _)| *place < at + 1 + blank_bytes)
+                        .next_if(|(offset, _)| *offset < at + 1 + blank_bytes)
                         .is_some()
                     {}
                 }
@@ -67,22 +68,26 @@ fn unescaped_lines(source: &str) -> Vec<Vec<LocatedChar>> {
                     line.push((at, '^'));
                 } else if previous == '%' && next.is_ascii_alphanumeric() {
                     // This `^` only keeps `%20` from being read as a variable.
-                } else if let Some((place, next)) = characters.next() {
+                } else if let Some((offset, next)) = characters.next() {
                     // The end of a line joins the next one, whose first character is escaped in its turn.
                     match next {
                         '\n' => line.extend(characters.next()),
-                        _ => line.push((place, next)),
+                        _ => line.push((offset, next)),
                     }
                 }
             }
             // In the middle of a word, `&` or `|` is part of an unquoted URL.
             '&' | '|' if !quoted && (previous.is_whitespace() || next.is_whitespace()) => {
-                lines.extend((!line.is_empty()).then(|| std::mem::take(&mut line)));
+                if !line.is_empty() {
+                    lines.push(std::mem::take(&mut line));
+                }
             }
             '\n' => {
                 // No quote lasts longer than its line.
                 quoted = false;
-                lines.extend((!line.is_empty()).then(|| std::mem::take(&mut line)));
+                if !line.is_empty() {
+                    lines.push(std::mem::take(&mut line));
+                }
             }
             '"' => {
                 quoted = !quoted;
@@ -103,17 +108,19 @@ fn words(line: &[LocatedChar], from_browser: bool) -> Vec<Word> {
     let mut quoted = false;
     let mut at = 0;
 
-    while let Some((place, character)) = line.get(at).copied().filter(|_| words.len() <= MAX_WORDS) {
+    while words.len() <= MAX_WORDS
+        && let Some((offset, character)) = line.get(at).copied()
+    {
         at += 1;
         if !quoted && character.is_whitespace() {
-            words.extend(word.take().map(|word| Word { end: place, ..word }));
+            words.extend(word.take().map(|word| Word { end: offset, ..word }));
             continue;
         }
 
         let current = word.get_or_insert_with(|| Word {
             text: Text::default(),
-            start: place,
-            end: place,
+            start: offset,
+            end: offset,
         });
         let next = line.get(at).map(|(_, next)| *next);
         match character {
@@ -142,7 +149,7 @@ fn words(line: &[LocatedChar], from_browser: bool) -> Vec<Word> {
         }
     }
 
-    let end = line.last().map_or(0, |(place, last)| place + last.len_utf8());
+    let end = line.last().map_or(0, |(offset, last)| offset + last.len_utf8());
     words.extend(word.map(|word| Word { end, ..word }));
     words
 }

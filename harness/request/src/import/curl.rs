@@ -30,7 +30,7 @@ fn is_prefix(word: &Word) -> bool {
     assigns || matches!(text, "$" | "%" | "time" | "sudo" | "exec" | "env" | "command")
 }
 
-/// The text with blanks in place of the lines that Markdown puts around it.
+/// Overwrites Markdown code fences with spaces, so that error positions still match the source.
 fn without_fences(source: &str) -> Cow<'_, str> {
     if !source.contains("```") {
         return source.into();
@@ -46,11 +46,14 @@ fn without_fences(source: &str) -> Cow<'_, str> {
     source.split_inclusive('\n').map(plain).collect()
 }
 
-/// Parses every curl command in a text; `read` returns the content of a file that a command sends. Other commands are ignored.
+/// Parses every curl command in a text; `read_file` returns the content of a file that a command sends. Other commands are ignored.
 ///
 /// # Errors
 /// The first place that cannot be parsed or uses an unsupported feature.
-pub fn curl(source: &str, read: &dyn Fn(&str) -> Result<String, String>) -> Result<Imported, ParseError> {
+pub fn curl(
+    source: &str,
+    read_file: &dyn Fn(&str) -> Result<String, String>,
+) -> Result<Imported, ParseError> {
     let source = &without_fences(source);
     let commands = if cmd::is_cmd(source) {
         cmd::commands(source)?
@@ -75,14 +78,14 @@ pub fn curl(source: &str, read: &dyn Fn(&str) -> Result<String, String>) -> Resu
         let Some(program) = program.filter(|at| words[*at].text.plain().is_some_and(is_curl)) else {
             continue;
         };
-        let mut calls = Calls {
+        let mut reader = CommandReader {
             program: &words[program],
-            read,
+            read_file,
             imported: &mut imported,
             secrets: &mut secrets,
             budget: &mut budget,
         };
-        calls.read_all(&words[program + 1..])?;
+        reader.read_all(&words[program + 1..])?;
     }
 
     if imported.requests.is_empty() {
@@ -98,15 +101,15 @@ pub fn curl(source: &str, read: &dyn Fn(&str) -> Result<String, String>) -> Resu
 }
 
 /// Reads the arguments of one curl command into `imported`. A command has several calls if `--next` separates them.
-struct Calls<'a> {
+struct CommandReader<'a> {
     program: &'a Word,
-    read: &'a dyn Fn(&str) -> Result<String, String>,
+    read_file: &'a dyn Fn(&str) -> Result<String, String>,
     imported: &'a mut Imported,
     secrets: &'a mut Secrets,
     budget: &'a mut Budget,
 }
 
-impl Calls<'_> {
+impl CommandReader<'_> {
     fn read_all(&mut self, words: &[Word]) -> Result<(), ParseError> {
         let mut call = Call::default();
         let mut words = words.iter();
@@ -118,10 +121,13 @@ impl Calls<'_> {
             } else if start == "--" {
                 only_urls = true;
             } else if let Some(name) = start.strip_prefix("--") {
-                let flag = flags::long(name).ok_or_else(|| unknown(word, name))?;
-                // `flag.2` says whether the flag takes a value.
-                let value = if flag.2 { words.next().cloned() } else { None };
-                self.take(flag, word, value, &mut call)?;
+                let flag = flags::by_name(name).ok_or_else(|| unknown_flag(word, name))?;
+                let value = if flag.takes_value {
+                    words.next().cloned()
+                } else {
+                    None
+                };
+                self.apply_flag(flag, word, value, &mut call)?;
             } else {
                 self.read_short_flags(word, &mut words, &mut call)?;
             }
@@ -140,9 +146,9 @@ impl Calls<'_> {
     ) -> Result<(), ParseError> {
         let start = word.text.start();
         for (at, letter) in start.char_indices().skip(1) {
-            let flag = flags::short(letter).ok_or_else(|| unknown(word, &format!("-{letter}")))?;
-            if !flag.2 {
-                self.take(flag, word, None, call)?;
+            let flag = flags::by_letter(letter).ok_or_else(|| unknown_flag(word, &format!("-{letter}")))?;
+            if !flag.takes_value {
+                self.apply_flag(flag, word, None, call)?;
                 continue;
             }
             let rest = word.text.without_start(at + letter.len_utf8());
@@ -154,25 +160,30 @@ impl Calls<'_> {
                     ..word.clone()
                 })
             };
-            return self.take(flag, word, value, call);
+            return self.apply_flag(flag, word, value, call);
         }
         Ok(())
     }
 
     /// Applies a flag to `call`.
-    fn take(
+    fn apply_flag(
         &mut self,
         flag: Flag,
         word: &Word,
         value: Option<Word>,
         call: &mut Call,
     ) -> Result<(), ParseError> {
-        let (name, _, needs_value, meaning) = flag;
+        let Flag {
+            name,
+            takes_value,
+            meaning,
+            ..
+        } = flag;
         let value = match value {
             Some(value) => value,
-            None if needs_value => {
+            None if takes_value => {
                 let help = format!("write it behind `--{name}`");
-                return Err(word.flaw(format!("`--{name}` needs a value"), help));
+                return Err(word.error(format!("`--{name}` needs a value"), help));
             }
             None => Word {
                 text: Text::default(),
@@ -186,21 +197,21 @@ impl Calls<'_> {
             Meaning::Url => call.urls.push(value),
             Meaning::Method => call.method = Some(value),
             Meaning::Head => call.head = true,
-            Meaning::Get => call.get = true,
-            Meaning::Literal => call.literal = true,
+            Meaning::Get => call.data_in_query = true,
+            Meaning::NoGlobbing => call.no_globbing = true,
             Meaning::Header => call.add_header(&value)?,
             Meaning::Data | Meaning::DataRaw | Meaning::DataBinary | Meaning::Json => {
-                let data = self.data(meaning, &value)?;
-                call.count(&data, word)?;
+                let data = self.body_data(meaning, &value)?;
+                call.count_bytes(&data, word)?;
                 call.add_data(data, if meaning == Meaning::Json { "" } else { "&" });
                 if meaning == Meaning::Json {
-                    call.set("Content-Type", "application/json");
-                    call.set("Accept", "application/json");
+                    call.imply_header("Content-Type", "application/json");
+                    call.imply_header("Accept", "application/json");
                 }
             }
             Meaning::DataEncoded | Meaning::Query => {
-                let field = self.encoded(&value)?;
-                call.count(&field, word)?;
+                let field = self.encoded_field(&value)?;
+                call.count_bytes(&field, word)?;
                 if meaning == Meaning::Query {
                     call.query.push(field);
                 } else {
@@ -211,56 +222,58 @@ impl Calls<'_> {
                 let login = self.secrets.login(&text);
                 let help = "write it as one variable: `-u \"$LOGIN\"`, which holds `name:password`";
                 let login =
-                    login.ok_or_else(|| value.flaw("only a part of this login is a variable", help))?;
-                call.set("Authorization", login);
+                    login.ok_or_else(|| value.error("only a part of this login is a variable", help))?;
+                call.imply_header("Authorization", login);
             }
             Meaning::Bearer => {
                 let mut bearer = Text::from("Bearer ");
                 bearer.append(text);
-                call.set("Authorization", bearer);
+                call.imply_header("Authorization", bearer);
             }
             Meaning::Cookie if text.plain().is_some_and(|text| !text.contains('=')) => {
                 let help = "write the cookies themselves: `-b 'name=value'`";
-                return Err(value.flaw("this is a file of cookies", help));
+                return Err(value.error("this is a file of cookies", help));
             }
             Meaning::Cookie => call.add_cookies(text),
-            Meaning::Named(name) => call.set(name, text),
-            Meaning::Referer => call.set(
+            Meaning::SetHeader(name) => call.imply_header(name, text),
+            Meaning::Referer => call.imply_header(
                 "Referer",
                 text.map(|text| text.trim_end_matches(";auto").to_owned()),
             ),
             Meaning::Range => {
                 let mut range = Text::from("bytes=");
-                let is_open = text.plain().is_some_and(|text| !text.contains('-'));
+                let lacks_dash = text.plain().is_some_and(|text| !text.contains('-'));
                 range.append(text);
-                range.push_str(if is_open { "-" } else { "" });
-                call.set("Range", range);
+                range.push_str(if lacks_dash { "-" } else { "" });
+                call.imply_header("Range", range);
             }
             Meaning::PathAsIs => call.path_as_is = true,
-            Meaning::Compressed => call.set("Accept-Encoding", "deflate, gzip, br, zstd"),
-            Meaning::Connect(option) => self.imported.connection.note(option, name, &value)?,
+            Meaning::Compressed => call.imply_header("Accept-Encoding", "deflate, gzip, br, zstd"),
+            Meaning::Connect(option) => self.imported.connection.set_option(option, name, &value)?,
             Meaning::Next => {
                 let done = std::mem::take(call);
                 let requests = done.requests(self.program, self.secrets, self.budget)?;
                 self.imported.requests.extend(requests);
             }
-            Meaning::Nothing => {}
-            Meaning::Not(help) => return Err(word.flaw(format!("`--{name}` is not taken over"), help)),
+            Meaning::Ignored => {}
+            Meaning::Unsupported(help) => {
+                return Err(word.error(format!("`--{name}` is not taken over"), help));
+            }
         }
         Ok(())
     }
 
     /// A body, or the text of the file that it names.
-    fn data(&self, meaning: Meaning, value: &Word) -> Result<Text, ParseError> {
-        let file = value.text.start().strip_prefix('@');
-        let Some(_) = file.filter(|_| meaning != Meaning::DataRaw) else {
+    fn body_data(&self, meaning: Meaning, value: &Word) -> Result<Text, ParseError> {
+        let names_file = meaning != Meaning::DataRaw && value.text.start().starts_with('@');
+        if !names_file {
             return Ok(value.text.clone());
-        };
+        }
         let Some(file) = value.text.plain().map(|text| &text[1..]) else {
-            return Err(value.flaw("the name of this file is a variable", "write its name"));
+            return Err(value.error("the name of this file is a variable", "write its name"));
         };
         let help = "after `@` stands a file of text that is there";
-        let text = (self.read)(file).map_err(|why| value.flaw(why, help))?;
+        let text = (self.read_file)(file).map_err(|why| value.error(why, help))?;
         // Only data that is sent verbatim keeps its line breaks.
         Ok(match meaning {
             Meaning::Data => text.replace(['\r', '\n'], "").as_str().into(),
@@ -268,14 +281,15 @@ impl Calls<'_> {
         })
     }
 
-    /// `name=text`, `=text` or `text`, of which the text is percent-encoded; `name@file` reads it.
-    fn encoded(&self, value: &Word) -> Result<Text, ParseError> {
+    /// The field for `--data-urlencode` or `--url-query`. In `name=text`, `=text` and `text`, the text is percent-encoded;
+    /// `name@file` takes it from a file.
+    fn encoded_field(&self, value: &Word) -> Result<Text, ParseError> {
         let text = &value.text;
         if let Some((name, file)) = text.plain().and_then(|text| text.split_once('@'))
             && !name.contains('=')
         {
             let content =
-                (self.read)(file).map_err(|why| value.flaw(why, "after `@` stands a file of text"))?;
+                (self.read_file)(file).map_err(|why| value.error(why, "after `@` stands a file of text"))?;
             let joint = if name.is_empty() { "" } else { "=" };
             return Ok(format!("{name}{joint}{}", encode_value(&content)).as_str().into());
         }
@@ -293,31 +307,31 @@ impl Calls<'_> {
 
 impl ConnectionOptions {
     /// Records the connection option `--name value`.
-    fn note(&mut self, option: ConnectionOption, name: &str, value: &Word) -> Result<(), ParseError> {
+    fn set_option(&mut self, option: ConnectionOption, name: &str, value: &Word) -> Result<(), ParseError> {
         let text = || match value.text.plain() {
             Some(text) => Ok(text.to_owned()),
-            None => Err(value.flaw(format!("`--{name}` is no variable here"), "write its value")),
+            None => Err(value.error(format!("`--{name}` is no variable here"), "write its value")),
         };
         match option {
             ConnectionOption::Insecure => self.insecure = true,
             ConnectionOption::Http2 => self.http2 = true,
-            ConnectionOption::Location => self.location = true,
-            ConnectionOption::Authorities => self.authorities = Some(text()?),
-            ConnectionOption::Certificate => self.certificate = Some(text()?),
-            ConnectionOption::Key => self.key = Some(text()?),
+            ConnectionOption::FollowRedirects => self.location = true,
+            ConnectionOption::CaCertificates => self.authorities = Some(text()?),
+            ConnectionOption::ClientCertificate => self.certificate = Some(text()?),
+            ConnectionOption::ClientKey => self.key = Some(text()?),
             ConnectionOption::ConnectTo => self.connect_to = Some(text()?),
-            ConnectionOption::Patience => {
+            ConnectionOption::Timeout => {
                 let seconds = text()?.parse().ok();
                 let patience = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-                let wrong = || value.flaw("this is no time in seconds", "write `-m 5`");
-                self.patience = Some(patience.filter(|time| !time.is_zero()).ok_or_else(wrong)?);
+                let invalid = || value.error("this is no time in seconds", "write `-m 5`");
+                self.patience = Some(patience.filter(|time| !time.is_zero()).ok_or_else(invalid)?);
             }
         }
         Ok(())
     }
 }
 
-fn unknown(word: &Word, name: &str) -> ParseError {
+fn unknown_flag(word: &Word, name: &str) -> ParseError {
     let (known, name) = (flags::names(), &excerpt(name, 60));
     let help = if let Some(similar) = closest(name, known.iter().copied()) {
         format!("did you mean `--{similar}`?")
@@ -325,7 +339,7 @@ fn unknown(word: &Word, name: &str) -> ParseError {
         "leave it out if the request does not need it".to_owned()
     };
     let dashes = if name.starts_with('-') { "" } else { "--" };
-    word.flaw(
+    word.error(
         format!(
             "`{dashes}{}` is no flag of curl that is known here",
             name.escape_debug()

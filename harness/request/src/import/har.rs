@@ -1,4 +1,7 @@
-//! HAR 1.2 (*HTTP Archive*), in which browsers and proxies save their requests.
+//! Imports the requests of a HAR 1.2 file (*HTTP Archive*), in which browsers and proxies record their traffic.
+//!
+//! A token or id that the server *issued* during the recording would be stale in a replay. The import therefore finds the
+//! response that each such value came from, and adds a *capture* to it: an expression that stores the fresh value in a variable.
 
 mod format;
 
@@ -13,7 +16,7 @@ use super::issued::Issued;
 use super::limits::{Budget, MAX_HEADERS, MAX_REQUEST_BYTES, excerpt};
 use super::secrets::Secrets;
 use super::url::parts;
-use super::{Imported, Recorded, is_of_the_connection, put, recorded};
+use super::{Imported, Recorded, is_connection_header, merge_header, recorded};
 use crate::error::ParseError;
 use crate::location::{encode_value, split_origin};
 use crate::request::{Method, is_header_name};
@@ -29,15 +32,15 @@ const STATIC_MEDIA_TYPES: [&str; 6] = ["script", "css", "image/", "font", "audio
 /// # Errors
 /// If the text is not HAR or is beyond a limit, with the position; or if it has no request that can be replayed.
 pub fn har(source: &str) -> Result<Imported, ParseError> {
-    let file: File<'_> = serde_json::from_str(source).map_err(|error| invalid(source, &error))?;
+    let file: File<'_> = serde_json::from_str(source).map_err(|error| invalid_har(source, &error))?;
     let mut entries = file.log.entries.0;
     // HAR leaves the order of entries to the reader.
     if entries.iter().all(|entry| entry.start().is_some()) {
         entries.sort_by_cached_key(Entry::start);
     }
     let mut servers = BTreeMap::new();
-    read(&entries, &mut servers, false)?;
-    let mut imported = read(&entries, &mut servers, true)?;
+    import_entries(&entries, &mut servers, Pass::CollectSentValues)?;
+    let mut imported = import_entries(&entries, &mut servers, Pass::FindSources)?;
     if imported.requests.is_empty() {
         let reasons: Vec<&str> = imported.left_out.keys().copied().collect();
         let message = match &reasons[..] {
@@ -57,29 +60,40 @@ pub fn har(source: &str) -> Result<Imported, ParseError> {
     Ok(imported)
 }
 
-/// One pass over the entries. The first pass records in `servers` which values the requests send. The second, with
-/// `searches_responses`, finds the responses that those values came from.
-fn read(
+/// The entries are read twice.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    /// Records which values the requests send.
+    CollectSentValues,
+    /// Also finds the responses that those values came from.
+    FindSources,
+}
+
+/// Makes one pass over the entries. `servers` carries the findings for each origin from one pass to the next.
+fn import_entries(
     entries: &[Entry<'_>],
     servers: &mut BTreeMap<String, Issued>,
-    searches_responses: bool,
+    pass: Pass,
 ) -> Result<Imported, ParseError> {
     let (mut imported, mut secrets, mut budget) =
         (Imported::default(), Secrets::default(), Budget::default());
     // A writer that does not measure sizes may put 0 everywhere.
-    let has_sizes = entries.iter().any(|entry| entry.transfer_size() > Some(0));
+    let has_transfer_sizes = entries.iter().any(|entry| entry.transfer_size() > Some(0));
     for entry in entries {
         let issued = servers.entry(split_origin(&entry.request.url).0).or_default();
-        issued.begin(imported.requests.len());
+        issued.begin_request(imported.requests.len());
+        // Lends this server's state to `secrets` for one entry.
         secrets.issued = std::mem::take(issued);
-        let recorded = import_entry(entry, has_sizes, &mut secrets);
+        let recorded = import_entry(entry, has_transfer_sizes, &mut secrets);
         *issued = std::mem::take(&mut secrets.issued);
         match recorded {
             Ok(recorded) => {
                 budget.spend(entry.size(), 0, 0)?;
                 imported.requests.push(recorded);
-                if let Some(response) = entry.response.as_ref().filter(|_| searches_responses) {
-                    response.search(issued);
+                if pass == Pass::FindSources
+                    && let Some(response) = &entry.response
+                {
+                    response.find_issued_values(issued);
                 }
             }
             Err(reason) => *imported.left_out.entry(reason).or_default() += 1,
@@ -89,8 +103,8 @@ fn read(
     Ok(imported)
 }
 
-fn invalid(source: &str, error: &serde_json::Error) -> ParseError {
-    let place = offset(source, error.line(), error.column());
+fn invalid_har(source: &str, error: &serde_json::Error) -> ParseError {
+    let place = byte_offset(source, error.line(), error.column());
     let reason = error.to_string();
     let reason = reason.split(" at line ").next().unwrap_or_default();
     // Serde carries the error of a visitor only as text.
@@ -146,7 +160,7 @@ impl Entry<'_> {
     }
 
     /// Whether the browser served it without asking the server. A 304 is the server's own response.
-    fn is_cached(&self, has_sizes: bool) -> bool {
+    fn is_cached(&self, has_transfer_sizes: bool) -> bool {
         let is_marked =
             !matches!(self.from_cache.0.as_str(), "" | "false") || self.fetch_type.0.ends_with("Cache");
         let is_via_service_worker = self.fetch_type.0 == "Service Worker"
@@ -154,7 +168,7 @@ impl Entry<'_> {
                 .response
                 .as_ref()
                 .is_some_and(|response| response.worker_source.0 == "network");
-        let is_unsent = has_sizes
+        let is_unsent = has_transfer_sizes
             && self.transfer_size() == Some(0)
             && self.request.method == "GET"
             && !is_via_service_worker;
@@ -188,25 +202,25 @@ impl Response<'_> {
     }
 
     /// Records in `issued` the cookies that this response sets, and the values in it that later requests send.
-    fn search(&self, issued: &mut Issued) {
+    fn find_issued_values(&self, issued: &mut Issued) {
         let pairs = |raw: Option<&RawValue>| {
             let list = raw.and_then(|raw| serde_json::from_str::<List<Pair, MAX_HEADERS>>(raw.get()).ok());
             list.unwrap_or_default().0
         };
         for Pair { name, value } in pairs(self.cookies) {
-            issued.note_cookies(&format!("{name}={}", value.0));
+            issued.record_cookies(&format!("{name}={}", value.0));
         }
         for Pair { name, value } in pairs(self.headers) {
             if name.eq_ignore_ascii_case("set-cookie") {
-                issued.note_cookies(&value.0);
+                issued.record_cookies(&value.0);
             } else {
                 in_header(&name, value.0.trim(), &mut |found: Candidate<'_>| {
-                    issued.note(&found);
+                    issued.record_source(&found);
                 });
             }
         }
         if let Some(text) = self.text() {
-            in_body(&text, &mut |found: Candidate<'_>| issued.note(&found));
+            in_body(&text, &mut |found: Candidate<'_>| issued.record_source(&found));
         }
     }
 
@@ -217,11 +231,13 @@ impl Response<'_> {
             .map(RawValue::get)
             .filter(|raw| raw.len() <= MAX_SEARCHED_BYTES)?;
         let body: Body = serde_json::from_str(raw).ok()?;
-        let text = body.text.filter(|_| {
-            !STATIC_MEDIA_TYPES
-                .iter()
-                .any(|kind| body.mime_type.0.contains(kind))
-        })?;
+        if STATIC_MEDIA_TYPES
+            .iter()
+            .any(|kind| body.mime_type.0.contains(kind))
+        {
+            return None;
+        }
+        let text = body.text?;
         match body.encoding.0.as_str() {
             "base64" => String::from_utf8(STANDARD.decode(text).ok()?).ok(),
             _ => Some(text),
@@ -237,21 +253,25 @@ fn is_conditional(name: &str) -> bool {
 }
 
 /// Where a line and column are, both from 1, in bytes.
-fn offset(source: &str, line: usize, column: usize) -> usize {
+fn byte_offset(source: &str, line: usize, column: usize) -> usize {
     let before = source.split_inclusive('\n').take(line.saturating_sub(1));
     let start: usize = before.map(str::len).sum();
     source.floor_char_boundary(start + column.saturating_sub(1))
 }
 
 /// The request of an entry, or why it is left out.
-fn import_entry(entry: &Entry<'_>, has_sizes: bool, secrets: &mut Secrets) -> Result<Recorded, &'static str> {
+fn import_entry(
+    entry: &Entry<'_>,
+    has_transfer_sizes: bool,
+    secrets: &mut Secrets,
+) -> Result<Recorded, &'static str> {
     let sent = &entry.request;
     let url = parts(&sent.url.as_str().into()).map_err(|_| "not over http")?;
     match entry.status() {
         Some(..=0) => return Err("without a response"),
         Some(101) => return Err("a change to another protocol"),
         Some(400..) => return Err("with an error status"),
-        _ if entry.is_cached(has_sizes) => return Err("served from the browser's cache"),
+        _ if entry.is_cached(has_transfer_sizes) => return Err("served from the browser's cache"),
         _ if entry.size() > MAX_REQUEST_BYTES => return Err("larger than 1 MiB"),
         _ => {}
     }
@@ -261,7 +281,7 @@ fn import_entry(entry: &Entry<'_>, has_sizes: bool, secrets: &mut Secrets) -> Re
     for Pair { name, value } in &sent.headers.0 {
         let name = name.trim();
         // `:authority` and the like are how HTTP/2 writes the first line.
-        if !is_header_name(name) || is_of_the_connection(name) {
+        if !is_header_name(name) || is_connection_header(name) {
             continue;
         }
         let is_cookie = name.eq_ignore_ascii_case("cookie");
@@ -271,7 +291,7 @@ fn import_entry(entry: &Entry<'_>, has_sizes: bool, secrets: &mut Secrets) -> Re
             value.0.clone()
         };
         if !is_cookie || !value.is_empty() {
-            put(&mut headers, name, value.trim().into());
+            merge_header(&mut headers, name, value.trim().into());
         }
     }
 
@@ -280,9 +300,9 @@ fn import_entry(entry: &Entry<'_>, has_sizes: bool, secrets: &mut Secrets) -> Re
         .any(|(name, _)| name.eq_ignore_ascii_case("content-type"));
     let body = sent.post_data.as_ref();
     if let Some(body) = body.filter(|body| !has_type && !body.mime_type.0.is_empty()) {
-        put(&mut headers, "Content-Type", body.mime_type.0.as_str().into());
+        merge_header(&mut headers, "Content-Type", body.mime_type.0.as_str().into());
     }
-    let body = body.map(content).transpose()?.flatten();
+    let body = body.map(request_body_text).transpose()?.flatten();
     let body = body.map(|body| body.as_str().into());
 
     // Plain text always makes a valid template.
@@ -324,8 +344,8 @@ fn lacks_upload(text: &str) -> bool {
     })
 }
 
-/// The text of a body. Fields of a form may be there without it.
-fn content(body: &Body) -> Result<Option<String>, &'static str> {
+/// The text of a request body, or why it cannot be replayed. A form recorded only as fields is put together again.
+fn request_body_text(body: &Body) -> Result<Option<String>, &'static str> {
     if !body.encoding.0.is_empty() {
         return Err("a body that is no text");
     }

@@ -1,6 +1,8 @@
-//! Follows the cookies, tokens and ids that a server issued during a recording, so that a replay gets its own.
+//! Tracks the cookies, tokens and ids that a server issued during a recorded session, so that a replay uses fresh ones.
 //!
-//! Values are matched, not names. A recording is read twice: first for what its requests send, then for where that came from.
+//! If response 1 contains `"token": "a1b2c3d4"` and a later request sends `a1b2c3d4`, request 1 gets a *capture*, an expression
+//! that stores the value in the variable `token_1`, and the later request sends `{{ token_1 }}`. Values are matched, not names.
+//! The recording is read twice: first for the values that its requests send, then for the responses that these came from.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,10 +21,11 @@ const MAX_LOOKUPS: usize = 100;
 struct Source {
     /// The index of its request.
     request: usize,
-    /// The name of a hidden field or a credential, which is followed under that name whatever it looks like.
+    /// Set for a hidden form field or a credential. Sent under this name, the value is replaced even if it looks ordinary.
     field: Option<String>,
     variable: String,
     capture: String,
+    /// The template filter that decodes the captured text, such as ` | urldecode`; may be empty.
     filter: &'static str,
 }
 
@@ -39,7 +42,7 @@ pub(super) struct Issued {
     cookie_names: BTreeMap<String, String>,
     /// Where each value came from.
     sources: BTreeMap<String, Source>,
-    /// The stems of the variables of the current response.
+    /// The names of the current response's variables without their numbers: `token` for `token_1`.
     stems: Vec<String>,
     /// The captures that later requests need: the index of the request, the variable and the expression.
     pub(super) captures: BTreeSet<(usize, String, String)>,
@@ -47,13 +50,13 @@ pub(super) struct Issued {
 
 impl Issued {
     /// Moves on to the request with this index, and its response.
-    pub(super) fn begin(&mut self, request: usize) {
+    pub(super) fn begin_request(&mut self, request: usize) {
         self.request = request;
         self.stems.clear();
     }
 
     /// Notes a `Set-Cookie` header. Some browsers join several with line breaks.
-    pub(super) fn note_cookies(&mut self, header: &str) {
+    pub(super) fn record_cookies(&mut self, header: &str) {
         let pairs = header
             .lines()
             .filter_map(|line| line.split(';').next()?.split_once('='));
@@ -72,33 +75,34 @@ impl Issued {
     }
 
     /// Notes a value of the current response, if a later request sends it.
-    pub(super) fn note(&mut self, found: &Candidate<'_>) {
-        let Some((first, last)) = self.sent.get(found.value).copied() else {
+    pub(super) fn record_source(&mut self, candidate: &Candidate<'_>) {
+        let Some((first_sender, last_sender)) = self.sent.get(candidate.value).copied() else {
             return;
         };
-        let is_credential = is_credential_field(found.name) || is_credential_header(found.name);
+        let is_credential = is_credential_field(candidate.name) || is_credential_header(candidate.name);
         // A value that the client sent before this response is the client's own, even if the server repeats it. A
         // credential is followed in any case.
-        let is_issued = is_credential || (first > self.request && found.value.len() >= MIN_LENGTH);
-        let is_new = !self.sources.contains_key(found.value);
-        if !is_issued || !is_new || last <= self.request || self.stems.len() == MAX_LOOKUPS {
+        let is_issued = is_credential || (first_sender > self.request && candidate.value.len() >= MIN_LENGTH);
+        let is_new = !self.sources.contains_key(candidate.value);
+        let is_sent_later = last_sender > self.request;
+        if !is_issued || !is_new || !is_sent_later || self.stems.len() == MAX_LOOKUPS {
             return;
         }
-        let stem = stem(found.name);
+        let stem = stem(candidate.name);
         let variable = match self.stems.iter().filter(|other| **other == stem).count() {
             0 => format!("{stem}_{}", self.request + 1),
             others => format!("{stem}_{}_{}", self.request + 1, others + 1),
         };
         self.stems.push(stem);
-        if let Some(capture) = (found.capture)() {
+        if let Some(capture) = (candidate.capture)() {
             let source = Source {
                 request: self.request,
-                field: (found.is_hidden || is_credential).then(|| found.name.to_owned()),
+                field: (candidate.is_hidden || is_credential).then(|| candidate.name.to_owned()),
                 variable,
                 capture,
-                filter: found.filter,
+                filter: candidate.filter,
             };
-            self.sources.insert(found.value.to_owned(), source);
+            self.sources.insert(candidate.value.to_owned(), source);
         }
     }
 
@@ -123,12 +127,13 @@ impl Issued {
             return None;
         }
         let request = self.request;
-        let (_, last) = self.sent.entry(value.to_owned()).or_insert((request, request));
-        *last = request.max(*last);
+        let (_, last_sender) = self.sent.entry(value.to_owned()).or_insert((request, request));
+        *last_sender = request.max(*last_sender);
         // Whether the value is unlikely to equal an issued one by chance.
         let is_distinctive =
-            is_credential || is_opaque(value) || (is_token_name(name) && value.len() >= MIN_LENGTH);
-        if let Some(cookie) = self.cookie_names.get(value).filter(|_| is_distinctive)
+            is_credential || looks_generated(value) || (is_token_name(name) && value.len() >= MIN_LENGTH);
+        if is_distinctive
+            && let Some(cookie) = self.cookie_names.get(value)
             && let Some(current) = self.cookies.get(cookie)
         {
             if current == value {
@@ -150,7 +155,7 @@ impl Issued {
 }
 
 /// Whether a value looks generated, like a token or a UUID, and not like a word, a number or an address.
-fn is_opaque(value: &str) -> bool {
+fn looks_generated(value: &str) -> bool {
     let count = |class: fn(&u8) -> bool| value.bytes().filter(class).count();
     let (lower, upper) = (count(u8::is_ascii_lowercase), count(u8::is_ascii_uppercase));
     let has_digit = count(u8::is_ascii_digit) > 0;

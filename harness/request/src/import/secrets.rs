@@ -1,4 +1,5 @@
-//! Replaces the values that a server issued with placeholders, and other secrets with environment variables.
+//! Keeps session values and secrets out of imported requests. A value that the server *issued* in an earlier response becomes
+//! a placeholder for the fresh value; any other credential becomes `{{ env.NAME }}`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -60,7 +61,7 @@ pub(super) struct Secrets {
     /// The index in `known` by name and value; for cookies, by name and server.
     indices: BTreeMap<(String, String), usize>,
     /// For each variable name in use, its highest suffix so far: a second `TOKEN` becomes `TOKEN_2`.
-    numbers: BTreeMap<String, usize>,
+    highest_suffixes: BTreeMap<String, usize>,
     /// The origin of the current request, and what it has issued.
     pub(super) server: String,
     pub(super) issued: Issued,
@@ -70,7 +71,7 @@ pub(super) struct Secrets {
 
 impl Secrets {
     /// The environment variable for a value that `name` has at `place`.
-    fn variable(&mut self, name: &str, place: String, value: &str) -> Text {
+    fn environment_variable(&mut self, name: &str, place: String, value: &str) -> Text {
         let to_variable_char = |c: char| {
             if c.is_ascii_alphanumeric() {
                 c.to_ascii_uppercase()
@@ -90,20 +91,20 @@ impl Secrets {
         } else {
             value
         };
-        let next = self.known.len();
+        let new_index = self.known.len();
         let index = *self
             .indices
             .entry((name.clone(), identity.to_owned()))
-            .or_insert(next);
+            .or_insert(new_index);
 
-        if index == next {
+        if index == new_index {
             let mut variable = name.clone();
-            while self.numbers.contains_key(&variable) {
-                let number = self.numbers.entry(name.clone()).or_default();
+            while self.highest_suffixes.contains_key(&variable) {
+                let number = self.highest_suffixes.entry(name.clone()).or_default();
                 *number += 1;
                 variable = format!("{name}_{number}");
             }
-            self.numbers.insert(variable.clone(), 1);
+            self.highest_suffixes.insert(variable.clone(), 1);
             self.known.push(Secret {
                 variable,
                 place,
@@ -119,7 +120,12 @@ impl Secrets {
 
     /// The placeholder for a value that the server issued, which may follow a scheme such as `Bearer`.
     fn issued_placeholder(&mut self, name: &str, value: &str, is_credential: bool) -> Option<Text> {
-        let after_scheme = value.find(' ').filter(|_| is_credential).map(|at| at + 1);
+        let after_scheme = if is_credential {
+            value.find(' ').map(|at| at + 1)
+        } else {
+            None
+        };
+        // Tries the whole value first, then the part after the scheme.
         [0].into_iter().chain(after_scheme).find_map(|start| {
             let mut text = Text::from(&value[..start]);
             text.push_placeholder(&self.issued.placeholder(name, &value[start..], is_credential)?);
@@ -132,15 +138,20 @@ impl Secrets {
         if value.is_empty() {
             return None;
         }
-        let text = self.issued_placeholder(name, value, is_credential);
-        if text.is_none() && !is_credential && is_token_name(name) {
+        if let Some(placeholder) = self.issued_placeholder(name, value, is_credential) {
+            return Some(placeholder);
+        }
+        if is_credential {
+            return Some(self.environment_variable(name, place, value));
+        }
+        if is_token_name(name) {
             self.stale_tokens.push(name.to_owned());
         }
-        text.or_else(|| is_credential.then(|| self.variable(name, place, value)))
+        None
     }
 
-    /// The same for a field of a query or a body.
-    fn field(&mut self, name: &str, value: &str, place: &str) -> Option<Text> {
+    /// Like [`Self::replacement`], for a field of a query or a body.
+    fn field_replacement(&mut self, name: &str, value: &str, place: &str) -> Option<Text> {
         self.replacement(
             name,
             value,
@@ -154,7 +165,7 @@ impl Secrets {
         let (lower, place) = (name.to_ascii_lowercase(), format!("the header `{name}`"));
         let is_credential = is_credential_header(name);
         let replaced = match value.plain() {
-            Some(text) if lower == "cookie" => Some(self.cookies(name, text, place)),
+            Some(text) if lower == "cookie" => Some(self.replace_in_cookies(name, text, place)),
             Some(text)
                 if is_credential || !DESCRIPTIVE_HEADERS.iter().any(|start| lower.starts_with(start)) =>
             {
@@ -166,7 +177,7 @@ impl Secrets {
     }
 
     /// A `Cookie` header. A script may have copied an issued token into a cookie; the other cookies are one secret.
-    fn cookies(&mut self, header: &str, pairs: &str, place: String) -> Text {
+    fn replace_in_cookies(&mut self, header: &str, pairs: &str, place: String) -> Text {
         let (mut text, mut others) = (Text::default(), Vec::new());
         for pair in pairs.split(';') {
             let (name, value) = pair.trim().split_once('=').unwrap_or_default();
@@ -181,7 +192,7 @@ impl Secrets {
         let others = others.join(";");
         if !others.trim().is_empty() {
             text.push_str(if text.is_empty() { "" } else { "; " });
-            text.append(self.variable(header, place, others.trim()));
+            text.append(self.environment_variable(header, place, others.trim()));
         }
         text
     }
@@ -189,7 +200,7 @@ impl Secrets {
     /// `name:password` as the value of `Authorization`; none if only a part of it is a variable.
     pub(super) fn login(&mut self, login: &Text) -> Option<Text> {
         let inside = match login.plain() {
-            Some(text) => self.variable("login", "a name and its password".to_owned(), text),
+            Some(text) => self.environment_variable("login", "a name and its password".to_owned(), text),
             None => login.clone(),
         };
         let mut value = Text::from("Basic ");
@@ -201,15 +212,15 @@ impl Secrets {
     pub(super) fn path(&mut self, target: &Text) -> Text {
         let parts = target.split_once('?');
         let path = parts.as_ref().map_or(target, |(path, _)| path);
-        let mut text = path.flat_map(|part| self.segments(part));
+        let mut text = path.flat_map(|part| self.replace_in_segments(part));
         if let Some((_, query)) = parts {
             text.push('?');
-            text.append(query.flat_map(|part| self.fields(part, "the query")));
+            text.append(query.flat_map(|part| self.replace_in_form(part, "the query")));
         }
         text
     }
 
-    fn segments(&mut self, path: &str) -> Text {
+    fn replace_in_segments(&mut self, path: &str) -> Text {
         let mut text = Text::default();
         for (number, segment) in path.split('/').enumerate() {
             text.push_str(if number > 0 { "/" } else { "" });
@@ -220,14 +231,14 @@ impl Secrets {
     }
 
     /// Replaces secrets in form fields such as `a=1&password=x`.
-    fn fields(&mut self, fields: &str, place: &str) -> Text {
+    fn replace_in_form(&mut self, fields: &str, place: &str) -> Text {
         let mut text = Text::default();
         for (number, field) in fields.split('&').enumerate() {
             if number > 0 {
                 text.push('&');
             }
             let (name, value) = field.split_once('=').unwrap_or_default();
-            match self.field(&url_decode(name), &url_decode(&value.replace('+', " ")), place) {
+            match self.field_replacement(&url_decode(name), &url_decode(&value.replace('+', " ")), place) {
                 Some(placeholder) => {
                     text.push_str(&format!("{name}="));
                     text.append(placeholder);
@@ -238,21 +249,21 @@ impl Secrets {
         text
     }
 
-    /// A body of the type `content_type`, which is what its header says.
+    /// Replaces the secrets and issued values in a body. `content_type` is its header in lower case.
     pub(super) fn body(&mut self, body: Text, content_type: &str) -> Text {
         // curl labels any body as a form, and `fetch` any string as plain text.
         let guess = Within::guess(body.start());
         body.flat_map(|text| {
             if content_type.starts_with("multipart/") {
-                self.replace(text, &MULTIPART, |value| Some(value.to_owned()))
+                self.replace_matches(text, &MULTIPART, |value| Some(value.to_owned()))
             } else if content_type.contains("json") || guess == Some(Within::Json) {
-                self.replace(text, &JSON, |value| {
+                self.replace_matches(text, &JSON, |value| {
                     serde_json::from_str(&format!("\"{value}\"")).ok()
                 })
             } else if guess == Some(Within::Xml) {
-                self.replace(text, &XML, |value| Some(html_decode(value)))
+                self.replace_matches(text, &XML, |value| Some(html_decode(value)))
             } else if content_type.starts_with("application/x-www-form-urlencoded") {
-                self.fields(text, "a form")
+                self.replace_in_form(text, "a form")
             } else {
                 text.into()
             }
@@ -260,7 +271,7 @@ impl Secrets {
     }
 
     /// Replaces the secret and issued fields that `pattern` finds, at any depth, and leaves the rest unchanged.
-    fn replace(&mut self, text: &str, pattern: &Pattern, decode: fn(&str) -> Option<String>) -> Text {
+    fn replace_matches(&mut self, text: &str, pattern: &Pattern, decode: fn(&str) -> Option<String>) -> Text {
         let mut result = Text::default();
         let mut end = 0;
         for found in pattern.iter().flat_map(|pattern| pattern.captures_iter(text)) {
@@ -268,7 +279,9 @@ impl Secrets {
                 continue;
             };
             let plain = decode(value.as_str());
-            let Some(placeholder) = plain.and_then(|plain| self.field(&found[1], &plain, "a body")) else {
+            let Some(placeholder) =
+                plain.and_then(|plain| self.field_replacement(&found[1], &plain, "a body"))
+            else {
                 continue;
             };
             result.push_str(&text[end..value.start()]);

@@ -1,5 +1,5 @@
-//! Commands and their words as a POSIX shell reads them (POSIX.1-2024, volume Shell & Utilities, section 2), as far as people
-//! write them around curl.
+//! Splits text into commands and words like a POSIX shell (POSIX.1-2024, Shell & Utilities, section 2). It covers what is
+//! common around curl: quotes, variables, continued lines and output redirection. Nothing is executed.
 
 use std::iter::Peekable;
 use std::str::CharIndices;
@@ -9,7 +9,7 @@ use super::limits::{MAX_REQUEST_BYTES, MAX_WORDS, request_too_large, too_many_wo
 use super::text::Text;
 use crate::error::ParseError;
 
-/// A word of a command, and where it stands.
+/// A word of a command, with its byte range in the source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Word {
     pub(super) text: Text,
@@ -19,7 +19,7 @@ pub(super) struct Word {
 
 impl Word {
     /// Creates an error at this word's position.
-    pub(super) fn flaw(&self, message: impl Into<String>, help: impl Into<String>) -> ParseError {
+    pub(super) fn error(&self, message: impl Into<String>, help: impl Into<String>) -> ParseError {
         ParseError::new(self.start, self.end, message, help)
     }
 }
@@ -34,7 +34,7 @@ struct Shell<'a> {
     /// Set after `>`: the next word names an output file, and is no argument.
     skips_next_word: bool,
     /// The words and `$` signs so far, in all commands. Both count against `MAX_WORDS`.
-    count: usize,
+    word_count: usize,
 }
 
 /// All commands of a text.
@@ -46,11 +46,11 @@ pub(super) fn commands(source: &str) -> Result<Vec<Vec<Word>>, ParseError> {
         words: Vec::new(),
         word: None,
         skips_next_word: false,
-        count: 0,
+        word_count: 0,
     };
     while let Some((at, character)) = shell.characters.next() {
-        shell.take(at, character)?;
-        if shell.count > MAX_WORDS {
+        shell.read_character(at, character)?;
+        if shell.word_count > MAX_WORDS {
             return Err(too_many_words(at));
         }
     }
@@ -59,7 +59,7 @@ pub(super) fn commands(source: &str) -> Result<Vec<Vec<Word>>, ParseError> {
 }
 
 impl Shell<'_> {
-    fn take(&mut self, at: usize, character: char) -> Result<(), ParseError> {
+    fn read_character(&mut self, at: usize, character: char) -> Result<(), ParseError> {
         match character {
             '\n' | ';' | '|' | '(' | ')' => self.end_command(at),
             '&' => self.ampersand(at)?,
@@ -70,8 +70,8 @@ impl Shell<'_> {
             '<' | '>' => self.redirect(at, character)?,
             '\\' => self.backslash(at),
             '\'' => {
-                let text = self.until_quote(at)?;
-                self.word(at).push_str(&text);
+                let text = self.single_quoted(at)?;
+                self.current_word(at).push_str(&text);
             }
             '"' => self.double_quoted(at)?,
             '$' => self.dollar(at, false)?,
@@ -84,13 +84,13 @@ impl Shell<'_> {
                     "write `'` or `\"`",
                 ));
             }
-            other => self.word(at).push(other),
+            other => self.current_word(at).push(other),
         }
         Ok(())
     }
 
     /// The word that is being read; begins one at `at` if there is none.
-    fn word(&mut self, at: usize) -> &mut Text {
+    fn current_word(&mut self, at: usize) -> &mut Text {
         let word = self.word.get_or_insert_with(|| Word {
             text: Text::default(),
             start: at,
@@ -103,7 +103,7 @@ impl Shell<'_> {
         if let Some(word) = self.word.take()
             && !std::mem::take(&mut self.skips_next_word)
         {
-            self.count += 1;
+            self.word_count += 1;
             self.words.push(Word { end: at, ..word });
         }
     }
@@ -116,7 +116,7 @@ impl Shell<'_> {
         }
     }
 
-    /// `&` ends a command; in the middle of a word that is seldom meant.
+    /// `&` ends a command. In the middle of a word it is probably part of an unquoted URL, which is an error.
     fn ampersand(&mut self, at: usize) -> Result<(), ParseError> {
         let next = self.characters.peek().map(|(_, next)| *next);
         let inside = self.word.is_some() && next.is_some_and(|next| next.is_alphanumeric());
@@ -142,8 +142,9 @@ impl Shell<'_> {
                 "write the body itself: `-d '...'`, or `-d @file`",
             ));
         }
-        let is_number = |word: &Word| word.text.plain().is_some_and(|text| text.parse::<u8>().is_ok());
-        if self.word.as_ref().is_some_and(is_number) {
+        let is_file_descriptor =
+            |word: &Word| word.text.plain().is_some_and(|text| text.parse::<u8>().is_ok());
+        if self.word.as_ref().is_some_and(is_file_descriptor) {
             self.word = None;
         }
         self.end_word(at);
@@ -167,12 +168,12 @@ impl Shell<'_> {
                 .is_some()
             {}
         } else if let Some((_, next)) = self.characters.next() {
-            self.word(at).push(next);
+            self.current_word(at).push(next);
         }
     }
 
-    /// What stands between single quotes, of which the first is at `at`.
-    fn until_quote(&mut self, at: usize) -> Result<String, ParseError> {
+    /// Reads up to the closing single quote. The opening quote is at the offset `at`.
+    fn single_quoted(&mut self, at: usize) -> Result<String, ParseError> {
         let mut text = String::new();
         loop {
             match self.characters.next() {
@@ -184,7 +185,8 @@ impl Shell<'_> {
     }
 
     fn double_quoted(&mut self, at: usize) -> Result<(), ParseError> {
-        self.word(at);
+        // Starts a word even if the quotes are empty.
+        self.current_word(at);
         loop {
             let Some((place, character)) = self.characters.next() else {
                 return Err(unclosed(at));
@@ -196,13 +198,13 @@ impl Shell<'_> {
                 '\\' => match self.characters.next() {
                     None => return Err(unclosed(at)),
                     Some((_, '\n')) => {}
-                    Some((_, next @ ('"' | '\\' | '$' | '`'))) => self.word(at).push(next),
+                    Some((_, next @ ('"' | '\\' | '$' | '`'))) => self.current_word(at).push(next),
                     Some((_, next)) => {
-                        self.word(at).push('\\');
-                        self.word(at).push(next);
+                        self.current_word(at).push('\\');
+                        self.current_word(at).push(next);
                     }
                 },
-                other => self.word(at).push(other),
+                other => self.current_word(at).push(other),
             }
         }
     }
@@ -219,12 +221,12 @@ impl Shell<'_> {
             return Err(request_too_large(at, at + 1));
         }
 
-        self.count += 1;
+        self.word_count += 1;
         match self.characters.peek().map(|(_, next)| *next) {
             Some('\'') if !quoted => {
                 self.characters.next();
                 let text = ansi::read(&mut self.characters).ok_or_else(|| unclosed(at))?;
-                self.word(at).push_str(&text);
+                self.current_word(at).push_str(&text);
             }
             Some('(') => return Err(substitution_error(at)),
             Some('{') => {
@@ -239,16 +241,16 @@ impl Shell<'_> {
                 }
                 let end = at + 2 + inside.len();
                 while self.characters.next_if(|(place, _)| *place <= end).is_some() {}
-                self.word(at).push_variable(inside);
+                self.current_word(at).push_variable(inside);
             }
             Some(first) if first.is_ascii_alphabetic() || first == '_' => {
                 let mut name = String::new();
                 while let Some((_, next)) = self.characters.next_if(|(_, next)| is_name_char(*next)) {
                     name.push(next);
                 }
-                self.word(at).push_variable(&name);
+                self.current_word(at).push_variable(&name);
             }
-            _ => self.word(at).push('$'),
+            _ => self.current_word(at).push('$'),
         }
         Ok(())
     }

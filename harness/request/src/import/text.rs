@@ -1,4 +1,5 @@
-//! A text of which parts may be values of the environment, as `"Bearer $TOKEN"` is in a shell.
+//! Text that mixes literal parts with variables, like `"Bearer $TOKEN"` in a shell. The importers build it, and finally
+//! convert it to a template: `Bearer {{ env.TOKEN }}`.
 
 /// A sequence of literal parts and environment variables.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,12 +38,12 @@ impl Text {
         }
     }
 
-    /// The value of a variable of the environment.
+    /// Appends a reference to an environment variable.
     pub(super) fn push_variable(&mut self, name: &str) {
         self.push_placeholder(&format!("env.{name}"));
     }
 
-    /// Any value that a template can name.
+    /// Appends a placeholder; `name` is the text between its braces.
     pub(super) fn push_placeholder(&mut self, name: &str) {
         self.pieces.push(Piece::Variable(name.to_owned()));
     }
@@ -78,7 +79,7 @@ impl Text {
         }
     }
 
-    /// What it begins with, up to the first variable.
+    /// The literal text before the first variable.
     pub(super) fn start(&self) -> &str {
         match self.pieces.first() {
             Some(Piece::Plain(text)) => text,
@@ -104,7 +105,7 @@ impl Text {
         Some((left, right))
     }
 
-    /// Without `count` bytes of the plain text that it begins with.
+    /// A copy without the first `count` bytes, which must lie within [`Self::start`].
     pub(super) fn without_start(&self, count: usize) -> Self {
         let mut rest = Self::from(&self.start()[count..]);
         let from = usize::from(matches!(self.pieces.first(), Some(Piece::Plain(_))));

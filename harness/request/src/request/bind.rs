@@ -1,4 +1,8 @@
-//! Resolves what is the same in a request each time that it is sent: its headers, and the format of its body.
+//! Binds a [`Request`]: does once, before the load starts, the work that is the same for every time it is sent.
+//!
+//! Binding resolves the names in the request's templates, merges its headers with the common and the default ones, and
+//! decides how values are escaped in its body. The resulting [`BoundRequest`] lacks only per-request values such as
+//! `{{ id }}`. A request is an HTTP request, a gRPC call (just "call" here), or a list of commands such as SQL statements.
 
 use super::bound::{BoundRequest, Message};
 use super::multipart::Multipart;
@@ -22,16 +26,16 @@ impl Request {
             return guess.unwrap_or(Within::Text);
         };
         match content_type.split(';').next().unwrap_or_default().trim() {
-            kind if kind.contains("json") => Within::Json,
-            kind if kind.ends_with("xml") || kind == "text/html" => Within::Xml,
+            media_type if media_type.contains("json") => Within::Json,
+            media_type if media_type.ends_with("xml") || media_type == "text/html" => Within::Xml,
             // curl gives this type to any body, so it says little.
             "application/x-www-form-urlencoded" => guess.unwrap_or(Within::Form),
             _ => Within::Text,
         }
     }
 
-    /// Resolves what is the same for all requests to `authority`, which is the `Host`; `common` headers come first unless the
-    /// request has its own.
+    /// Binds the request for the server `authority` (host and port), which is the default `Host` header. The `common` headers
+    /// precede the request's own, and are left out where the request has a header of the same name.
     ///
     /// # Errors
     /// If it contains an unknown name; for a gRPC call, also if its message can never match the method's input type.
@@ -41,35 +45,20 @@ impl Request {
         authority: &str,
         common: &[(String, Template)],
     ) -> Result<BoundRequest, ParseError> {
-        let is_own = |name: &str| self.headers.iter().any(|(own, _)| own.eq_ignore_ascii_case(name));
-        let configured = common
-            .iter()
-            .filter(|(name, _)| !is_own(name))
-            .chain(&self.headers);
-        let mut headers = Vec::new();
-        for (name, value) in configured {
-            check_header(name, value)?;
-            headers.push((name.clone(), value.bind(scope, Within::Header)?));
-        }
+        let mut headers = self.bind_headers(scope, common)?;
+        let has_header = |name: &str| header_text(&headers, name).is_some();
 
-        let header = |name: &str| {
-            let found = headers.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
-            found.map(|(_, value)| {
-                let mut text = String::new();
-                value.write(&Values::NONE, &mut text);
-                text
-            })
-        };
-        let has_header = |name: &str| header(name).is_some();
-
-        let within = self.body_format(header("Content-Type").as_deref().filter(|kind| !kind.is_empty()));
-        let authorities = [authority.to_owned()].into_iter().chain(header("Host")).collect();
-        let has_length = has_header("Content-Length");
+        let content_type = header_text(&headers, "Content-Type").filter(|text| !text.is_empty());
+        let body_format = self.body_format(content_type.as_deref());
+        let mut authorities = vec![authority.to_owned()];
+        authorities.extend(header_text(&headers, "Host"));
+        let has_content_length = has_header("Content-Length");
+        // If the body is a file chosen per row, or begins with a placeholder, its format is known only when it is sent.
         let starts_with_value = |body: &Template| body.text().trim_start().starts_with("{{");
         let may_be_json = !has_header("Content-Type")
             && (self.row_files.is_some() || self.body.as_ref().is_some_and(starts_with_value));
 
-        let call = self.call(scope)?;
+        let call = self.grpc_call(scope)?;
         let is_call = call.is_some();
         if is_call && (self.binary.is_some() || self.row_files.is_some() || !self.parts.is_empty()) {
             return Err(ParseError::new(
@@ -80,31 +69,29 @@ impl Request {
             ));
         }
 
-        let defaults = self.default_headers(scope, authority, within);
-        let mut head = String::new();
-        for (name, value, wanted) in defaults {
-            if wanted && !has_header(name) {
-                head.push_str(&format!("{name}: {value}\r\n"));
+        let mut default_header_lines = String::new();
+        for (name, value) in self.default_headers(scope, authority, body_format) {
+            if !has_header(name) {
+                default_header_lines.push_str(&format!("{name}: {value}\r\n"));
             }
         }
 
-        headers.retain(|(name, value)| {
-            let mut optional = Self::OPTIONAL_HEADERS.iter();
-            value.fixed() != Some("") || !optional.any(|known| known.eq_ignore_ascii_case(name))
-        });
+        // An empty `User-Agent`, for example, has suppressed the default above, and is not sent either.
+        headers.retain(|(name, value)| !turns_default_off(name, value));
 
         let commands = self.bind_commands(scope)?;
         let body = self.body.as_ref();
-        let body = body.map(|body| body.bind(scope, within)).transpose()?;
+        let body = body.map(|body| body.bind(scope, body_format)).transpose()?;
         let path = match &call {
             Some(call) => Template::literal(&call.path()),
             None => self.path.clone(),
         };
-        let message = call.as_ref().map(|call| Message::of(call, body.as_ref()));
+        let message = call.as_ref().map(|call| Message::new(call, body.as_ref()));
 
         let path = path.bind(scope, Within::Url)?;
-        let reference = path.after_captured(false);
-        if reference.is_none() && self.path.starts_with_url() {
+        // In `GET {{ captured }}`, the value is a whole URL. `reads_back` repeats this split once the capture is known.
+        let leading_url = path.split_leading_url(/* captures_url */ false);
+        if leading_url.is_none() && self.path.starts_with_url() {
             return Err(ParseError::new(
                 0,
                 self.path.text().len(),
@@ -121,9 +108,9 @@ impl Request {
             },
             path,
             commands,
-            reference,
+            leading_url,
             authorities,
-            bases: Vec::new(),
+            base_paths: Vec::new(),
             captures_url: false,
             binary: self.binary.clone(),
             row_files: self
@@ -132,12 +119,12 @@ impl Request {
                 .map(|files| files.bind(scope))
                 .transpose()?,
             multipart: Multipart::bind(&self.parts, scope)?,
-            head,
+            default_header_lines,
             headers,
             body,
             message: message.transpose()?,
             call,
-            has_length,
+            has_content_length,
             may_be_json,
             is_secure: false,
             is_stream: false,
@@ -146,40 +133,56 @@ impl Request {
         Ok(bound)
     }
 
-    /// The headers that Tally adds, each with whether this request needs it.
+    /// Binds the `common` headers that the request does not override, followed by the request's own.
+    fn bind_headers(
+        &self,
+        scope: &Scope,
+        common: &[(String, Template)],
+    ) -> Result<Vec<(String, BoundTemplate)>, ParseError> {
+        let is_overridden = |name: &str| {
+            self.headers
+                .iter()
+                .any(|(other, _)| other.eq_ignore_ascii_case(name))
+        };
+        let inherited = common.iter().filter(|(name, _)| !is_overridden(name));
+        let mut headers = Vec::new();
+        for (name, value) in inherited.chain(&self.headers) {
+            check_header(name, value)?;
+            headers.push((name.clone(), value.bind(scope, Within::Header)?));
+        }
+        Ok(headers)
+    }
+
+    /// The names and values of the headers that Tally adds unless the user sets them.
     fn default_headers(
         &self,
         scope: &Scope,
         authority: &str,
-        within: Within,
-    ) -> [(&'static str, String, bool); 7] {
-        let is_call = self.is_call();
-        [
-            ("Host", authority.to_owned(), true),
-            // gRPC's own headers come first (`doc/PROTOCOL-HTTP2.md` of grpc/grpc).
-            (
-                "grpc-timeout",
-                format!("{}m", scope.timeout.as_millis().max(1)),
-                is_call && !scope.timeout.is_zero(),
-            ),
-            ("te", "trailers".to_owned(), is_call),
-            ("Content-Type", "application/grpc".to_owned(), is_call),
-            (
-                "User-Agent",
-                concat!("tally/", env!("CARGO_PKG_VERSION")).to_owned(),
-                true,
-            ),
-            ("Accept", "*/*".to_owned(), !is_call),
-            (
-                "Content-Type",
-                "application/json".to_owned(),
-                self.body.is_some() && within == Within::Json && !is_call,
-            ),
-        ]
+        body_format: Within,
+    ) -> Vec<(&'static str, String)> {
+        let user_agent = concat!("tally/", env!("CARGO_PKG_VERSION")).to_owned();
+        // `BoundRequest::readdressed` relies on `Host` being the first.
+        let mut headers = vec![("Host", authority.to_owned())];
+        if self.is_call() {
+            // gRPC's own headers come first, and its unit `m` is milliseconds (`doc/PROTOCOL-HTTP2.md` of grpc/grpc).
+            if !scope.timeout.is_zero() {
+                headers.push(("grpc-timeout", format!("{}m", scope.timeout.as_millis().max(1))));
+            }
+            headers.push(("te", "trailers".to_owned()));
+            headers.push(("Content-Type", "application/grpc".to_owned()));
+            headers.push(("User-Agent", user_agent));
+        } else {
+            headers.push(("User-Agent", user_agent));
+            headers.push(("Accept", "*/*".to_owned()));
+            if self.body.is_some() && body_format == Within::Json {
+                headers.push(("Content-Type", "application/json".to_owned()));
+            }
+        }
+        headers
     }
 
-    /// What is called, if it is a call.
-    fn call(&self, scope: &Scope) -> Result<Option<Call>, ParseError> {
+    /// Looks the gRPC method up in the service's schema; `None` if the request is not gRPC.
+    fn grpc_call(&self, scope: &Scope) -> Result<Option<Call>, ParseError> {
         if !self.is_call() {
             return Ok(None);
         }
@@ -195,11 +198,13 @@ impl Request {
         }
     }
 
+    /// Splits the body into commands and binds each of their arguments. The list is empty for HTTP and gRPC.
     fn bind_commands(&self, scope: &Scope) -> Result<Vec<Vec<BoundTemplate>>, ParseError> {
         let (Some(syntax), Some(body)) = (self.syntax, &self.body) else {
             return Ok(Vec::new());
         };
-        // The body is bound next, for evidence, and must get the same generated values.
+        // The caller also binds the body as a whole, to show what was sent. Forking the seeds gives both copies the same
+        // generated values, such as `{{ uuid }}`.
         let scope = &Scope {
             draws: scope.draws.fork(),
             ..scope.clone()
@@ -207,14 +212,32 @@ impl Request {
         let bind = |command: &Vec<Template>| {
             command
                 .iter()
-                .map(|word| word.bind(scope, crate::command::context(word)))
+                .map(|word| word.bind(scope, crate::command::argument_format(word)))
                 .collect()
         };
         syntax.split(body.text())?.iter().map(bind).collect()
     }
 }
 
-/// Refuses a header that would make the server read another request than the one that was meant.
+/// The value of the header `name`, rendered without per-request values.
+fn header_text(headers: &[(String, BoundTemplate)], name: &str) -> Option<String> {
+    let (_, value) = headers
+        .iter()
+        .find(|(other, _)| other.eq_ignore_ascii_case(name))?;
+    let mut text = String::new();
+    value.write(&Values::NONE, &mut text);
+    Some(text)
+}
+
+/// Whether the user has emptied a header that Tally would add by default.
+fn turns_default_off(name: &str, value: &BoundTemplate) -> bool {
+    let is_optional = Request::OPTIONAL_HEADERS
+        .iter()
+        .any(|optional| optional.eq_ignore_ascii_case(name));
+    is_optional && value.fixed() == Some("")
+}
+
+/// Rejects a header that would change where the server thinks a header or the body ends.
 fn check_header(name: &str, value: &Template) -> Result<(), ParseError> {
     let (problem, help) = if value.has_control_character() {
         (

@@ -1,4 +1,7 @@
-//! A request that is ready to be written again and again.
+//! Writes a request as HTTP/1.1 bytes, filling in the values that differ from one request to the next.
+//!
+//! A *read-back* is a request that later verifies what a request of the load wrote. It can use a value *captured* from the
+//! response to that write: `GET {{ captured }}` follows a `Location` header, for example.
 
 use super::multipart::Multipart;
 use super::row_files::BoundRowFiles;
@@ -12,7 +15,7 @@ use crate::template::{BoundTemplate, Template};
 
 thread_local! {
     /// The buffer for the head of a request, kept so that writing one allocates nothing.
-    static HEAD: std::cell::Cell<String> = const { std::cell::Cell::new(String::new()) };
+    static HEAD_BUFFER: std::cell::Cell<String> = const { std::cell::Cell::new(String::new()) };
 }
 
 /// A request with everything resolved except the per-request values.
@@ -21,16 +24,17 @@ pub struct BoundRequest {
     pub(super) method: Method,
     pub(super) path: BoundTemplate,
     pub(super) commands: Vec<Vec<BoundTemplate>>,
-    /// A captured value that is followed as a URL, and what is appended to it; then `path` is not used.
-    pub(super) reference: Option<(BoundTemplate, BoundTemplate)>,
-    /// The names of the server: that of its URL, and a `Host` header of the user's.
+    /// For a path such as `{{ captured }}?full=1`: the value that is a whole path or URL, and the text after it. If set, it
+    /// is written in place of `path`.
+    pub(super) leading_url: Option<(BoundTemplate, BoundTemplate)>,
+    /// The host and port of the server's URL, followed by the user's `Host` header if there is one.
     pub(super) authorities: Vec<String>,
     /// The paths of the load's requests, which a relative captured URL is resolved against.
-    pub(super) bases: Vec<BoundTemplate>,
+    pub(super) base_paths: Vec<BoundTemplate>,
     /// Whether the captured value is known to be a URL.
     pub(super) captures_url: bool,
     /// Default headers that the user did not set.
-    pub(super) head: String,
+    pub(super) default_header_lines: String,
     pub(super) headers: Vec<(String, BoundTemplate)>,
     pub(super) body: Option<BoundTemplate>,
     pub(super) binary: Option<Binary>,
@@ -40,7 +44,7 @@ pub struct BoundRequest {
     /// For a gRPC call: the protobuf message that the body describes.
     pub(super) message: Option<Message>,
     /// Whether the user has set `Content-Length`.
-    pub(super) has_length: bool,
+    pub(super) has_content_length: bool,
     /// Whether each body is tested for being JSON, because no `Content-Type` is set and the format depends on the values.
     pub(super) may_be_json: bool,
     /// Whether it is sent over TLS.
@@ -49,31 +53,26 @@ pub struct BoundRequest {
     pub is_stream: bool,
 }
 
-/// The message of a call.
+/// The protobuf message of a gRPC call.
 #[derive(Clone, Debug)]
 pub(super) enum Message {
-    /// The same for all requests, as it is sent.
+    /// Encoded once, because the body has no per-request values.
     Fixed(Vec<u8>),
     /// Encoded from the body for each request.
-    Made,
+    PerRequest,
 }
 
 impl Message {
-    pub(super) fn of(call: &Call, body: Option<&BoundTemplate>) -> Result<Self, ParseError> {
+    pub(super) fn new(call: &Call, body: Option<&BoundTemplate>) -> Result<Self, ParseError> {
         let Some(json) = body.map_or(Some(""), BoundTemplate::fixed) else {
-            return Ok(Self::Made);
+            return Ok(Self::PerRequest);
         };
         // An empty body is an empty message.
         let json = if json.trim().is_empty() { "{}" } else { json };
         let mut message = Vec::new();
         match call.write(json, &mut message) {
             Ok(()) => Ok(Self::Fixed(message)),
-            Err(why) => Err(ParseError::new(
-                0,
-                json.len(),
-                format!("the body does not fit: {why}"),
-                BODY_MISMATCH_HELP,
-            )),
+            Err(why) => Err(body_mismatch(json, &why)),
         }
     }
 }
@@ -84,8 +83,25 @@ fn is_json_document(body: &[u8]) -> bool {
     })
 }
 
-/// Help text for a body that does not match the message type.
-const BODY_MISMATCH_HELP: &str = "write the message as JSON, with the fields of its type";
+/// The error for a body that does not match the gRPC message type.
+fn body_mismatch(json: &str, why: &str) -> ParseError {
+    ParseError::new(
+        0,
+        json.len(),
+        format!("the body does not fit: {why}"),
+        "write the message as JSON, with the fields of its type",
+    )
+}
+
+fn unusable_capture(captured: &str, why: &str) -> ParseError {
+    let message = format!("the captured value `{}` {why}", captured.escape_debug());
+    ParseError::new(
+        0,
+        0,
+        message,
+        "`GET {{ captured }}` follows a URL on the same server",
+    )
+}
 
 impl crate::response::HasUrl for BoundRequest {
     fn url(&self, values: &Values<'_>, redirected: Option<&str>) -> Option<String> {
@@ -122,10 +138,10 @@ impl BoundRequest {
 
     /// Whether the message is encoded per request, so that encoding may fail for some values.
     pub const fn is_made(&self) -> bool {
-        matches!(self.message, Some(Message::Made))
+        matches!(self.message, Some(Message::PerRequest))
     }
 
-    /// Whether its path is a value that the user gave, such as a cell, so that some rows may have none that can be sent.
+    /// Whether the path begins with a value from the user's data, such as `{{ row.path }}`, which may be invalid in some rows.
     pub fn has_given_path(&self) -> bool {
         self.path.starts_with_given_value()
     }
@@ -137,22 +153,22 @@ impl BoundRequest {
         capture: Option<&BoundCheck>,
     ) {
         self.captures_url = capture.is_some_and(BoundCheck::is_location);
-        self.reference = self.path.after_captured(self.captures_url);
-        if self.reference.is_some() {
-            self.bases = requests.into_iter().map(|request| request.path.clone()).collect();
-            self.bases.dedup();
+        self.leading_url = self.path.split_leading_url(self.captures_url);
+        if self.leading_url.is_some() {
+            self.base_paths = requests.into_iter().map(|request| request.path.clone()).collect();
+            self.base_paths.dedup();
         }
     }
 
     /// Removes each empty header that overrides an `inherited` one. That is how a request turns a common header off.
     pub fn drop_emptied(&mut self, inherited: &[(String, Template)]) {
         self.headers
-            .retain(|(name, value)| value.fixed() != Some("") || !has_value(inherited, name));
+            .retain(|(name, value)| value.fixed() != Some("") || !has_nonempty_header(inherited, name));
     }
 
-    /// If it follows a captured URL that is on another server with these values: whether that is `https`, and its host and port.
+    /// If these values make the request follow a URL on another server: whether that URL is `https`, and its host and port.
     pub fn foreign_origin(&self, values: &Values<'_>) -> Option<(bool, String)> {
-        let (captured, rest) = self.reference.as_ref()?;
+        let (captured, rest) = self.leading_url.as_ref()?;
         let mut url = String::new();
         captured.write(values, &mut url);
         rest.write(values, &mut url);
@@ -162,9 +178,9 @@ impl BoundRequest {
     /// The same request to another server. It must not have a `Host` header of its own.
     #[must_use]
     pub fn readdressed(&self, is_secure: bool, authority: &str) -> Self {
-        let (_host, others) = self.head.split_once("\r\n").unwrap_or_default();
+        let (_host, others) = self.default_header_lines.split_once("\r\n").unwrap_or_default();
         Self {
-            head: format!("Host: {authority}\r\n{others}"),
+            default_header_lines: format!("Host: {authority}\r\n{others}"),
             authorities: vec![authority.to_owned()],
             is_secure,
             ..self.clone()
@@ -173,46 +189,35 @@ impl BoundRequest {
 
     /// Appends the request target.
     fn write_target(&self, values: &Values<'_>, out: &mut String) -> Result<(), ParseError> {
-        if let Some((value, rest)) = &self.reference
-            && self.has_given_path()
-        {
-            return self.write_given_path(value, rest, values, out);
-        }
-
-        let mut url = String::new();
-        let captured = self.reference.as_ref().map_or(values.captured, |(value, _)| {
-            value.write(values, &mut url);
-            &url
-        });
-        let unusable = |why: &str| {
-            let message = format!("the captured value `{}` {why}", captured.escape_debug());
-            ParseError::new(
-                0,
-                0,
-                message,
-                "`GET {{ captured }}` follows a URL on the same server",
-            )
-        };
-        let Some((_, rest)) = &self.reference else {
+        let Some((value, rest)) = &self.leading_url else {
             if self.captures_url && values.captured.contains('/') && self.path.has_captured_segment() {
-                return Err(unusable(
+                return Err(unusable_capture(
+                    values.captured,
                     "is a URL, and the read-back uses it as one segment of a path",
                 ));
             }
             self.path.write(values, out);
             return Ok(());
         };
-        let text = |start: &str, template: &BoundTemplate| {
-            let mut text = start.to_owned();
-            template.write(values, &mut text);
-            text
-        };
-        if captured.trim().is_empty() {
-            return Err(unusable("is empty"));
+        if self.has_given_path() {
+            return self.write_given_path(value, rest, values, out);
         }
-        let bases = self.bases.iter().map(|base| text("", base));
-        let target = resolve(&text(captured, rest), &self.authorities, bases);
-        out.push_str(&target.map_err(|why| unusable(&why))?);
+
+        let mut captured = String::new();
+        value.write(values, &mut captured);
+        if captured.trim().is_empty() {
+            return Err(unusable_capture(&captured, "is empty"));
+        }
+        let mut url = captured.clone();
+        rest.write(values, &mut url);
+
+        let base_paths = self.base_paths.iter().map(|base| {
+            let mut path = String::new();
+            base.write(values, &mut path);
+            path
+        });
+        let target = resolve(&url, &self.authorities, base_paths);
+        out.push_str(&target.map_err(|why| unusable_capture(&captured, &why))?);
         Ok(())
     }
 
@@ -260,34 +265,27 @@ impl BoundRequest {
         };
         let mut json = String::new();
         body.write(values, &mut json);
-        let wrong = |why| {
-            ParseError::new(
-                0,
-                json.len(),
-                format!("the body does not fit: {why}"),
-                BODY_MISMATCH_HELP,
-            )
-        };
-        call.write(&json, &mut Vec::new()).map_err(wrong)
+        call.write(&json, &mut Vec::new())
+            .map_err(|why| body_mismatch(&json, &why))
     }
 
     /// Appends the request as HTTP/1.1; nothing if [`Self::check`] fails.
     pub fn write(&self, values: &Values<'_>, out: &mut Vec<u8>) {
-        let mut head = HEAD.take();
+        let mut head = HEAD_BUFFER.take();
         head.clear();
-        self.write_with(values, &mut head, out);
-        HEAD.set(head);
+        self.write_with_buffer(values, &mut head, out);
+        HEAD_BUFFER.set(head);
     }
 
     /// `text` is an empty buffer for the head.
-    fn write_with(&self, values: &Values<'_>, text: &mut String, out: &mut Vec<u8>) {
+    fn write_with_buffer(&self, values: &Values<'_>, text: &mut String, out: &mut Vec<u8>) {
         text.push_str(self.method.name());
         text.push(' ');
         if self.write_target(values, text).is_err() {
             return;
         }
         text.push_str(" HTTP/1.1\r\n");
-        text.push_str(&self.head);
+        text.push_str(&self.default_header_lines);
         for (name, value) in &self.headers {
             text.push_str(name);
             text.push_str(": ");
@@ -314,13 +312,16 @@ impl BoundRequest {
                 body.write(values, &mut rendered);
                 Some(rendered.as_bytes())
             }
+            // These methods are expected to have a body, so they get `Content-Length: 0`.
             (None, None) => matches!(self.method.name(), "POST" | "PUT" | "PATCH").then_some(&[][..]),
         };
 
         if self.may_be_json && content.is_some_and(is_json_document) {
             text.push_str("Content-Type: application/json\r\n");
         }
-        if let (Some(content), false) = (content, self.has_length) {
+        if let Some(content) = content
+            && !self.has_content_length
+        {
             let _ = std::fmt::Write::write_fmt(text, format_args!("Content-Length: {}\r\n", content.len()));
         }
         text.push_str("\r\n");
@@ -328,7 +329,7 @@ impl BoundRequest {
         out.extend_from_slice(content.unwrap_or_default());
     }
 
-    /// Appends a call whose `head` is there. HTTP/2 needs no length.
+    /// Appends `head` and the encoded gRPC message, or nothing if encoding fails. HTTP/2 needs no `Content-Length`.
     fn write_call(&self, call: &Call, values: &Values<'_>, head: &str, out: &mut Vec<u8>) {
         let start = out.len();
         out.extend_from_slice(head.as_bytes());
@@ -348,8 +349,8 @@ impl BoundRequest {
 }
 
 /// Whether one of `headers` has this name, and is not empty.
-fn has_value(headers: &[(String, Template)], name: &str) -> bool {
+fn has_nonempty_header(headers: &[(String, Template)], name: &str) -> bool {
     headers
         .iter()
-        .any(|(own, value)| own.eq_ignore_ascii_case(name) && !value.text().is_empty())
+        .any(|(other, value)| other.eq_ignore_ascii_case(name) && !value.text().is_empty())
 }

@@ -69,9 +69,9 @@ impl Multipart {
             })
         });
         let files = || {
-            let of_rows = parts.iter().flat_map(|part| &part.row_files);
+            let per_row = parts.iter().flat_map(|part| &part.row_files);
             let fixed = parts.iter().flat_map(|part| &part.content);
-            fixed.chain(of_rows.flat_map(|files| files.contents.values()))
+            fixed.chain(per_row.flat_map(|files| files.contents.values()))
         };
         let mut boundary = "tally-7f3a9c51e8d24b60".to_owned();
         while files().any(|file| memchr::memmem::find(&file.0, boundary.as_bytes()).is_some()) {
@@ -84,22 +84,30 @@ impl Multipart {
     /// Returns the body, and appends its `Content-Type` to the `head` of the request.
     pub(super) fn render(&self, values: &Values<'_>, head: &mut String) -> Vec<u8> {
         let text = |template: Option<&BoundTemplate>| template.map(|template| template.cell(values));
-        let texts: Vec<_> = self.parts.iter().map(|part| text(part.value.as_ref())).collect();
+        let field_values: Vec<_> = self.parts.iter().map(|part| text(part.value.as_ref())).collect();
+        // The boundary must not occur in any part. The files were checked when binding; the fields differ per request.
         let mut boundary = self.boundary.clone();
-        while texts.iter().flatten().any(|cell| cell.text().contains(&boundary)) {
+        while field_values
+            .iter()
+            .flatten()
+            .any(|cell| cell.text().contains(&boundary))
+        {
             boundary.push('x');
         }
         head.extend(["Content-Type: multipart/form-data; boundary=", &boundary, "\r\n"]);
         let mut body = Vec::new();
-        for (bound, value) in self.parts.iter().zip(&texts) {
+        for (bound, value) in self.parts.iter().zip(&field_values) {
             let part = &bound.part;
-            let chosen = bound.row_files.as_ref().and_then(|files| files.choose(values));
+            let row_file = bound.row_files.as_ref().and_then(|files| files.choose(values));
             let filename = match text(bound.filename.as_ref()) {
                 Some(given) => Some(escaped(given.text())),
-                None => chosen.and_then(|(file, _)| Some(escaped(&file.file_name()?.to_string_lossy()))),
+                None => row_file.and_then(|(file, _)| Some(escaped(&file.file_name()?.to_string_lossy()))),
             };
-            let content_type = part.content_type.clone().or_else(|| Some(media_type(chosen?.0)));
-            let content = chosen
+            let content_type = part
+                .content_type
+                .clone()
+                .or_else(|| Some(media_type(row_file?.0)));
+            let content = row_file
                 .map(|(_, content)| content)
                 .or(part.content.as_ref().map(|file| &*file.0));
 

@@ -14,9 +14,9 @@ use crate::template::{BoundTemplate, Template, Within};
 /// The name of a file as a template, and the content of each file that it can name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RowFiles {
-    /// Its placeholders are columns.
+    /// The file name, whose placeholders name columns of the data file.
     pub name: Template,
-    /// By name.
+    /// The content of each file, by its rendered name.
     pub contents: BTreeMap<String, Binary>,
 }
 

@@ -1,5 +1,7 @@
-//! Reads descriptors of any syntax. The library knows `proto2` and `proto3`; a file of an edition (`edition = "2023"`) is turned into the
-//! latter, whose fields then say for themselves whether they can be absent.
+//! Decodes protobuf file descriptors, including those that use editions (`edition = "2023"`).
+//!
+//! `prost_reflect` knows only `proto2` and `proto3`. An editions file is therefore converted to `proto3`, with `optional` on
+//! each scalar field that tracks presence. The structs here mirror just the parts of `descriptor.proto` needed for that.
 
 use prost_reflect::prost::{self, Message};
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};

@@ -1,4 +1,7 @@
-//! Resolves what is the same in a template for all requests, and writes it for each.
+//! Binds a template before the load starts, and renders it for each request.
+//!
+//! Binding turns a placeholder with a constant value, such as `{{ env.TOKEN }}`, into literal text. A placeholder that
+//! differs per request, such as `{{ id }}`, becomes a *slot*, which is filled in when the template is written.
 
 use std::sync::Arc;
 
@@ -16,8 +19,8 @@ impl Template {
     /// # Errors
     /// If it contains an unknown name.
     pub fn bind(&self, scope: &Scope, within: Within) -> Result<BoundTemplate, ParseError> {
-        let mut bound = BoundTemplate::of(Vec::new());
-        let mut context = Context::default();
+        let mut bound = BoundTemplate::from_pieces(Vec::new());
+        let mut quotes = QuoteTracker::default();
         let is_one_value = self.is_one_value();
 
         for (index, part) in self.parts.iter().enumerate() {
@@ -37,18 +40,20 @@ impl Template {
                     continue;
                 }
                 Part::Literal(text) => {
-                    context.advance(text, within);
+                    quotes.advance(text, within);
                     bound.push_literal(Arc::clone(text));
                     continue;
                 }
             };
 
-            // Such a value is not escaped like one within a path, so it stays a piece of its own.
+            // A value that is the whole path or URL is escaped differently, so it stays a slot even if it is constant.
             let is_whole_url = within == Within::Url && index == 0 && self.starts_with_url();
             let is_unset = matches!(name, Name::Environment(name) if !scope.environment.contains_key(name));
             let value = if is_unset && has_default(filters) && !scope.any_environment {
+                // The `default` filter replaces an empty value.
                 Bound::Text(String::new())
             } else if is_unset && is_whole_url && scope.any_environment {
+                // Nothing will be sent, but the stand-in for the unset variable must be a valid path.
                 Bound::Text("/".to_owned())
             } else {
                 name.bind(scope, start, end)?
@@ -60,7 +65,7 @@ impl Template {
                     .map(|filter| filter.bind(scope))
                     .collect::<Result<_, _>>()?,
                 within,
-                quoted: context.quoted,
+                quoted: quotes.quoted,
                 is_whole: is_one_value,
             };
             if is_whole_url || !slot.is_fixed() {
@@ -76,6 +81,7 @@ impl Template {
                     "give it a value in the encoding that the filter names, without a prefix such as `whsec_`",
                 ));
             }
+            // A lone constant keeps its type, so that a digest stays bytes and a string of digits stays a string.
             let kind = slot.cell(&Values::NONE).kind();
             if self.parts.len() == 1 && matches!(kind, CellType::Bytes | CellType::String) {
                 bound.fixed_type = kind;
@@ -90,12 +96,12 @@ impl Template {
 
 /// Tracks whether the next value is inside a JSON string or a CDATA section.
 #[derive(Default)]
-struct Context {
+struct QuoteTracker {
     quoted: bool,
     escaped: bool,
 }
 
-impl Context {
+impl QuoteTracker {
     fn advance(&mut self, text: &str, within: Within) {
         if within == Within::Xml {
             match (text.rfind("<![CDATA["), text.rfind("]]>")) {
@@ -130,7 +136,7 @@ pub struct BoundTemplate {
 }
 
 impl BoundTemplate {
-    const fn of(pieces: Vec<Piece>) -> Self {
+    const fn from_pieces(pieces: Vec<Piece>) -> Self {
         Self {
             pieces,
             fixed_type: CellType::Untyped,
@@ -165,29 +171,34 @@ impl BoundTemplate {
     }
 
     /// Splits a URL template that begins with a whole path or URL, such as `{{ captured }}?full=1`, into that value and the
-    /// rest. If `is_url` says that the captured value is a URL, a slash before it is ignored.
-    pub(crate) fn after_captured(&self, is_url: bool) -> Option<(Self, Self)> {
+    /// rest. If `captures_url` says that the captured value is a URL, a slash before it is ignored.
+    pub(crate) fn split_leading_url(&self, captures_url: bool) -> Option<(Self, Self)> {
         let (slot, rest) = match &self.pieces[..] {
             [Piece::Slot(slot), rest @ ..] => (slot, rest),
             [Piece::Literal(slash), Piece::Slot(slot), rest @ ..]
-                if **slash == "/" && is_url && slot.value == Bound::Captured =>
+                if **slash == "/" && captures_url && slot.value == Bound::Captured =>
             {
                 (slot, rest)
             }
             _ => return None,
         };
-        let is_plain = slot.filters.iter().all(|filter| {
-            !matches!(
+        let is_encoded = slot.filters.iter().any(|filter| {
+            matches!(
                 filter.operation,
                 Operation::Encode(_) | Operation::Url | Operation::Json
             )
         });
-        let value = Slot {
+        if is_encoded || matches!(slot.value, Bound::Row(_)) {
+            return None;
+        }
+        let unescaped = Slot {
             within: Within::Text,
             ..slot.clone()
         };
-        (is_plain && !matches!(slot.value, Bound::Row(_)))
-            .then(|| (Self::of(vec![Piece::Slot(value)]), Self::of(rest.to_vec())))
+        Some((
+            Self::from_pieces(vec![Piece::Slot(unescaped)]),
+            Self::from_pieces(rest.to_vec()),
+        ))
     }
 
     /// Whether it begins with a value that the user gave, and that no response can change.

@@ -10,7 +10,7 @@ use crate::location::encode_value;
 use crate::scope::{Bound, Name, Scope, Values};
 
 /// By default `append` keeps this many elements, the newest, so that a user's memory does not grow with the length of the run.
-const DEFAULT_APPENDED: usize = 100;
+const DEFAULT_LIST_LIMIT: usize = 100;
 const MAX_APPENDED: usize = 10_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +66,7 @@ const NAMES: [(&str, Operation); 26] = [
     ("plus", Operation::Plus),
     ("times", Operation::Times),
     ("mod", Operation::Mod),
-    ("append", Operation::Append(DEFAULT_APPENDED)),
+    ("append", Operation::Append(DEFAULT_LIST_LIMIT)),
     ("without", Operation::Without),
 ];
 
@@ -83,8 +83,9 @@ pub(super) struct Filter {
 pub(super) struct BoundFilter {
     pub(super) operation: Operation,
     argument: Bound,
-    /// The field of the argument that is meant.
+    /// The path within the argument: `price` in `plus(item.price)`.
     field: Option<String>,
+    /// The random seed of `pick`; 0 for other filters.
     seed: u64,
 }
 
@@ -146,6 +147,7 @@ impl Filter {
                 })?;
             }
             Operation::Date => {
+                // Formatting an arbitrary time validates the format.
                 let format = super::quoted(argument).filter(|format| date("0", format).is_some());
                 argument = format.ok_or_else(|| {
                     invalid("needs a format of strftime", "write `date('%Y-%m-%d')`".into())
@@ -170,6 +172,7 @@ impl Filter {
                         format!("write `{head}(2)`"),
                     ));
                 }
+                // The offset of the argument, counted back from the closing parenthesis.
                 let at = start + word.len() - 1 - inside.trim_start().len();
                 name = Some((Name::parse(Name::split_field(argument).0, at)?, at));
             }
@@ -216,7 +219,7 @@ impl BoundFilter {
         matches!(self.operation, Operation::Url | Operation::Json | Operation::Raw)
     }
 
-    /// Whether its result has nothing left of the text of its value.
+    /// Whether the filter is a digest or an HMAC.
     pub(super) const fn is_hash(&self) -> bool {
         matches!(self.operation, Operation::Digest(_) | Operation::Hmac(_))
     }
@@ -229,9 +232,9 @@ impl BoundFilter {
             argument = Cell::of_json(Json::parse(argument.text()).and_then(|json| json.field(path)));
         }
 
-        let plain = |text: String| Some(Cell::new(text, CellType::Untyped));
+        let untyped = |text: String| Some(Cell::new(text, CellType::Untyped));
         let calculate = |operation: fn(i128, i128) -> Option<i128>| {
-            plain(operation(text.parse().ok()?, argument.text().parse().ok()?)?.to_string())
+            untyped(operation(text.parse().ok()?, argument.text().parse().ok()?)?.to_string())
         };
         let list = |items: &[Cell]| {
             let items: Vec<String> = items.iter().map(Cell::to_json).collect();
@@ -243,13 +246,13 @@ impl BoundFilter {
             Operation::Hmac(algorithm) => Some(algorithm.hmac(&argument, value)),
             Operation::Encode(encoding) => Some(encoding.encode(value)),
             Operation::Decode(encoding) => encoding.decode(text),
-            Operation::Url => plain(encode_value(text).into_owned()),
-            Operation::Json => plain(escaped(text)),
-            Operation::Raw => plain(text.to_owned()),
-            Operation::UrlDecode => plain(url_decode(text)),
-            Operation::HtmlDecode => plain(html_decode(text)),
-            Operation::Slice(from, to) => plain(slice(text, from, to)),
-            Operation::Date => date(text, argument.text()).and_then(plain),
+            Operation::Url => untyped(encode_value(text).into_owned()),
+            Operation::Json => untyped(escape_json(text)),
+            Operation::Raw => untyped(text.to_owned()),
+            Operation::UrlDecode => untyped(url_decode(text)),
+            Operation::HtmlDecode => untyped(html_decode(text)),
+            Operation::Slice(from, to) => untyped(slice(text, from, to)),
+            Operation::Date => date(text, argument.text()).and_then(untyped),
             Operation::Plus => calculate(i128::checked_add),
             Operation::Times => calculate(i128::checked_mul),
             Operation::Div => calculate(i128::checked_div_euclid),
@@ -298,8 +301,8 @@ fn date(time: &str, format: &str) -> Option<String> {
     jiff::fmt::strtime::format(format, time.ok()?).ok()
 }
 
-/// The inside of a JSON string.
-pub(super) fn escaped(text: &str) -> String {
+/// Escapes `text` for use inside a JSON string.
+pub(super) fn escape_json(text: &str) -> String {
     let quoted = serde_json::Value::from(text).to_string();
     quoted[1..quoted.len() - 1].to_owned()
 }

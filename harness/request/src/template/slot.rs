@@ -1,7 +1,8 @@
-//! One value of a bound template: its filters, and its escaping.
+//! A *slot* is a placeholder such as `{{ row.name | base64 }}` whose name has been resolved. Writing it looks the value up,
+//! applies the filters, and escapes the result for the surrounding format: a URL, a header, JSON or XML.
 
 use super::Within;
-use super::filter::{BoundFilter, Operation, escaped};
+use super::filter::{BoundFilter, Operation, escape_json};
 use crate::cell::{Cell, CellType};
 use crate::location::{encode_illegal, encode_value};
 use crate::scope::{Bound, Values};
@@ -60,6 +61,7 @@ impl Slot {
         {
             return self.value.write(values, out);
         }
+        // An unfiltered variable or column is borrowed, which saves a copy per request.
         let owned;
         let cell = match self.value {
             Bound::Variable(index) if self.filters.is_empty() && index < values.variables.len() => {
@@ -83,7 +85,7 @@ impl Slot {
             Within::Url | Within::Form => out.push_str(&encode_value(text)),
             Within::Xml if self.quoted => out.push_str(&text.replace("]]>", "]]]]><![CDATA[>")),
             Within::Xml => escape_xml(text, out),
-            Within::Json if self.quoted => out.push_str(&escaped(text)),
+            Within::Json if self.quoted => out.push_str(&escape_json(text)),
             Within::Json => out.push_str(&cell.to_json()),
         }
     }

@@ -1,6 +1,7 @@
-//! The functions on lists, fields and encoded text.
+//! Evaluates the functions of a condition (`pick`, `all`, `count`, `optional`, `urldecode`, `htmldecode`), and field
+//! access such as `item.id`.
 
-use super::{Context, first_group, group};
+use super::{Context, first_group, first_match};
 use crate::cell::{Cell, CellType};
 use crate::check::value::Value;
 use crate::check::{Function, Node};
@@ -26,7 +27,7 @@ impl<'a> Context<'a, '_, '_> {
                 other => other?,
             },
             Function::Field(path) => self
-                .parsed(inner)
+                .variable_as_json(inner)
                 .and_then(|json| json.field(path))
                 .map_or(Value::Missing, Value::of),
             Function::Count if self.is_unset(inner) => Value::Missing,
@@ -45,13 +46,13 @@ impl<'a> Context<'a, '_, '_> {
         })
     }
 
-    /// Like [`Self::single`], but `TEXT matches PATTERN` is the pattern's first group.
+    /// Like [`Self::single_value`], but `TEXT matches PATTERN` is the pattern's first group.
     pub(super) fn extracted(&self, node: &'a Node<Bound>) -> Result<Value<'a>, Unreadable> {
         let Node::Matches { left, pattern } = node else {
-            return self.single(node);
+            return self.single_value(node);
         };
-        let value = Some(self.single(left)?).filter(|value| !value.is_absent());
-        let found = value.and_then(|value| group(pattern, &value.text()).map(str::to_owned));
+        let value = Some(self.single_value(left)?).filter(|value| !value.is_absent());
+        let found = value.and_then(|value| first_match(pattern, &value.text()).map(str::to_owned));
         Ok(found.map_or(Value::Missing, |text| Value::Text(text.into())))
     }
 
@@ -63,7 +64,7 @@ impl<'a> Context<'a, '_, '_> {
     }
 
     /// The value of a variable or a column, read as JSON.
-    pub(super) fn parsed(&self, node: &Node<Bound>) -> Option<Json<'a>> {
+    pub(super) fn variable_as_json(&self, node: &Node<Bound>) -> Option<Json<'a>> {
         let cell = match node {
             Node::Name {
                 name: Bound::Variable(index),
@@ -84,31 +85,32 @@ impl<'a> Context<'a, '_, '_> {
             return Ok(elements);
         }
         if let Node::Regex(pattern) = node {
-            let body = crate::decode::lossy(self.answer.content()?);
+            let body = crate::decode::lossy(self.response.content()?);
             let matches = pattern
                 .captures_iter(&body)
                 .filter_map(|groups| first_group(&groups));
             return Ok(matches.map(|text| Value::Text(text.to_owned().into())).collect());
         }
-        let all = match self
-            .parsed(node)
-            .map_or_else(|| self.value(node), |json| Ok(Value::of(json)))?
-        {
+        let value = match self.variable_as_json(node) {
+            Some(json) => Value::of(json),
+            None => self.value(node)?,
+        };
+        let all = match value {
             Value::Json(list) if list.kind() == Kind::Array => list.elements(),
             Value::Missing | Value::Null => Vec::new(),
             Value::Cell(text) if text.is_empty() => Vec::new(),
-            one => return Ok(vec![one]),
+            scalar => return Ok(vec![scalar]),
         };
         Ok(all.into_iter().map(Value::of).collect())
     }
 }
 
-/// The `value` of `node` as a variable. One that comes from JSON keeps its type.
+/// Converts the `value` of `node` for storage in a variable. A value that comes from JSON keeps its type.
 pub(super) fn cell(node: &Node<Bound>, value: &Value<'_>) -> Cell {
     let kind = match (node, value) {
         (_, Value::Null) => return Cell::empty(CellType::Null),
         (Node::Apply(Function::Pick(_) | Function::Optional, inner), _) => return cell(inner, value),
-        // An element that was picked from the list, which itself is a cell.
+        // In `pick(all(...))`, the value is one element. The whole list would be a `Value::Cell`.
         (Node::Apply(Function::All, inner), Value::Text(_)) => return cell(inner, value),
         (Node::Json(_), Value::Text(_)) => CellType::String,
         (Node::Json(_) | Node::Apply(Function::All, _), _) => CellType::Json,

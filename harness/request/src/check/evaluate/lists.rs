@@ -1,6 +1,9 @@
-//! Conditions on lists. A list means the same with no element, with one and with many.
+//! Evaluates conditions on lists, such as `json('$.items[*].id') contains id`.
+//!
+//! Whether an expression is a list depends on how it is written, not on how many values it matches in a response.
+//! A [`Truth`] is `Ok(None)` if the condition holds, `Ok(Some(_))` if it fails, and `Err(_)` if that cannot be decided.
 
-use super::{Context, Truth, Why, display_name};
+use super::{Context, Failure, Truth, display_name};
 use crate::check::value::Value;
 use crate::check::{Function, Node};
 use crate::path::Form;
@@ -35,7 +38,7 @@ impl<'a> Context<'a, '_, '_> {
                 display_name(node),
             )));
         }
-        Ok(Some(Why {
+        Ok(Some(Failure {
             text: format!("{} is {}", display_name(node), self.value(node)?.shown()),
             gone: elements.iter().all(Value::is_absent),
         }))
@@ -49,9 +52,9 @@ impl<'a> Context<'a, '_, '_> {
         elements: &[Value<'a>],
         wanted_node: &'a Node<Bound>,
     ) -> Truth {
-        let wanted = self.single(wanted_node)?;
+        let wanted = self.single_value(wanted_node)?;
         for element in elements {
-            let wanted = self.typed(wanted_node, wanted.clone(), element);
+            let wanted = self.null_cell_as_null(wanted_node, wanted.clone(), element);
             let is_container = matches!(element, Value::Json(_));
             if element.equals(&wanted)? || is_container && element.contains(&wanted)? {
                 return Ok(None);
@@ -72,7 +75,7 @@ impl<'a> Context<'a, '_, '_> {
         }
 
         let is_empty = elements.iter().all(Value::is_absent);
-        Ok(Some(Why {
+        Ok(Some(Failure {
             text: format!(
                 "{} is {}, {} {}",
                 display_name(list),
