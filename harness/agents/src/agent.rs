@@ -1,4 +1,7 @@
-//! `tally serve agent`: the agent's end of the pipe.
+//! `tally serve agent`: a process that sends a share of the load for the harness, the process that runs the experiment.
+//!
+//! The agent reads instructions from standard input and writes its results to standard output. It receives an
+//! assignment, reports that it is ready, waits for the start time, sends its requests, and exits when it is dismissed.
 
 use std::io::{BufRead, BufReader};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -89,7 +92,8 @@ pub struct Harness {
     instructions: Mutex<Receiver<Instruction>>,
     outbox: Outbox,
     on_update: OnceLock<OnUpdate>,
-    /// How long the load may go on without an instruction, if updates expire.
+    /// How long the load may go on without an instruction. Set by the first update that can go stale, such as pod
+    /// addresses.
     lease: OnceLock<Duration>,
 }
 
@@ -108,8 +112,8 @@ impl Harness {
             .ok()
     }
 
-    /// Like [`next`](Self::next), but also none once the last update has expired while the agent `is_sending`.
-    fn next_in_time(&self, is_sending: impl Fn() -> bool) -> Option<Instruction> {
+    /// Like [`next`](Self::next), but returns `None` if the lease runs out while the agent `is_sending`.
+    fn next_within_lease(&self, is_sending: impl Fn() -> bool) -> Option<Instruction> {
         let Some(lease) = self.lease.get() else {
             return self.next();
         };
@@ -127,8 +131,8 @@ impl Harness {
         }
     }
 
-    /// Has `apply` called with each update, before the start and during the load. It returns how long the update holds, if it
-    /// expires. If it fails, or an update expires, the agent counts as lost.
+    /// Registers `apply` to be called with each update, before the start and during the load. `apply` returns how long
+    /// the update is valid, or `None` for no limit. If it fails, or an update expires, the agent counts as lost.
     pub fn on_update(
         &self,
         apply: impl Fn(serde_json::Value) -> Result<Option<Duration>, String> + Send + Sync + 'static,
@@ -190,7 +194,7 @@ impl Harness {
                 }
                 Err(error) => self.outbox.status(Status::Error(error.to_string())),
             });
-            while let Some(instruction) = self.next_in_time(|| !sending.is_finished()) {
+            while let Some(instruction) = self.next_within_lease(|| !sending.is_finished()) {
                 match instruction {
                     Instruction::Update(update) => self.update(update),
                     Instruction::Stop => stop.store(true, Ordering::Release),

@@ -1,4 +1,7 @@
-//! All agents of a trial: started together, and read until each has reported everything.
+//! The harness's side of a trial's agents, the processes that each send a share of the load.
+//!
+//! The group starts them together and collects their results. An agent is *lost* if its results are incomplete or
+//! unreliable, for example because it exited early.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -37,8 +40,8 @@ pub struct AgentGroup {
 struct State {
     reports: Vec<LaneReport>,
     /// The agent will send no more requests: it has reported that, or it is lost.
-    settled: bool,
-    lost: Option<String>,
+    has_stopped_sending: bool,
+    lost_reason: Option<String>,
 }
 
 /// Receives an agent's data, and returns whether it could be parsed.
@@ -140,7 +143,7 @@ impl AgentGroup {
         let mut renewed = std::time::Instant::now();
         let mut is_stopped = false;
         loop {
-            let is_sending = |states: &mut Vec<State>| !states.iter().all(|state| state.settled);
+            let is_sending = |states: &mut Vec<State>| !states.iter().all(|state| state.has_stopped_sending);
             let waited = self
                 .changed
                 .wait_timeout_while(self.states(), UPDATE_INTERVAL, is_sending);
@@ -175,8 +178,14 @@ impl AgentGroup {
     pub fn lost(&self) -> Vec<String> {
         let states = self.states();
         let all = self.agents.iter().zip(states.iter());
-        all.filter_map(|(agent, state)| Some(format!("{} was lost: {}", agent.name, state.lost.as_ref()?)))
-            .collect()
+        all.filter_map(|(agent, state)| {
+            Some(format!(
+                "{} was lost: {}",
+                agent.name,
+                state.lost_reason.as_ref()?
+            ))
+        })
+        .collect()
     }
 
     /// Stops every agent and removes its process or pod.
@@ -200,15 +209,15 @@ impl AgentGroup {
     fn mark_lost(&self, index: usize, reason: String) {
         tracing::warn!(agent = index, reason, "an agent is lost");
         self.update(index, |state| {
-            state.settled = true;
-            state.lost.get_or_insert(reason);
+            state.has_stopped_sending = true;
+            state.lost_reason.get_or_insert(reason);
         });
     }
 
     /// Handles the messages of one agent until it is finished or lost.
     fn receive_from(&self, index: usize, agent: &AgentProcess, on_data: &OnData<'_>, now: &dyn Fn() -> u64) {
         let mut last_data_ns = 0;
-        let broke_off = |last_data_ns: u64, reason: String| {
+        let mark_interrupted = |last_data_ns: u64, reason: String| {
             let (count, seconds) = (
                 self.agents.len(),
                 Duration::from_nanos(last_data_ns).as_secs_f64(),
@@ -236,12 +245,12 @@ impl AgentGroup {
                         let (agent, report) = (Some(index as u32), *report);
                         state.reports.push(LaneReport { agent, open, report });
                     }),
-                    Status::Sent => self.update(index, |state| state.settled = true),
-                    Status::Error(error) => broke_off(last_data_ns, error),
+                    Status::Sent => self.update(index, |state| state.has_stopped_sending = true),
+                    Status::Error(error) => mark_interrupted(last_data_ns, error),
                     Status::Done { held, .. } => return self.dismiss(index, agent, held),
                     Status::Ready(_) | Status::Clock(_) | Status::Alive => {}
                 },
-                Err(reason) => return broke_off(last_data_ns, reason),
+                Err(reason) => return mark_interrupted(last_data_ns, reason),
             }
         }
     }
@@ -255,8 +264,8 @@ impl AgentGroup {
         // An agent that has already exited need not be dismissed.
         let _ = agent.send(&Instruction::Dismiss);
         self.update(index, |state| {
-            if !std::mem::replace(&mut state.settled, true) {
-                state.lost = Some("it exited before it had sent all requests".into());
+            if !std::mem::replace(&mut state.has_stopped_sending, true) {
+                state.lost_reason = Some("it exited before it had sent all requests".into());
             }
         });
     }
@@ -297,12 +306,12 @@ fn compare_clocks(agent: &AgentProcess) -> Result<u64, String> {
     }
     // The error is at most half of the round trip.
     let (round_trip, offset) = best;
-    let at_least = offset.saturating_sub(round_trip / 2);
-    if u128::from(at_least) > LAG_FLOOR.as_nanos() {
+    let min_offset = offset.saturating_sub(round_trip / 2);
+    if u128::from(min_offset) > LAG_FLOOR.as_nanos() {
         return Err(format!(
             "{}: its clock differs from the harness's by at least {:.1} ms: synchronise the clocks (chrony, NTP)",
             agent.name,
-            at_least as f64 / 1e6
+            min_offset as f64 / 1e6
         ));
     }
     Ok(offset + round_trip.div_ceil(2))

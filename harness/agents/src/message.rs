@@ -9,6 +9,11 @@ use tally_config::{Experiment, Share};
 
 /// The largest body of a frame: an answer with thousands of certificates.
 const BODY_MAX: usize = 64 << 20;
+/// The kind and the length of the body.
+const HEADER_BYTES: usize = 5;
+/// The kind of a [`Status`] frame. All other kinds are [`Data`].
+const STATUS_KIND: u8 = 0;
+const MAX_KIND: u8 = 3;
 
 /// What an agent has to do.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -79,7 +84,7 @@ pub struct Data {
     pub body: Vec<u8>,
 }
 
-/// The report of one run of the load generator.
+/// The report of one *lane*: a run of the load generator. A trial may have several lanes at once.
 #[derive(Debug)]
 pub struct LaneReport {
     /// The agent that ran it; none for this process.
@@ -121,10 +126,10 @@ impl Frame {
     pub(crate) fn bytes(&self) -> Vec<u8> {
         // Our own types always serialise: all keys of their maps are strings.
         let (kind, body) = match self {
-            Self::Status(note) => (0, &serde_json::to_vec(note).unwrap_or_default()),
+            Self::Status(status) => (STATUS_KIND, &serde_json::to_vec(status).unwrap_or_default()),
             Self::Data(data) => (data.kind, &data.body),
         };
-        let mut bytes = Vec::with_capacity(5 + body.len());
+        let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len());
         bytes.push(kind);
         bytes.extend_from_slice(&(body.len() as u32).to_le_bytes());
         bytes.extend_from_slice(body);
@@ -136,25 +141,26 @@ impl Frame {
     /// # Errors
     /// If the stream breaks, ends within a frame, or holds something else than frames.
     pub(crate) fn next(from: &mut impl Read) -> io::Result<Option<(Self, Vec<u8>)>> {
-        let mut bytes = Vec::with_capacity(5);
-        from.by_ref().take(5).read_to_end(&mut bytes)?;
+        let mut bytes = Vec::with_capacity(HEADER_BYTES);
+        from.by_ref().take(HEADER_BYTES as u64).read_to_end(&mut bytes)?;
         let (kind, length) = match bytes[..] {
             [] => return Ok(None),
             [kind, a, b, c, d] => (kind, u32::from_le_bytes([a, b, c, d]) as usize),
             _ => return Err(io::ErrorKind::UnexpectedEof.into()),
         };
-        if kind > 3 || length > BODY_MAX {
+        if kind > MAX_KIND || length > BODY_MAX {
             return Err(invalid("the output is not a frame"));
         }
-        bytes.resize(5 + length, 0);
-        from.read_exact(&mut bytes[5..])?;
-        let frame = Self::read(kind, &bytes[5..]).ok_or_else(|| invalid("a frame cannot be parsed"))?;
+        bytes.resize(HEADER_BYTES + length, 0);
+        from.read_exact(&mut bytes[HEADER_BYTES..])?;
+        let frame =
+            Self::read(kind, &bytes[HEADER_BYTES..]).ok_or_else(|| invalid("a frame cannot be parsed"))?;
         Ok(Some((frame, bytes)))
     }
 
     fn read(kind: u8, body: &[u8]) -> Option<Self> {
         match kind {
-            0 => serde_json::from_slice(body).ok().map(Self::Status),
+            STATUS_KIND => serde_json::from_slice(body).ok().map(Self::Status),
             _ => Some(Self::Data(Data {
                 kind,
                 body: body.to_vec(),

@@ -19,23 +19,23 @@ const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct Outbox {
     frames: SyncSender<Vec<u8>>,
     /// The longest time that a sender waited for space, in nanoseconds.
-    held: Arc<AtomicU64>,
+    longest_wait_ns: Arc<AtomicU64>,
     writer_thread: JoinHandle<()>,
 }
 
 impl Outbox {
     /// Starts a thread that writes frames to `output`.
     pub(super) fn new(output: impl Write + Send + 'static) -> Self {
-        let (frames, waiting) = sync_channel(QUEUE_CAPACITY);
-        let held = Arc::new(AtomicU64::new(0));
-        let longest_wait = Arc::clone(&held);
+        let (frames, queue) = sync_channel(QUEUE_CAPACITY);
+        let longest_wait_ns = Arc::new(AtomicU64::new(0));
+        let longest_wait = Arc::clone(&longest_wait_ns);
         let writer_thread = std::thread::spawn(move || {
             // If nobody reads the output, the harness is gone; its instructions end as well, and so does this process.
-            let _ = write(&waiting, BufWriter::with_capacity(1 << 18, output), &longest_wait);
+            let _ = write_frames(&queue, BufWriter::with_capacity(1 << 18, output), &longest_wait);
         });
         Self {
             frames,
-            held,
+            longest_wait_ns,
             writer_thread,
         }
     }
@@ -47,7 +47,7 @@ impl Outbox {
             // This fails only if the writer thread has exited because nobody reads the output.
             let _ = self.frames.send(bytes);
             let waited = since.elapsed().as_nanos() as u64;
-            self.held.fetch_max(waited, Ordering::AcqRel);
+            self.longest_wait_ns.fetch_max(waited, Ordering::AcqRel);
         }
     }
 
@@ -62,14 +62,15 @@ impl Outbox {
     }
 }
 
-/// The count and hash of the frames received, to verify the final frame against.
+/// The count and hash of the frames so far. The agent sends them in its final frame, and the harness compares them with
+/// its own.
 #[derive(Debug, Default)]
-pub(super) struct ReceivedFrames {
+pub(super) struct FrameChecksum {
     pub(super) frames: u64,
     hasher: blake3::Hasher,
 }
 
-impl ReceivedFrames {
+impl FrameChecksum {
     pub(super) fn add(&mut self, bytes: &[u8]) {
         self.frames += 1;
         self.hasher.update(bytes);
@@ -80,17 +81,21 @@ impl ReceivedFrames {
     }
 }
 
-fn write(waiting: &Receiver<Vec<u8>>, mut output: impl Write, held: &AtomicU64) -> std::io::Result<()> {
-    let mut seen = ReceivedFrames::default();
+fn write_frames(
+    queue: &Receiver<Vec<u8>>,
+    mut output: impl Write,
+    longest_wait_ns: &AtomicU64,
+) -> std::io::Result<()> {
+    let mut checksum = FrameChecksum::default();
     let mut write_frame = |output: &mut dyn Write, bytes: &[u8]| {
-        seen.add(bytes);
+        checksum.add(bytes);
         output.write_all(bytes)
     };
     loop {
-        let next = match waiting.try_recv() {
+        let next = match queue.try_recv() {
             Err(TryRecvError::Empty) => {
                 output.flush()?;
-                waiting.recv_timeout(HEARTBEAT_INTERVAL)
+                queue.recv_timeout(HEARTBEAT_INTERVAL)
             }
             Ok(bytes) => Ok(bytes),
             Err(TryRecvError::Disconnected) => Err(RecvTimeoutError::Disconnected),
@@ -104,9 +109,9 @@ fn write(waiting: &Receiver<Vec<u8>>, mut output: impl Write, held: &AtomicU64) 
         }
     }
     let done = Status::Done {
-        frames: seen.frames,
-        hash: seen.hash(),
-        held: held.load(Ordering::Acquire),
+        frames: checksum.frames,
+        hash: checksum.hash(),
+        held: longest_wait_ns.load(Ordering::Acquire),
     };
     output.write_all(&Frame::Status(done).bytes())?;
     output.flush()

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tally_supervisor::Poller;
 
 use super::message::{Frame, Instruction, Status};
-use super::outbox::ReceivedFrames;
+use super::outbox::FrameChecksum;
 
 /// The most frames that wait to be recorded. After that the pipe fills up, and the agent keeps the rest in its outbox.
 const FRAME_QUEUE_CAPACITY: usize = 1_024;
@@ -141,7 +141,7 @@ impl Drop for AgentProcess {
 
 /// Passes on the messages of an agent, until it is finished or something is wrong.
 fn read(mut pipe: impl std::io::Read, frame_sender: &SyncSender<Received>) {
-    let mut seen = ReceivedFrames::default();
+    let mut seen = FrameChecksum::default();
     loop {
         let next = match Frame::next(&mut pipe) {
             Ok(Some((frame, bytes))) => verify_checksum(frame, &bytes, &mut seen),
@@ -156,7 +156,7 @@ fn read(mut pipe: impl std::io::Read, frame_sender: &SyncSender<Received>) {
 }
 
 /// Verifies the frame count and checksum in the last frame against all frames before it.
-fn verify_checksum(frame: Frame, bytes: &[u8], seen: &mut ReceivedFrames) -> Received {
+fn verify_checksum(frame: Frame, bytes: &[u8], seen: &mut FrameChecksum) -> Received {
     if let Frame::Status(Status::Done { frames, hash, .. }) = &frame {
         if *frames != seen.frames || *hash != seen.hash() {
             return Err(format!(

@@ -1,7 +1,8 @@
-//! What decides whether a request has met an expired login: what it is for, and how its step has fared so far.
+//! Tracks what is needed to tell whether a scenario's request failed because its user's login had expired.
 //!
-//! A service shows an expired login by a 401, a 403, or a redirect to its sign-in page. A 403 may as well be meant for every login,
-//! which shows only when a new one gets it too.
+//! A service shows an expired login by a 401, a 403, or a redirect to its sign-in page. But a 403 may also mean that no
+//! user is allowed to make the request, and some requests lead to the sign-in page by design. So the decision depends
+//! on the request's [`Purpose`], and on the earlier responses to the same step ([`Access`]).
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -27,7 +28,7 @@ pub(crate) enum Purpose {
 impl Purpose {
     pub(crate) fn of(request: &Request) -> Self {
         let url = request.path.text();
-        if is_sign_in_url(url) || is_named(path_of(url), &SIGN_OUT_NAMES) {
+        if is_sign_in_url(url) || last_segment_is_one_of(path_of(url), &SIGN_OUT_NAMES) {
             Self::Session
         } else if matches!(request.method.name(), "GET" | "HEAD") {
             Self::Read
@@ -42,10 +43,11 @@ impl Purpose {
 pub(crate) struct Access {
     /// The step needs no login: it is outside the iteration, or comes before the step that signs in.
     pub(crate) is_anonymous: bool,
-    /// Its users have taken a `login` before it.
+    /// The step is part of the iteration, in a scenario whose users run `login` steps first.
     follows_login: bool,
     /// An earlier step of its iteration signs out.
     pub(crate) follows_sign_out: bool,
+    /// The step captures values from its response.
     pub(crate) has_captures: bool,
     /// The step has succeeded without reaching the sign-in page, so that page is not its normal destination.
     was_served: AtomicBool,
@@ -58,15 +60,16 @@ pub(crate) struct Access {
 impl Access {
     /// The access of the step with this `index`; `requests` are those of all steps.
     pub(crate) fn of_step(spec: &Scenario, index: usize, requests: &[Request]) -> Self {
-        let is_iterated = (spec.login.end..spec.teardown).contains(&index);
+        let is_in_iteration = (spec.login.end..spec.teardown).contains(&index);
         let mut later = requests.iter().take(spec.teardown).skip(index + 1);
         let precedes_sign_in =
             spec.login.is_empty() && later.any(|request| is_sign_in_url(request.path.text()));
         let mut earlier = requests.iter().take(index).skip(spec.login.end);
         Self {
-            is_anonymous: !is_iterated || precedes_sign_in,
-            follows_login: is_iterated && !spec.login.is_empty(),
-            follows_sign_out: earlier.any(|request| is_named(path_of(request.path.text()), &SIGN_OUT_NAMES)),
+            is_anonymous: !is_in_iteration || precedes_sign_in,
+            follows_login: is_in_iteration && !spec.login.is_empty(),
+            follows_sign_out: earlier
+                .any(|request| last_segment_is_one_of(path_of(request.path.text()), &SIGN_OUT_NAMES)),
             has_captures: !spec.steps[index].captures.is_empty(),
             ..Self::default()
         }
@@ -114,14 +117,14 @@ impl Access {
 /// Whether `url` has the usual name of a sign-in page, or asks for a single sign-on by OAuth (RFC 6749, section 4.1.1) or SAML.
 pub(crate) fn is_sign_in_url(url: &str) -> bool {
     let (_, query) = url.split_once('?').unwrap_or_default();
-    let has = |name: &str| {
+    let has_parameter = |name: &str| {
         query
             .split('&')
             .any(|field| field.split('=').next() == Some(name))
     };
-    has_usual_name(path_of(url))
-        || (has("client_id") && (has("response_type") || has("request_uri")))
-        || has("SAMLRequest")
+    is_sign_in_path(path_of(url))
+        || (has_parameter("client_id") && (has_parameter("response_type") || has_parameter("request_uri")))
+        || has_parameter("SAMLRequest")
 }
 
 pub(crate) fn without_query(url: &str) -> &str {
@@ -138,11 +141,12 @@ pub(crate) fn path_of(url: &str) -> &str {
     path.trim_end_matches('/')
 }
 
-fn has_usual_name(path: &str) -> bool {
-    is_named(path, &SIGN_IN_PAGE_NAMES) || path.ends_with("/session/new")
+fn is_sign_in_path(path: &str) -> bool {
+    last_segment_is_one_of(path, &SIGN_IN_PAGE_NAMES) || path.ends_with("/session/new")
 }
 
-fn is_named(path: &str, names: &[&str]) -> bool {
+/// Ignores case, `-`, `_` and an extension, so `/users/Sign_In.php` matches `signin`.
+fn last_segment_is_one_of(path: &str, names: &[&str]) -> bool {
     let last = path.rsplit('/').next().unwrap_or_default();
     let name = last
         .split(['.', ';'])

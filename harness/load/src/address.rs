@@ -1,4 +1,6 @@
-//! Where a service is, and whether load may go there.
+//! Resolves the URL of a service to socket addresses and TLS settings.
+//!
+//! Load may go only to loopback addresses and to the hosts that the user has allowed.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs as _};
 
@@ -115,7 +117,7 @@ pub(crate) fn tls_settings(service: &Service, url: &Url) -> Result<Tls, TrialErr
         .map_err(|error| TrialError::input(error.to_string(), "look at `ca`, `cert` and `key` in [target]"))
 }
 
-/// Has each node of `endpoint` addressed by the name in its own URL, if it has one.
+/// If several nodes have their own URL, makes `endpoint` address each node by the host name in that URL.
 pub(crate) fn name_nodes(endpoint: Endpoint, service: &Service) -> Endpoint {
     let urls = service.targets().into_iter().filter_map(|node| node.url.as_ref());
     let names: Vec<_> = urls.map(|url| (url.host.clone(), url.authority())).collect();

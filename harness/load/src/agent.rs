@@ -1,4 +1,7 @@
-//! An agent that sends its share of the load to a service. It may run on another host, so it is sent the content of all files.
+//! The work of an agent: a separate process that sends a share of the load to a service.
+//!
+//! The harness calls [`details`] to pack what the agent needs, and the agent runs [`work`]. The agent may be on another
+//! host, so it receives the content of every file instead of its path.
 
 pub(crate) mod items;
 mod refusal;
@@ -30,6 +33,8 @@ use updates::Updates;
 /// How long a new pod may take to reach the service: network policies are applied with a delay.
 const REACH_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// The kind of [`Data`] that holds a completed request.
+const COMPLETED_REQUEST_KIND: u8 = 1;
 
 /// What an agent needs beside the experiment.
 #[derive(Serialize, Deserialize)]
@@ -111,6 +116,7 @@ fn endpoints(
     address: std::net::SocketAddr,
 ) -> Result<(Endpoint, Origins), String> {
     let mut service = service.clone();
+    // Dropping a temporary file deletes it, so these are kept until the endpoints are built.
     let mut files = Vec::new();
     for (path, content) in tls_files(&mut service.connection).zip(&details.tls) {
         let file =
@@ -133,7 +139,8 @@ fn endpoints(
     both.map_err(|error| error.to_string())
 }
 
-/// The harness has found the service ready, so an address that this pod cannot reach is not the service's failure.
+/// Fails if this pod cannot connect to every address. The harness has found the service ready, so requests that failed
+/// for this reason must not count against the service.
 fn check_reach(endpoint: &Endpoint) -> Result<(), String> {
     let begun = Instant::now();
     for address in std::iter::once(&endpoint.address).chain(&endpoint.others) {
@@ -223,7 +230,7 @@ pub fn work(assignment: Assignment, harness: &Harness) -> Result<(), String> {
         on_complete: &|done| {
             report_items();
             harness.emit(Data {
-                kind: 1,
+                kind: COMPLETED_REQUEST_KIND,
                 body: serde_json::to_vec(&done).unwrap_or_default(),
             });
         },

@@ -1,4 +1,7 @@
 //! Reads the files that requests send. Each is held once, however many steps or rows name it.
+//!
+//! A file name may have a placeholder, as in `body_file = "{{ row.file }}"`. Each row of the load's data table then
+//! chooses its own file.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -19,7 +22,7 @@ const MAX_TOTAL_BYTES: usize = 1 << 30;
 pub(crate) struct BodyFiles<'a> {
     service: &'a Service,
     contents: BTreeMap<PathBuf, Binary>,
-    /// Those that are a `body_file`; none for one that is not text.
+    /// The parsed template of each `body_file`; none for a binary file.
     templates: BTreeMap<PathBuf, Option<Template>>,
     remaining_bytes: usize,
 }
@@ -42,25 +45,25 @@ impl<'a> BodyFiles<'a> {
     ) -> Result<Request, TrialError> {
         let mut request = request.clone();
         for part in &mut request.parts {
-            if let Some(named) = part.file.take_if(|file| !has_placeholder(file)) {
-                part.content = Some(self.content(&named, "file")?);
+            if let Some(path) = part.file.take_if(|file| !has_placeholder(file)) {
+                part.content = Some(self.content(&path, "file")?);
             }
         }
 
-        let Some(named) = request.body_file.take_if(|file| !has_placeholder(file)) else {
+        let Some(path) = request.body_file.take_if(|file| !has_placeholder(file)) else {
             return Ok(request);
         };
-        let content = self.content(&named, "body_file")?;
-        if !self.templates.contains_key(&named) {
-            let parse = |text| Template::parse(text).map_err(|error| template_error(&named, text, &error));
+        let content = self.content(&path, "body_file")?;
+        if !self.templates.contains_key(&path) {
+            let parse = |text| Template::parse(text).map_err(|error| template_error(&path, text, &error));
             let template = body_text(content.bytes()).map(parse).transpose()?;
-            self.templates.insert(named.clone(), template);
+            self.templates.insert(path.clone(), template);
         }
-        match &self.templates[&named] {
+        match &self.templates[&path] {
             None => request.binary = Some(content),
             Some(body) => {
                 if let Some(error) = body.unknown_variables(variables).first() {
-                    return Err(template_error(&named, body.text(), error));
+                    return Err(template_error(&path, body.text(), error));
                 }
                 request.body = Some(body.clone());
             }
@@ -71,21 +74,21 @@ impl<'a> BodyFiles<'a> {
     /// Adds the files that `rows` choose for `request`.
     pub(crate) fn read_for_rows(&mut self, request: &mut Request, rows: &Rows) -> Result<(), TrialError> {
         for part in &mut request.parts {
-            if let Some(named) = part.file.take() {
-                part.row_files = Some(self.row_files(&named, "file", rows)?);
+            if let Some(path) = part.file.take() {
+                part.row_files = Some(self.row_files(&path, "file", rows)?);
             }
         }
-        if let Some(named) = request.body_file.take() {
-            request.row_files = Some(self.row_files(&named, "body_file", rows)?);
+        if let Some(path) = request.body_file.take() {
+            request.row_files = Some(self.row_files(&path, "body_file", rows)?);
         }
         Ok(())
     }
 
-    fn row_files(&mut self, named: &Path, key: &str, rows: &Rows) -> Result<RowFiles, TrialError> {
-        let place = format!("`{key} = \"{}\"`", named.display());
+    fn row_files(&mut self, path: &Path, key: &str, rows: &Rows) -> Result<RowFiles, TrialError> {
+        let place = format!("`{key} = \"{}\"`", path.display());
         let invalid =
             |error: ParseError| TrialError::input(format!("{place}: {}", error.message), error.help);
-        let name = Template::parse(&named.to_string_lossy()).map_err(invalid)?;
+        let name = Template::parse(&path.to_string_lossy()).map_err(invalid)?;
         if !name.names().all(|name| matches!(name, Name::Row(_))) {
             return Err(TrialError::input(
                 format!("{place} has a placeholder that is no column"),
@@ -108,12 +111,13 @@ impl<'a> BodyFiles<'a> {
         Ok(RowFiles { name, contents })
     }
 
-    fn content(&mut self, named: &Path, key: &str) -> Result<Binary, TrialError> {
-        if let Some(content) = self.contents.get(named) {
+    /// Reads a file, or returns it from the cache. `key` is the experiment key that names it, for errors.
+    fn content(&mut self, path: &Path, key: &str) -> Result<Binary, TrialError> {
+        if let Some(content) = self.contents.get(path) {
             return Ok(content.clone());
         }
 
-        let file = self.service.file(named);
+        let file = self.service.file(path);
         check_size(&file, MAX_BODY)?;
         let bytes = tally_tables::read_bytes(&file, MAX_BODY).map_err(|problem| {
             TrialError::input(
@@ -125,14 +129,14 @@ impl<'a> BodyFiles<'a> {
             TrialError::input(
                 format!(
                     "with {}, the files to send are larger than 1 GiB in all",
-                    named.display()
+                    path.display()
                 ),
                 "send fewer different files: all are held in memory",
             )
         })?;
 
         let content = Binary::from(bytes);
-        self.contents.insert(named.to_owned(), content.clone());
+        self.contents.insert(path.to_owned(), content.clone());
         Ok(content)
     }
 }
@@ -152,15 +156,16 @@ pub(crate) fn check_size(file: &Path, limit: u64) -> Result<(), TrialError> {
     }
 }
 
-fn template_error(named: &Path, text: &str, error: &ParseError) -> TrialError {
+fn template_error(path: &Path, text: &str, error: &ParseError) -> TrialError {
     let line = text[..error.start].matches('\n').count() + 1;
     TrialError::input(
-        format!("{}: line {line}: {}", named.display(), error.message),
+        format!("{}: line {line}: {}", path.display(), error.message),
         format!("{}; literal braces are written `{{{{ \"{{{{\" }}}}`", error.help),
     )
 }
 
-/// `requests` as far as they are searched for variables and credentials: without binary files, and with each text file once.
+/// Copies of `requests` to search for variables and credentials. Binary files are left out, and each text file appears
+/// only once.
 pub(crate) fn searchable<'a>(requests: impl IntoIterator<Item = &'a Request>) -> Vec<Request> {
     let mut seen = BTreeSet::new();
     let mut searchable = Vec::new();

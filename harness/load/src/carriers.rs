@@ -1,4 +1,5 @@
-//! Counts the connections and the rows that carry each load.
+//! Counts how many connections and how many distinct rows of its data table each load used. The record calls these the
+//! load's *carriers*.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -45,6 +46,7 @@ impl CarrierCounts {
         }
 
         let load = loads.load(position.load);
+        // With a login, each user takes a row. Otherwise each request or iteration does, once it is sent.
         let row_owner = if load.has_login() {
             record.done.iteration.map(|iteration| iteration.user)
         } else {
@@ -55,16 +57,16 @@ impl CarrierCounts {
         }
     }
 
-    /// The connections of a driver are its own affair, so they are left out if the load `has_driver`.
+    /// The counts of each load. If `has_driver`, an external program opens the connections, so their number is unknown.
     pub(crate) fn totals(
         &self,
         loads: &BoundLoads,
         numbers: &Numbers<'_>,
         has_driver: bool,
     ) -> Vec<Carriers> {
-        let all = || (0..).zip(&self.counts);
-        let totals = all().map(|(index, counts)| {
-            let sharing = all().filter(|(other, _)| numbers.share_connections(index, *other));
+        let counts_by_load = || (0..).zip(&self.counts);
+        let totals = counts_by_load().map(|(index, counts)| {
+            let sharing = counts_by_load().filter(|(other, _)| numbers.share_connections(index, *other));
             let connections = sharing.map(|(_, counts)| counts.connections.load(Ordering::Relaxed));
             let used = counts
                 .rows

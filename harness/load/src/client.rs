@@ -1,4 +1,7 @@
 //! What every target of a user's service shares: its address, its readiness probe, and the requests to send to it.
+//!
+//! The experiment may name a *driver*: a program of the user's that talks to the service on Tally's behalf. The client
+//! starts and watches it.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -19,7 +22,7 @@ use crate::{address, driver, inputs, schema, scope, secrets};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// How long a new driver may take to start and to reach a service that is up.
-const DRIVER_START: Duration = Duration::from_secs(20);
+const DRIVER_START_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The client side of a service during one trial.
 #[derive(Debug)]
@@ -29,7 +32,7 @@ pub struct ServiceClient<'a> {
     /// The service, as the experiment describes it.
     pub service: Service,
     pub(crate) url: Url,
-    /// Whether that is a relay of Tally's own, which would tell the reader of a report nothing.
+    /// Whether the URL is that of one of Tally's own relays. Reports then leave it out.
     pub is_url_internal: bool,
     /// The values that templates can name.
     pub scope: Scope,
@@ -102,7 +105,7 @@ impl<'a> ServiceClient<'a> {
         ))
     }
 
-    /// The exits of a driver that is a client. They are not the service's fault, so they fail no run.
+    /// Warnings about the driver, each with its remedy. A driver's exit is not the service's fault, so it fails no run.
     pub(crate) fn driver_warnings(&self) -> Vec<(String, String)> {
         self.driver().warnings()
     }
@@ -111,15 +114,16 @@ impl<'a> ServiceClient<'a> {
         self.driver.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Whether a driver that is a client, and not the service, is why the probe fails. To find out, the driver is started afresh.
+    /// Whether the readiness probe fails because of the driver and not the service. Restarts the driver to find out.
     pub fn is_driver_at_fault(&self) -> bool {
-        if !self.driver().is_running() || self.ask().is_ok() {
+        if !self.driver().is_running() || self.probe_once().is_ok() {
             return false;
         }
         let started = self.driver().start(&self.service, &self.scope, &self.logs);
+        let timeout = self.service.ready_timeout.min(DRIVER_START_TIMEOUT);
         let text = match started {
             Err(error) => format!("the driver could not be started again: {error}"),
-            Ok(()) if self.poll(self.service.ready_timeout.min(DRIVER_START)).is_err() => return false,
+            Ok(()) if self.poll(timeout).is_err() => return false,
             Ok(()) => "the driver did not reconnect: a new one reached the service".to_owned(),
         };
         self.driver()
@@ -131,6 +135,7 @@ impl<'a> ServiceClient<'a> {
         self.service.is_grpc() && self.scope.schema.is_none()
     }
 
+    /// Reads the input files and prepares the requests of all loads.
     fn bind(&mut self) -> Result<(), TrialError> {
         let trial = self.trial;
         let authority = self.url.authority();
@@ -179,7 +184,7 @@ impl<'a> ServiceClient<'a> {
     }
 
     /// Probes the service, or each of its nodes.
-    fn ask(&self) -> Result<(), String> {
+    fn probe_once(&self) -> Result<(), String> {
         if self.nodes.targets().is_empty() {
             return self.probe.ask();
         }
@@ -207,7 +212,7 @@ impl<'a> ServiceClient<'a> {
         let mut tries = 0;
         poll_until(POLL_INTERVAL, give_up, || {
             tries += 1;
-            self.ask().map_err(|why| (tries, why))
+            self.probe_once().map_err(|why| (tries, why))
         })
     }
 
@@ -246,7 +251,8 @@ impl<'a> ServiceClient<'a> {
         options
     }
 
-    /// The same for read-backs, which follow a role to the holder that acknowledges writes.
+    /// The options for reading writes back. If the load follows a role, these reads go to the holder that acknowledges
+    /// writes.
     pub(crate) fn read_back_options(&self) -> Options {
         let mut options = self.options();
         if let Some(role) = self.service.client.follow.clone() {
@@ -263,7 +269,7 @@ impl<'a> ServiceClient<'a> {
     }
 }
 
-/// What the ids of a trial's requests begin with, and no others.
+/// The tag that makes the request ids of this trial differ from those of any other.
 pub(crate) fn id_prefix(run: &str, trial: u32) -> String {
     format!("{run}-{trial}")
 }

@@ -1,4 +1,5 @@
-//! What the checkers have to examine in a trial, and what they may assume.
+//! Builds the *contract* of a trial: the stored description of its loads, nodes and faults. It tells the checkers,
+//! which judge the recorded requests afterwards, what to examine and what they may assume.
 
 use std::time::Duration;
 
@@ -11,14 +12,15 @@ use crate::requests::contracts;
 
 /// The contract of a trial, as far as the experiment decides it.
 pub fn contract(experiment: &Experiment, service: &Service, plan: &Plan) -> Contract {
-    // A driver may fail to reconnect, a port-forward may break, and a lock with a fixed name may block all clients for good.
+    // A lock with a fixed name may block all clients for good, even on a correct service.
     let has_fixed_lock = service.loads.iter().any(|load| {
         let acquire = load.model.as_ref().and_then(|model| model.position("acquire"));
-        acquire.is_some_and(|at| !has_placeholder(&load.requests[at], "key"))
+        acquire.is_some_and(|index| !has_placeholder(&load.requests[index], "key"))
     });
     // After a one-way change, such as the loss of a quorum, a correct service may stay down.
     let is_restored = !plan.has_one_way_change();
-    let is_direct =
+    // An outage may also be on Tally's side: a driver may fail to reconnect, and a port-forward may break.
+    let can_blame_service_for_outage =
         is_restored && service.client.driver.is_none() && !service.is_balanced() && !has_fixed_lock;
     Contract {
         loads: contracts(experiment, service),
@@ -28,7 +30,7 @@ pub fn contract(experiment: &Experiment, service: &Service, plan: &Plan) -> Cont
         measure_end: Some(plan.measure_end()),
         planned_faults: plan.faults.len(),
         startup_fault: startup_fault(experiment).map(str::to_owned),
-        outage_limit: is_direct.then(|| tally_base::nanos(plan.default_deadline())),
+        outage_limit: can_blame_service_for_outage.then(|| tally_base::nanos(plan.default_deadline())),
         has_named_statuses: service.is_grpc() || service.syntax().is_some(),
         ..Contract::default()
     }
@@ -61,6 +63,7 @@ pub(crate) fn initial_state(service: &Service) -> InitialState {
     if !service.kind().has(Feature::FreshStart) {
         InitialState::Unknown
     } else if names.any(|name| *name == Name::Folder) {
+        // A program is given `{{ folder }}`, the new data directory.
         InitialState::Empty
     } else {
         InitialState::PresumedEmpty

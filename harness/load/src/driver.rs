@@ -1,7 +1,8 @@
-//! Starts a driver: a program of the user's that reads operations and writes completions, one JSON line each.
+//! Starts a *driver*: a program of the user's that reads operations and writes their results, one JSON line each.
 //!
-//! It runs under a [host](serve_driver) with a TCP port, so the engine times its operations like any others, and the host is
-//! supervised like any program.
+//! A driver is either the program under test or a client of the service under test. It runs as the child of a
+//! [host](serve_driver), a Tally process that connects its standard streams to a TCP port. The load generator can then
+//! time its operations like any other requests.
 
 mod host;
 
@@ -17,12 +18,12 @@ use crate::protocol::{DRIVER_KEY, DRIVER_PORT};
 use crate::scope::word;
 pub use host::serve_driver;
 
-/// The environment variable that gives a host its key.
+/// The environment variable with the secret that every connection to the host must send first.
 const KEY_VARIABLE: &str = "TALLY_DRIVER_KEY";
 /// The name of the log of a driver that is a client.
 const LOG_NAME: &str = "client.driver";
 
-/// If `program` is a driver, makes it the host of that driver.
+/// If `program` is a driver, replaces its command with `tally serve driver`, which runs the original command.
 ///
 /// # Errors
 /// If Tally's own executable cannot be found.
@@ -53,12 +54,13 @@ pub fn host(program: &mut Program) -> Result<(), TrialError> {
 #[derive(Debug, Default)]
 pub(crate) struct Client {
     host: Option<Programs>,
+    /// Whether the driver, and not the service, was found to be why a probe failed.
     pub(crate) was_stuck: bool,
     past_warnings: Vec<(String, String)>,
 }
 
 impl Client {
-    /// Starts it, in place of one that runs.
+    /// Starts the driver. One that is already running is stopped first, and its warnings are kept.
     pub(crate) fn start(&mut self, service: &Service, scope: &Scope, logs: &Path) -> Result<(), TrialError> {
         self.past_warnings = self.warnings();
         self.host = None;

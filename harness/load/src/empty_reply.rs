@@ -1,4 +1,4 @@
-//! The replies by which each protocol says that it has nothing.
+//! Recognises a reply that means "no such data", in any protocol.
 
 use std::time::Duration;
 
@@ -27,7 +27,10 @@ impl Empty {
         match request.status(response) {
             Status::OK => request
                 .decode(response, Duration::ZERO, |view| {
-                    Self::of_json((view.size() <= MAX_EMPTY_REPLY_BYTES).then(|| view.json())??)
+                    if view.size() > MAX_EMPTY_REPLY_BYTES {
+                        return None;
+                    }
+                    Self::of_json(view.json()?)
                 })
                 .ok()?,
             status => status.is_gone().then_some(Self::Nothing),
@@ -38,9 +41,11 @@ impl Empty {
         let is_zero = |value: &Value| value.as_u64() == Some(0) || value.as_bool() == Some(false);
         match reply {
             Value::Null => Some(Self::Nothing),
-            Value::Array(all) => all
-                .iter()
-                .try_fold(Self::Nothing, |kind, one| Some(kind.max(Self::of_json(one)?))),
+            // An array is empty if all its elements are. It counts as `Zero` if any element does.
+            Value::Array(elements) => elements.iter().try_fold(Self::Nothing, |kind, element| {
+                Some(kind.max(Self::of_json(element)?))
+            }),
+            // The result of an SQL statement.
             Value::Object(result) => match result.get("rows")?.as_array()?.as_slice() {
                 [] => is_zero(result.get("count")?).then_some(Self::Nothing),
                 [row] => is_zero(row.get("count").or_else(|| row.get("exists"))?).then_some(Self::Zero),

@@ -105,9 +105,10 @@ fn columns_used<'a>(spec: &'a RequestSpec, requests: &'a [Request]) -> Vec<&'a s
     Vec::from_iter(columns.collect::<BTreeSet<_>>())
 }
 
-/// The files that rows choose, for a run to copy. A copy is found by its last name alone, so files that share theirs are left out.
+/// The files that the rows of data tables name, to be copied into the run folder. A copy is looked up by its file name
+/// without the directory, so files with the same name are left out.
 pub fn files_of_rows(service: &Service) -> Vec<PathBuf> {
-    let mut by_last_name = BTreeMap::<_, BTreeSet<PathBuf>>::new();
+    let mut by_file_name = BTreeMap::<_, BTreeSet<PathBuf>>::new();
     for spec in &service.loads {
         if !spec.body_files().any(has_placeholder) {
             continue;
@@ -124,14 +125,14 @@ pub fn files_of_rows(service: &Service) -> Vec<PathBuf> {
                 .flat_map(|files| files.contents.keys())
             {
                 let file = service.file(Path::new(name));
-                by_last_name
+                by_file_name
                     .entry(file.file_name().map(ToOwned::to_owned))
                     .or_default()
                     .insert(file);
             }
         }
     }
-    by_last_name
+    by_file_name
         .into_values()
         .filter(|files| files.len() == 1)
         .flatten()
@@ -226,7 +227,7 @@ pub(crate) fn environment(service: &Service) -> Result<BTreeMap<String, String>,
     Ok(environment)
 }
 
-/// The requests of a file, all of which go to the service.
+/// Reads a `targets` file, which lists HTTP requests. If `authority` is given, all must go to that host and port.
 fn read_targets(
     service: &Service,
     named: &Path,

@@ -1,4 +1,8 @@
-//! Sends the [overtime](crate::overtime), and stops each load once its outage is decided.
+//! Runs the [overtime](crate::overtime): keeps sending after the planned end, while it is unclear whether the service
+//! recovered from its faults in time.
+//!
+//! A load's outage is *open* until it has either visibly ended or certainly outlasted the recovery deadline. It is then
+//! *decided*, and that load stops.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -10,7 +14,7 @@ use crate::lane::Requests;
 use crate::overtime::{Overtime, Unused, overdue_from};
 use crate::sender::Sender;
 
-/// The shortest time between two looks at the outages, in nanoseconds.
+/// The minimum time between two checks for decided outages, in nanoseconds.
 const REVIEW_INTERVAL: u64 = 100_000_000;
 
 /// Continues each load whose outage is still open, until none is or the time is up. `open_loads` returns the indices of
@@ -41,6 +45,7 @@ pub(crate) fn run(
         }
 
         let next_review = AtomicU64::new(round_start + REVIEW_INTERVAL);
+        // The sender polls this as its cancellation check, which is the occasion to stop the decided loads.
         let review = || {
             if cx.now() >= next_review.load(Ordering::Relaxed) {
                 let open = open_loads();
@@ -58,7 +63,8 @@ pub(crate) fn run(
             .map(|overtime| Requests::of_overtime(sender.loads, sender.numbers, overtime));
         sender.send_runs(runs.collect(), &Silent(|| cx.now(), review), &AtomicU64::new(0))?;
 
-        // The others have used up their time or their rows.
+        // If no load was stopped as decided, all have used up their time or their data rows, and another round cannot
+        // help.
         if !loads.iter().any(Overtime::is_decided) {
             return Ok(());
         }

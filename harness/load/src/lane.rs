@@ -1,5 +1,7 @@
-//! Divides the loads of a trial among runs of the generator, and numbers their requests. Open loads that are prepared ahead share one
-//! run; every other load has its own.
+//! Divides the loads of a trial among concurrent runs of the load generator (*lanes*), and numbers their requests.
+//!
+//! Open-loop loads whose requests can be prepared ahead are sent together by the *shared* run. Every other load has a
+//! *dedicated* run.
 
 use tally_clients::{Loop, ScheduledRequest, Source};
 use tally_config::{Generated, MAX_CLOSED_SERVICE, Plan, Share};
@@ -13,7 +15,7 @@ use crate::requests::{BoundLoads, RequestPosition};
 pub(crate) struct Numbers<'a> {
     pub(crate) plan: &'a Plan,
     /// The loads with a run of their own.
-    own: Vec<u16>,
+    dedicated_loads: Vec<u16>,
     /// The requests of the shared run.
     shared: Generated,
     /// The length of the schedule. It is cached because every request of a user needs it, and the plan computes it at each call.
@@ -25,10 +27,11 @@ impl<'a> Numbers<'a> {
         let has_own_run = |load: &u16| {
             loads.load(*load).has_users || plan.loads[usize::from(*load)].pattern.users().is_some()
         };
-        let (own, shared): (Vec<u16>, Vec<u16>) = (0..plan.loads.len() as u16).partition(has_own_run);
+        let (dedicated_loads, shared): (Vec<u16>, Vec<u16>) =
+            (0..plan.loads.len() as u16).partition(has_own_run);
         Self {
             plan,
-            own,
+            dedicated_loads,
             shared: plan.schedule.generated().of_loads(&shared),
             scheduled: plan.schedule.len() as u32,
         }
@@ -36,7 +39,7 @@ impl<'a> Numbers<'a> {
 
     /// Whether two loads are sent by the same run.
     pub(crate) fn share_connections(&self, one: u16, other: u16) -> bool {
-        one == other || !(self.own.contains(&one) || self.own.contains(&other))
+        one == other || !(self.dedicated_loads.contains(&one) || self.dedicated_loads.contains(&other))
     }
 
     /// The load that request `n` belongs to, and its position in that load.
@@ -44,9 +47,9 @@ impl<'a> Numbers<'a> {
         let (load, ordinal) = match self.plan.schedule.generated().get(n) {
             Some(arrival) => (arrival.load, arrival.ordinal),
             None => {
-                let place = n as u32 - self.scheduled;
-                let runs = self.own.len() as u32;
-                (self.own[(place % runs) as usize], place / runs)
+                let offset = n as u32 - self.scheduled;
+                let runs = self.dedicated_loads.len() as u32;
+                (self.dedicated_loads[(offset % runs) as usize], offset / runs)
             }
         };
         RequestPosition {
@@ -63,19 +66,21 @@ pub(crate) struct Requests<'a> {
     pub(crate) loads: &'a BoundLoads,
     pub(crate) numbers: &'a Numbers<'a>,
     /// The index among the loads with a run of their own; none for the shared run.
-    own: Option<usize>,
+    dedicated_index: Option<usize>,
+    /// The part of the load that this process sends.
     pub(crate) share: Share,
     /// The fixed think time of a closed load, in nanoseconds.
     pub(crate) think: u64,
-    /// Replaces the schedule, after the load.
+    /// Set if this run continues a load past its planned end. It then replaces the schedule.
     pub(crate) overtime: Option<&'a Overtime<'a>>,
 }
 
 impl<'a> Requests<'a> {
     /// The runs that `share` has a part in.
     pub(crate) fn all(loads: &'a BoundLoads, numbers: &'a Numbers<'a>, share: Share) -> Vec<Self> {
-        let new_run = |own: Option<usize>| {
-            let load = own.map(|own| u32::from(numbers.own[own]));
+        let new_run = |dedicated_index: Option<usize>| {
+            let load =
+                dedicated_index.map(|dedicated_index| u32::from(numbers.dedicated_loads[dedicated_index]));
             let closed = numbers
                 .plan
                 .closed
@@ -84,7 +89,7 @@ impl<'a> Requests<'a> {
             Self {
                 loads,
                 numbers,
-                own,
+                dedicated_index,
                 share,
                 think: closed.map_or(0, |closed| closed.think),
                 overtime: None,
@@ -92,7 +97,7 @@ impl<'a> Requests<'a> {
         };
         let all = [None]
             .into_iter()
-            .chain((0..numbers.own.len()).map(Some))
+            .chain((0..numbers.dedicated_loads.len()).map(Some))
             .map(new_run);
         all.filter(|run| !run.is_empty() && !matches!(run.mode(), Loop::Closed { users: 0, .. }))
             .collect()
@@ -109,7 +114,7 @@ impl<'a> Requests<'a> {
         Self {
             loads,
             numbers,
-            own: None,
+            dedicated_index: None,
             share: Share::ALL,
             think: closed.map_or(0, |closed| closed.think),
             overtime: Some(overtime),
@@ -121,7 +126,8 @@ impl<'a> Requests<'a> {
         if let Some(overtime) = self.overtime {
             return Some(overtime.load);
         }
-        self.own.map(|own| self.numbers.own[own])
+        self.dedicated_index
+            .map(|dedicated_index| self.numbers.dedicated_loads[dedicated_index])
     }
 
     pub(crate) fn mode(&self) -> Loop {
@@ -146,15 +152,17 @@ impl Source for Requests<'_> {
         let Some(load) = self.load().map(|load| self.loads.load(load)) else {
             return self.share.len(self.numbers.shared.count()) as usize;
         };
-        let unused = u32::MAX - self.numbers.scheduled;
-        let numbers = u64::from(MAX_CLOSED_SERVICE.min(unused)) / self.numbers.own.len() as u64;
+        let unused_numbers = u32::MAX - self.numbers.scheduled;
+        let max_requests =
+            u64::from(MAX_CLOSED_SERVICE.min(unused_numbers)) / self.numbers.dedicated_loads.len() as u64;
         // Users count their rows themselves, because an iteration may have several requests.
         let rows = if load.has_users {
             None
         } else {
             load.max_iterations()
         };
-        self.share.len(rows.map_or(numbers, |rows| rows.min(numbers))) as usize
+        self.share
+            .len(rows.map_or(max_requests, |rows| rows.min(max_requests))) as usize
     }
 
     fn is_sorted(&self) -> bool {
@@ -164,7 +172,7 @@ impl Source for Requests<'_> {
     fn scheduled(&self, index: usize) -> ScheduledRequest {
         let numbers = self.numbers;
         let index = self.share.nth(index as u64);
-        match self.own {
+        match self.dedicated_index {
             None => {
                 let Some(arrival) = numbers.shared.get(index) else {
                     unreachable!("the index is below `len`")
@@ -174,8 +182,10 @@ impl Source for Requests<'_> {
                     due_ns: arrival.due,
                 }
             }
-            Some(own) => ScheduledRequest {
-                n: u64::from(numbers.scheduled) + own as u64 + index * numbers.own.len() as u64,
+            Some(dedicated_index) => ScheduledRequest {
+                n: u64::from(numbers.scheduled)
+                    + dedicated_index as u64
+                    + index * numbers.dedicated_loads.len() as u64,
                 due_ns: self.think,
             },
         }

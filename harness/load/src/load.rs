@@ -1,4 +1,8 @@
 //! The load on a service: sends the requests, records their results, and reads back what was acknowledged.
+//!
+//! A *read-back* reads an acknowledged write again, to check that the service has kept it. The *rehearsal* tries the
+//! read-back checks before the load. The *overtime* continues the load past its planned end while it is unclear whether
+//! the service has recovered from a fault.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -110,17 +114,18 @@ struct ServiceLoad<'a> {
     teardown_failures: OnceLock<Vec<String>>,
     /// The warning that two nodes claimed the followed role during the read-back.
     role_conflict_warning: OnceLock<(String, String)>,
-    /// Collected only if there are faults.
+    /// The outcomes over time, from which outages are found. Collected only if there are faults.
     timeline: Mutex<Timeline>,
-    /// Updated only if there are faults.
+    /// The request numbers at which the overtime continues. Updated only if there are faults.
     unused: Unused,
+    /// The start and end of each request, if a fault shuts a node down.
     flights: Option<Flights>,
-    /// For the reports of agents.
+    /// Encrypts records that hold users' credentials, in the reports of agents and in temporary files.
     key: SealingKey,
 }
 
 impl Drop for ServiceLoad<'_> {
-    /// The trace is wanted most when the setup or the load has failed.
+    /// Writes the trace. This happens on drop, because the trace is needed most when the setup or the load has failed.
     fn drop(&mut self) {
         if let Some(trace) = &self.client.loads.trace {
             self.trial
@@ -317,7 +322,7 @@ impl Load for ServiceLoad<'_> {
         if data.kind == agent::items::KIND {
             return agent::items::receive(&self.client.loads, &self.key, &data.body).is_some();
         }
-        // Reading back during the load gets what the agents leave of `max_rate`.
+        // The agents' requests count against `max_rate`, so read-backs during the load get only the remainder.
         self.limits.count_request();
         let done = serde_json::from_slice(&data.body);
         done.map(|done| self.record(done)).is_ok()

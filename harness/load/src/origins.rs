@@ -1,7 +1,9 @@
-//! The servers beside the target: those that steps name, and those that a redirect or a captured URL may lead to. They get load only
-//! under the same rules, and none of the target's credentials.
+//! Resolves the servers other than the target (*origins*) that requests may go to: those that a scenario's steps name,
+//! and those that a redirect or a captured URL may lead to. Like the target, each must be allowed to receive load. None
+//! gets the target's credentials.
 //!
-//! A response can name any port, so it leads to this machine only if `[safety]` names that, or to a program of the experiment.
+//! A response can name any port. So a URL from a response is followed to this machine only if `[safety]` lists the
+//! host, or the port belongs to one of the experiment's programs.
 
 use std::net::{SocketAddr, TcpStream};
 
@@ -69,7 +71,8 @@ fn reachable_endpoint(service: &Service, url: &Url) -> Result<Endpoint, TrialErr
     address::endpoint(service, url, found, &Scope::default())
 }
 
-/// Of the target's headers, a redirect can add only those that are the same in all requests.
+/// The target's names, and the headers for a redirect that leads to it: only those whose value is the same in all
+/// requests.
 fn target_origin(service: &Service, url: &Url, scope: &Scope) -> TargetOrigin {
     let fixed = service.headers.iter().filter_map(|(name, value)| {
         let value = value.bind(scope, Within::Header).ok()?.fixed()?.to_owned();
@@ -86,7 +89,8 @@ fn target_origin(service: &Service, url: &Url, scope: &Scope) -> TargetOrigin {
     }
 }
 
-/// None if `host` has no address. That is no error, because no response may ever lead there.
+/// Resolves a host that responses may lead to. A host without an address gives `None` and no error, because it may
+/// never be needed.
 fn allowed_host(service: &Service, host: &str) -> Option<AllowedHost> {
     let url = Url {
         secure: true,

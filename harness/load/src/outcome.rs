@@ -2,6 +2,10 @@
 //!
 //! The status decides first. Checks come after it and can only make the outcome worse, unless one names the status as expected.
 //! What Tally cannot decode or evaluate is undecided: neither a success nor the service's fault.
+//!
+//! Under load, the result is a [`Completion`]: the request took effect (`Ok`), did not (`Fail`), or may have
+//! (`Unknown`). A *read-back* reads an acknowledged write again, and its result is a [`Found`]: the write was kept, is
+//! gone, has changed, and so on.
 
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -21,7 +25,7 @@ use crate::sign_in::{Intent, SignIn};
 use crate::{origins, stream, transcript};
 
 /// Maximum length of a value that is captured from a response.
-const MAX_CAPTURE: usize = 1_024;
+const MAX_CAPTURE_CHARS: usize = 1_024;
 
 /// A completed request.
 #[derive(Debug, Serialize, Deserialize)]
@@ -124,9 +128,9 @@ pub(crate) fn completion(
     done.elsewhere = sent.origin.is_some() && (request.is_foreign || done.outcome != Outcome::Ok);
     // A refusal proves only that the last attempt had no effect; an earlier one may have been applied. The redirects to a
     // sign-in page belong to the refused attempt.
-    let is_turned_away = done.code.as_deref() == Some(SIGN_IN) && sent.attempts <= sent.resent + 1;
+    let is_only_attempt_denied = done.code.as_deref() == Some(SIGN_IN) && sent.attempts <= sent.resent + 1;
     if done.outcome == Outcome::Fail
-        && !is_turned_away
+        && !is_only_attempt_denied
         && (sent.indeterminate || sent.error == Some(SendError::Unknown))
     {
         done.outcome = Outcome::Unknown;
@@ -224,8 +228,8 @@ fn with_response(
 
     // Of the redirects, only 303 says that the request was carried out (RFC 9110, section 15.4); a 302 may lead to a login page.
     let is_redirect = matches!(status, Status::Http(300..=302 | 305..=399));
-    let confirms = !is_error && (!is_redirect || is_expected);
-    let examine = |took| examine(load, response, request, took, values, confirms);
+    let confirms_effect = !is_error && (!is_redirect || is_expected);
+    let examine = |took| examine(load, response, request, took, values, confirms_effect);
     let took = Duration::from_nanos(sent.response_ns());
     let intent = || SignIn::intent(load, request, is_expected, || examine(took).is_ok());
     let sign_in = SignIn::of(loads, request, response).map(|sign_in| (sign_in, intent()));
@@ -254,8 +258,8 @@ fn with_response(
             if sign_in.is_none() {
                 load.access.note_served();
             }
-            done.unconfirmed = !confirms;
-            done.needs_read_back = confirms && !load.read_backs.is_empty();
+            done.unconfirmed = !confirms_effect;
+            done.needs_read_back = confirms_effect && !load.read_backs.is_empty();
             done.observed = done.observed.or(observed);
             return (done, captured);
         }
@@ -284,9 +288,9 @@ fn with_response(
             (Cause::Status, format!("the status is {status}, and {why}"))
         }
         Objection::Check { name, why } => {
-            let is_own = load.checks.iter().any(|(own, _)| *own == name);
+            let is_user_check = load.checks.iter().any(|(check_name, _)| *check_name == name);
             // If the same response passes with a duration of zero, only its latency failed the check.
-            done.too_slow = is_own && examine(Duration::ZERO).is_ok();
+            done.too_slow = is_user_check && examine(Duration::ZERO).is_ok();
             done.failed_check = Some(name);
             (Cause::Check, why)
         }
@@ -302,7 +306,8 @@ fn with_response(
     (done, String::new())
 }
 
-/// Whether a response that is no success passes each check on its own.
+/// The result of each check for an unsuccessful response: passed, failed, or `None` if it does not apply or cannot be
+/// evaluated.
 fn judge_each_check(
     load: &BoundLoad,
     response: &Response,
@@ -351,14 +356,14 @@ fn failed_status_check(
     failed.map(|(name, _)| name.clone())
 }
 
-/// Applies the load's checks. If the status `confirms` the request, also returns the captured value and what a read observed.
+/// Applies the load's checks. With `confirms_effect`, also returns the captured value and what a read observed.
 fn examine(
     load: &BoundLoad,
     response: &Response,
     request: &PreparedRequest,
     took: Duration,
     values: &Values<'_>,
-    confirms: bool,
+    confirms_effect: bool,
 ) -> Result<(String, Option<Observed>), Objection> {
     let require_data = || {
         if load.writes() || load.read_value().is_some() {
@@ -378,7 +383,7 @@ fn examine(
     let examined = request.decode(response, took, |decoded| {
         apply_checks(&load.checks, decoded, values)?;
         require_data()?;
-        if !confirms {
+        if !confirms_effect {
             return Ok((String::new(), None));
         }
         let extract = |value: &BoundCheck| value.extract(decoded, values).map_err(Objection::Undecided);
@@ -393,9 +398,9 @@ fn examine(
                 name: "capture".to_owned(),
                 why: "the response has nothing to capture".to_owned(),
             }),
-            Some(Some(value)) if value.chars().count() > MAX_CAPTURE => Err(Objection::Undecided(format!(
-                "the value to capture has more than {MAX_CAPTURE} characters"
-            ))),
+            Some(Some(value)) if value.chars().count() > MAX_CAPTURE_CHARS => Err(Objection::Undecided(
+                format!("the value to capture has more than {MAX_CAPTURE_CHARS} characters"),
+            )),
             Some(Some(value)) => Ok((value, observed)),
         }
     });
@@ -422,7 +427,7 @@ fn apply_checks(
     undecided.map_or(Ok(()), |why| Err(Objection::Undecided(why)))
 }
 
-/// The objection to a redirect that is left over although redirects are followed.
+/// If redirects are followed and the final response is still a redirect, explains why it was not followed.
 fn redirect_objection(
     loads: &BoundLoads,
     load: &BoundLoad,
@@ -451,7 +456,8 @@ fn redirect_objection(
     })
 }
 
-/// What the response to a read-back shows of the write, and why. An empty reply of the kind `missing` is a miss even if it passes.
+/// What the response to a read-back shows about the write, and why. `missing` is the kind of empty reply that an
+/// unwritten item gets: such a reply means that the write is gone, even if it passes the check.
 pub(crate) fn found(
     loads: &BoundLoads,
     check: &ReadBackCheck,
@@ -476,7 +482,7 @@ pub(crate) fn found(
     }
 }
 
-/// Whether all that the check reads of a reply is as it was for an item that had not been written.
+/// Whether the values that the check reads from this reply equal those that it read for an item that was never written.
 fn looks_unwritten(check: &ReadBackCheck, exchange: &Exchange) -> bool {
     let absent = check.absent_operands.get();
     absent.is_some() && operands(check, exchange).as_ref() == absent
@@ -565,7 +571,8 @@ fn found_by_check(check: &ReadBackCheck, exchange: &Exchange, values: &Values<'_
     }
 }
 
-/// The absence of a header says something about a write only if the service is known to send that header.
+/// Evaluates the condition of a read-back. A missing header counts against the write only if the service has been seen
+/// to send that header.
 fn judge_read_back(check: &ReadBackCheck, view: &ResponseView<'_>, values: &Values<'_>) -> CheckOutcome {
     let mut unseen = check
         .unseen_headers

@@ -1,7 +1,8 @@
-//! The overtime: a load goes on after its planned end for as long as its outage is open.
+//! The *overtime*: a load continues past its planned end while its outage is *open*, that is, while the service has
+//! neither visibly recovered from a fault nor certainly missed its recovery deadline.
 //!
-//! It continues the load's numbers and rows, so its requests are those that a longer load would have sent. Its pace is no higher
-//! than the load's own, so it cannot cause the errors that it looks for.
+//! The overtime continues the load's request numbers and data rows, so it sends what a longer load would have sent. Its
+//! rate is no higher than the load's, so it cannot cause the errors that it looks for.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
@@ -22,7 +23,8 @@ pub(crate) fn overdue_from(plan: &Plan, faults: &[FaultRecord], deadline: Option
     deadline.max(began)
 }
 
-/// The first request number, and for each load the first iteration, that no request has had.
+/// The next unused request number of the trial, and the next unused ordinal (index of a request or iteration) of each
+/// load.
 #[derive(Debug)]
 pub(crate) struct Unused {
     number: AtomicU32,
@@ -37,6 +39,7 @@ impl Unused {
         }
     }
 
+    /// Marks everything up to `position` as used.
     pub(crate) fn note(&self, position: RequestPosition) {
         self.number
             .fetch_max(position.n.saturating_add(1), Ordering::Relaxed);
@@ -67,7 +70,8 @@ impl<'a> Overtime<'a> {
     pub(crate) fn new(plan: &Plan, load: u16, from: u64, until: u64, unused: &'a Unused) -> Self {
         let planned = &plan.loads[usize::from(load)];
         let users = planned.pattern.users().map(|peak_users| match &planned.pattern {
-            // The peak of the stages may be more than the service can take.
+            // The peak of the stages may overload the service, so only the users that were active when the last fault
+            // began go on.
             Pattern::Users { stages } => {
                 let last_fault = plan.faults.iter().map(|fault| fault.start).max().unwrap_or(0);
                 let active = (0..peak_users)

@@ -23,10 +23,10 @@ const LOGIN_GRACE: Duration = Duration::from_secs(3);
 pub struct Probe {
     /// One for each address that the service may have.
     endpoints: Vec<Endpoint>,
-    /// The first that responded, with the others that get load.
+    /// The first endpoint that was ready, together with the other ready addresses.
     chosen: OnceLock<Endpoint>,
     request: PreparedRequest,
-    /// Sent if the service does not know the path of `request`.
+    /// The fallback probe, under the URL's base path. It is sent if `request` gets a 4xx status.
     below_base_path: Option<PreparedRequest>,
     /// At least the timeout of other requests, or a slow service would never be ready.
     timeout: Duration,
@@ -120,7 +120,7 @@ impl Probe {
     }
 
     pub(crate) fn ask_node(&self, node: &Endpoint) -> Result<(), String> {
-        self.judge(&self.fetch(node)?)
+        self.check_ready(&self.fetch(node)?)
     }
 
     /// Probes the service at every address until one responds.
@@ -138,7 +138,7 @@ impl Probe {
         for endpoint in self.endpoints.iter().filter(is_used) {
             match self.fetch(endpoint) {
                 Ok(response) => {
-                    self.judge(&response)?;
+                    self.check_ready(&response)?;
                     self.chosen.get_or_init(|| self.with_others(endpoint));
                     return Ok(());
                 }
@@ -153,9 +153,9 @@ impl Probe {
         let is_other = |other: &&Endpoint| {
             other.address != first.address && other.address.is_ipv4() == first.address.is_ipv4()
         };
-        let if_ready = |other: &Endpoint| {
+        let address_if_ready = |other: &Endpoint| {
             let response = self.fetch(other);
-            let ready = response.and_then(|response| self.judge(&response));
+            let ready = response.and_then(|response| self.check_ready(&response));
             let ready = ready.inspect_err(|why| {
                 tracing::warn!("{} gets no load, because it is not ready: {why}", other.address);
             });
@@ -163,7 +163,9 @@ impl Probe {
         };
         let others = std::thread::scope(|scope| {
             let others = self.endpoints.iter().filter(is_other);
-            let probing: Vec<_> = others.map(|other| scope.spawn(move || if_ready(other))).collect();
+            let probing: Vec<_> = others
+                .map(|other| scope.spawn(move || address_if_ready(other)))
+                .collect();
             probing
                 .into_iter()
                 .filter_map(|thread| thread.join().ok().flatten())
@@ -189,13 +191,13 @@ impl Probe {
     }
 
     /// Whether a response shows that the service is ready; if not, why.
-    fn judge(&self, response: &Response) -> Result<(), String> {
+    fn check_ready(&self, response: &Response) -> Result<(), String> {
         let mut since = self.rejected_since();
-        *since = self
-            .request
-            .protocol
-            .rejects_login(response)
-            .then(|| since.unwrap_or_else(Instant::now));
+        if self.request.protocol.rejects_login(response) {
+            since.get_or_insert_with(Instant::now);
+        } else {
+            *since = None;
+        }
         self.request
             .protocol
             .is_ready(&self.request.bound, response, self.is_default)

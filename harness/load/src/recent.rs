@@ -24,13 +24,15 @@ impl Recent {
             self.failed += u64::from(done.timing.sent.is_some());
             return;
         }
-        // Scrambled, so that the sample does not keep to one step of a scenario.
+        // Samples by a multiplicative hash of the count. Every nth success could always be the same step of a scenario.
         if self.succeeded.wrapping_mul(0x9E37_79B9_7F4A_7C15).leading_zeros() >= self.halvings {
             self.latencies
                 .extend(done.timing.done.map(|end| end.saturating_sub(op.intended)));
         }
         self.succeeded += 1;
         if self.latencies.len() == MAX_LATENCIES {
+            // Keeps half of the sample. The parity of the index's bits has no period, so it favours no step of a
+            // scenario.
             let mut index = 0_u64;
             self.latencies.retain(|_| {
                 index += 1;
@@ -45,6 +47,7 @@ impl Recent {
         let seconds = now.saturating_sub(self.since) as f64 / 1e9;
         if seconds >= 1.0 {
             let last = std::mem::take(self);
+            // The ranks are in hundredths of a percent.
             let [p50, p95, p99] = [5_000, 9_500, 9_900]
                 .map(|rank| Some(Function::Percentile(rank).of_values(last.latencies.clone())? / 1e9));
             let [rate, errors] =

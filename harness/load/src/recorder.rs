@@ -1,4 +1,7 @@
-//! Writes the history of a trial, and remembers the acknowledged writes for the read-back.
+//! Writes each completed request to the trial's history, and keeps the counts for the progress display.
+//!
+//! It also remembers the acknowledged writes for the *read-back*, which reads them again to check that none was lost.
+//! They are kept in a `Spill<N>`: a table with `N` numbers per row that overflows to disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
@@ -50,17 +53,17 @@ impl AckedWrite {
         ]
     }
 
-    fn decode([numbers, place, at, seen, missed, _]: [u64; 6]) -> Self {
+    fn decode([number_and_ordinal, load_and_node, at, seen, missed, _]: [u64; 6]) -> Self {
         Self {
             position: RequestPosition {
-                load: place as u16,
-                ordinal: (numbers >> 32) as u32,
-                n: numbers as u32,
+                load: load_and_node as u16,
+                ordinal: (number_and_ordinal >> 32) as u32,
+                n: number_and_ordinal as u32,
             },
             at,
             seen,
             missed: missed.checked_sub(1),
-            lacking_node: (place >> 16).checked_sub(1).map(|node| node as u16),
+            lacking_node: (load_and_node >> 16).checked_sub(1).map(|node| node as u16),
         }
     }
 }
@@ -111,9 +114,9 @@ impl Table {
             let captured = self.captured.push_bytes(captured.as_bytes());
             self.writes.push(write.encode(captured));
         } else if done.outcome == Outcome::Unknown {
-            let known = self.interrupted.entry(position.load).or_default();
-            if known.len() < MAX_INTERRUPTED {
-                known.push(position);
+            let positions = self.interrupted.entry(position.load).or_default();
+            if positions.len() < MAX_INTERRUPTED {
+                positions.push(position);
             }
         }
     }
@@ -164,7 +167,8 @@ impl Recorder {
         });
     }
 
-    /// Records a request of the overtime. It is read back like any other, but not counted.
+    /// Records a request that was sent after the planned end to observe a recovery. It is read back like any other, but
+    /// not counted.
     pub(crate) fn overtime_request(
         &self,
         position: RequestPosition,
@@ -237,10 +241,13 @@ impl Recorder {
     pub(crate) fn figures(&self, now: u64, started: u64, loads: &[tally_history::LoadContract]) -> Figures {
         self.with_table(|table| {
             let mut series = BTreeMap::<_, Series>::new();
-            for ((load, step), own) in &table.series {
+            for ((load, step), step_series) in &table.series {
                 let load = &loads[usize::from(*load)];
                 let step = load.steps.get(usize::from(*step)).cloned().unwrap_or_default();
-                series.entry((load.name.clone(), step)).or_default().add(own);
+                series
+                    .entry((load.name.clone(), step))
+                    .or_default()
+                    .add(step_series);
             }
 
             let counts = &table.counts;

@@ -1,4 +1,7 @@
 //! Builds each request of a trial from its load and its index in that load.
+//!
+//! A load is *bound* once the names in its templates and checks are resolved. A *read-back* check reads an acknowledged
+//! write again to see whether it was kept, and the *rehearsal* tries those checks before the load starts.
 
 mod binding;
 mod checks;
@@ -38,14 +41,14 @@ pub(crate) use variables::Assignment;
 
 thread_local! {
     /// The buffer for `{{ id }}`, kept so that the values of a request allocate nothing.
-    static ID: Cell<String> = const { Cell::new(String::new()) };
+    static ID_BUFFER: Cell<String> = const { Cell::new(String::new()) };
 }
 
 /// The requests of one load, with everything resolved that is the same for all of them.
 #[derive(Debug, Default)]
 pub(crate) struct BoundLoad {
     requests: Vec<PreparedRequest>,
-    /// As the experiment has them, for the record.
+    /// The request lines as the experiment has them, such as `POST /orders`.
     lines: Vec<String>,
     pub(crate) rows: Rows,
     /// The columns of `rows` that hold credentials; a scenario knows its own.
@@ -57,7 +60,7 @@ pub(crate) struct BoundLoad {
     pub(crate) read_backs: Vec<ReadBackCheck>,
     /// The value to capture from a response for reading back.
     pub(crate) capture: Option<BoundCheck>,
-    register: Option<Bound>,
+    register: Option<BoundRegister>,
     /// Whether [`crate::users`] sends it, because its requests or their times cannot be prepared ahead.
     pub(crate) has_users: bool,
     /// Where the response to a step ends, if it is a stream of events.
@@ -66,7 +69,7 @@ pub(crate) struct BoundLoad {
     pub(crate) max_redirects: Option<u8>,
     /// Whether it is a step with an `effect`.
     pub(crate) has_effect: bool,
-    /// For a step: what it means if it is turned away.
+    /// For a step: what is needed to tell whether a denial means an expired login.
     pub(crate) access: Access,
     pub(crate) name: String,
     pub(crate) connect: Connect,
@@ -92,7 +95,9 @@ impl BoundLoad {
 
     /// Whether a checker relies on its acknowledgements.
     pub(crate) const fn writes(&self) -> bool {
-        self.has_effect || !self.read_backs.is_empty() || matches!(self.register, Some(Bound::Writes(..)))
+        self.has_effect
+            || !self.read_backs.is_empty()
+            || matches!(self.register, Some(BoundRegister::Writes(..)))
     }
 
     /// How many requests or iterations its rows are enough for, if each needs its own. With a login, rows belong to users.
@@ -130,16 +135,18 @@ impl BoundLoad {
     /// Where a response has the value of the key, if this load reads keys.
     pub(crate) const fn read_value(&self) -> Option<&BoundCheck> {
         match &self.register {
-            Some(Bound::Reads(_, value)) => Some(value),
-            Some(Bound::Writes(..)) | None => None,
+            Some(BoundRegister::Reads(_, value)) => Some(value),
+            Some(BoundRegister::Writes(..)) | None => None,
         }
     }
 }
 
-/// See `tally_config::Register`.
+/// How a load accesses the keys of a key-value store. See `tally_config::Register`.
 #[derive(Debug)]
-enum Bound {
+enum BoundRegister {
+    /// The key, and the value to write.
     Writes(BoundTemplate, BoundTemplate),
+    /// The key, and the expression that extracts its value from the response.
     Reads(BoundTemplate, BoundCheck),
 }
 
@@ -157,10 +164,11 @@ pub struct BoundLoads {
     authority: String,
     is_secure: bool,
     pub(crate) has_faults: bool,
+    /// `RUN-TRIAL`, from which request ids are made.
     pub(crate) tag: String,
     /// The other servers that steps send to.
     pub(crate) origins: Vec<Url>,
-    /// Those, and the ones that responses lead to; unset until the load is about to be sent.
+    /// The servers in `origins` and those that responses may lead to; unset until the load is about to be sent.
     reachable: OnceLock<Arc<Origins>>,
     pub(crate) trace: Option<crate::trace::Trace>,
     /// How many request numbers the rehearsals have taken.
@@ -180,8 +188,8 @@ pub struct RequestPosition {
     pub n: u32,
 }
 
-/// Refuses a check for which no response to any of `calls` has what it asks for.
-fn holds<'a>(
+/// Fails if `check` refers to a field that the response type of none of the gRPC `calls` has.
+fn check_grpc_fields<'a>(
     name: &str,
     check: &BoundCheck,
     calls: impl Iterator<Item = &'a Call>,
@@ -265,7 +273,7 @@ impl BoundLoads {
         {
             return use_values(&session.values(&load.rows));
         }
-        let mut id = ID.take();
+        let mut id = ID_BUFFER.take();
         id.clear();
         self.write_id(position.n.into(), &mut id);
         let result = use_values(&Values {
@@ -276,7 +284,7 @@ impl BoundLoads {
             captured,
             ..Values::NONE
         });
-        ID.set(id);
+        ID_BUFFER.set(id);
         result
     }
 
@@ -302,11 +310,11 @@ impl BoundLoads {
                 text
             };
             Some(match register {
-                Bound::Writes(key, value) => RegisterOp::Write {
+                BoundRegister::Writes(key, value) => RegisterOp::Write {
                     key: text(key),
                     value: canonical(&text(value)).into_owned(),
                 },
-                Bound::Reads(key, _) => RegisterOp::Read { key: text(key) },
+                BoundRegister::Reads(key, _) => RegisterOp::Read { key: text(key) },
             })
         })
     }
@@ -339,7 +347,7 @@ impl BoundLoads {
     }
 }
 
-/// A mistake in a template or check that only shows with the files and the environment at hand.
+/// Turns an error in a template or check into an input error. `place` says where in the experiment it is.
 pub fn flawed(place: &str, error: ParseError) -> TrialError {
     TrialError::input(format!("{place}: {}", error.message), error.help)
 }

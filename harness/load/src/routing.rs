@@ -1,4 +1,7 @@
 //! The nodes of a cluster that receive the load, and which of them has each role.
+//!
+//! A *role* is a position such as leader or primary. After a failover, several nodes may *claim* it at once, because
+//! the deposed holder has not noticed that it was replaced.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -141,7 +144,7 @@ impl RoutingTable {
     }
 }
 
-/// The one of `nodes` that the client with this number uses.
+/// Assigns clients to `nodes` round-robin, by the client's number; none if there are no nodes.
 pub(crate) fn spread(nodes: &[usize], client: u64) -> Option<usize> {
     Some(nodes[client.checked_rem(nodes.len() as u64)? as usize])
 }

@@ -1,4 +1,7 @@
-//! The table of a load, which has a row for each request.
+//! The data table of a load. Each request, iteration or user takes a row, whose cells fill placeholders such as `{{
+//! row.email }}`.
+//!
+//! Rows are taken in order and reused (`Circular`), in order and only once (`Queue`), or at random.
 
 use std::path::Path;
 
@@ -49,6 +52,8 @@ impl Rows {
 
         let mut table = Table::open_with(file, &data.columns).map_err(input_error)?;
         let mut given_columns = data.columns.clone();
+        // The first line may be a title above the table, or the name of its only column. It is a column if a template
+        // names it. If the templates use only `{{ row }}`, nothing shows which it is.
         if let Some(title) = table.doubtful_title().map(str::to_owned) {
             let is_title = |name: &str| name.eq_ignore_ascii_case(&title);
             let is_like_a_name = title.split_whitespace().count() <= 2 && !title.contains(char::is_numeric);
@@ -148,14 +153,18 @@ impl Rows {
         i32::MAX as u32 / count * count - 1
     }
 
-    /// The number of an extra request after `earlier` others; none if its row is one that the load is to use exactly once.
+    /// The ordinal for a request outside the schedule, after `earlier` such requests. These take rows from the end of
+    /// the table backwards. None if that row is one that the load is to use exactly once.
     pub(crate) fn spare(&self, earlier: u32) -> Option<u32> {
         let count = self.rows.len() as u64;
         let is_unused = self.needed > 0 && self.needed + u64::from(earlier) < count;
         let is_spare = match self.order {
             _ if count == 0 => true,
             RowOrder::Queue => is_unused,
-            RowOrder::Circular => is_unused || !(1..=count).contains(&self.needed),
+            RowOrder::Circular => {
+                let may_reuse_rows = self.needed == 0 || self.needed > count;
+                is_unused || may_reuse_rows
+            }
             RowOrder::Random => true,
         };
         is_spare.then(|| self.last_ordinal() - earlier)
@@ -186,7 +195,7 @@ pub(crate) fn check_rows(request: &BoundRequest, rows: &Rows, requests: u64) -> 
     if !request.is_made() && !request.has_given_path() {
         return Ok(());
     }
-    // A model's key, value and expected value.
+    // Sample values for the placeholders of a model's requests: key, value and expected value.
     let variables = &["k-0", "1", "1"].map(Cell::from);
     let check = |row| {
         request.check(&Values {

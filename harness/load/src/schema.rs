@@ -41,7 +41,8 @@ fn descriptors_path(copy: &Path) -> PathBuf {
     copy.with_added_extension("binpb")
 }
 
-/// Writes into `copies`, where a run keeps the files that its experiment names, what is needed to run it without the imports of its source.
+/// Writes the compiled descriptors of the service's `.proto` file into `copies`, the folder where a run keeps its input
+/// files. The stored run can then be repeated without the files that the source imports.
 ///
 /// # Errors
 /// If writing fails. Mistakes in the source are reported later, when the trial is run.
@@ -121,10 +122,10 @@ fn compiler(service: &Service, proto: &Proto) -> Result<Compiler, Error> {
         resolver.add(IncludeFileResolver::new(folder));
     }
     resolver.add(GoogleFileResolver::new());
-    built(resolver, &file)
+    compile_with(resolver, &file)
 }
 
-fn built(resolver: impl FileResolver + 'static, file: &Path) -> Result<Compiler, Error> {
+fn compile_with(resolver: impl FileResolver + 'static, file: &Path) -> Result<Compiler, Error> {
     let mut compiler = Compiler::with_file_resolver(resolver);
     compiler.include_imports(true).open_file(file)?;
     Ok(compiler)
@@ -147,7 +148,8 @@ fn embedded_schema(name: &str, text: String) -> Result<Schema, TrialError> {
         name: name.to_owned(),
         text,
     };
-    let built = built(resolver, Path::new(name)).map_err(|error| TrialError::Setup(format!("{error:?}")))?;
+    let built =
+        compile_with(resolver, Path::new(name)).map_err(|error| TrialError::Setup(format!("{error:?}")))?;
     Schema::decode(&built.encode_file_descriptor_set()).map_err(|error| TrialError::Setup(error.to_string()))
 }
 

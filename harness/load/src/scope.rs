@@ -49,12 +49,12 @@ pub(crate) fn with_ports(
             .push((crate::protocol::DRIVER_PORT.to_owned(), port()?));
     }
     // In requests, `{{ port }}` is the service's own port.
-    own_first(&mut scope, loaded_port(service));
+    move_port_to_front(&mut scope, load_port_key(service));
     Ok(scope)
 }
 
 /// The key of the port on which the first target node receives the load.
-fn loaded_port(service: &Service) -> &str {
+fn load_port_key(service: &Service) -> &str {
     service
         .targets()
         .first()
@@ -75,7 +75,7 @@ pub fn port(scope: &Scope, key: &str) -> Option<u16> {
 /// # Errors
 /// If it has no port.
 pub fn own_url(service: &Service, scope: &Scope) -> Result<Url, TrialError> {
-    let Some(port) = port(scope, loaded_port(service)) else {
+    let Some(port) = port(scope, load_port_key(service)) else {
         return Err(TrialError::input(
             "the program is not given its port",
             "put `{{ port }}` into `command`, or say where it listens with `url = \"http://127.0.0.1:8080\"`",
@@ -99,7 +99,7 @@ pub fn loopback_url(port: u16) -> Url {
 }
 
 /// Moves the port of `program` to the front, where `{{ port }}` finds it.
-fn own_first(scope: &mut Scope, program: &str) {
+fn move_port_to_front(scope: &mut Scope, program: &str) {
     if let Some(place) = scope.ports.iter().position(|(name, _)| name == program) {
         scope.ports[..=place].rotate_right(1);
     }
@@ -118,7 +118,7 @@ pub fn scope_of(program: &str, scope: &Scope, scratch: &Path) -> Result<Scope, T
         folder: Some(data.display().to_string()),
         ..scope.clone()
     };
-    own_first(&mut scope, program);
+    move_port_to_front(&mut scope, program);
     Ok(scope)
 }
 

@@ -6,19 +6,24 @@ use serde::Serialize;
 use tally_config::Experiment;
 use tally_secrets::Secret;
 
-/// Registers the secrets of `experiment`, whose runs go to `runs`; call it before anything is recorded. Returns the variables that
-/// stand for its typed credentials in the stored experiment.
+/// Registers the secrets of `experiment`, whose runs go to `runs`. Call it before anything is recorded.
+///
+/// The stored experiment has environment variables in place of credentials that the user typed literally. Returns their
+/// names.
 pub fn register_secrets(experiment: &Experiment, runs: &Path) -> Vec<String> {
     if experiment.service().is_none() {
         return Vec::new();
     }
     let found = register(experiment, experiment, runs);
-    let is_own = |secret: &Secret| secret.typed && found.iter().any(|own| own.value == secret.value);
-    let own = tally_secrets::registered().into_iter().filter(is_own);
-    own.map(|secret| secret.variable).collect()
+    let is_literal_of_experiment =
+        |secret: &Secret| secret.typed && found.iter().any(|candidate| candidate.value == secret.value);
+    let literals = tally_secrets::registered()
+        .into_iter()
+        .filter(is_literal_of_experiment);
+    literals.map(|secret| secret.variable).collect()
 }
 
-/// Registers the secrets in `part`, which is `experiment`, alone or with what it reads, and returns them.
+/// Finds, registers and returns the secrets in `part`: the experiment, alone or with the requests from its files.
 pub(crate) fn register(part: &impl Serialize, experiment: &Experiment, runs: &Path) -> Vec<Secret> {
     let folder = experiment.service().map(|service| &service.folder);
     // Reports and `repro.sh` must be able to name these.

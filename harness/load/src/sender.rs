@@ -94,12 +94,13 @@ impl Sender<'_> {
             })
         });
         let lanes = lanes.collect::<Result<Vec<_>, LoadError>>()?;
+        // The cancellation check is polled regularly, so it also updates `started`.
         let poll = || {
             let count = lanes.iter().map(|lane| lane.control.started()).sum();
             started.store(count, Ordering::Relaxed);
             cx.is_cancelled()
         };
-        let run = |lane: &Lane<Requests<'_>>| self.lane(&lane.source, &lane.control);
+        let run = |lane: &Lane<Requests<'_>>| self.run_lane(&lane.source, &lane.control);
         run_lanes(
             &lanes,
             self.plan.measure_end(),
@@ -109,7 +110,8 @@ impl Sender<'_> {
         )
     }
 
-    fn lane(&self, requests: &Requests<'_>, control: &Control) -> Result<Report, LoadError> {
+    /// Runs the load generator for one *lane*: a load, or a group of loads that share a schedule.
+    fn run_lane(&self, requests: &Requests<'_>, control: &Control) -> Result<Report, LoadError> {
         let connection = &self.service.connection;
         let mode = requests.mode();
         let model = self

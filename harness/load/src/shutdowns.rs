@@ -19,6 +19,7 @@ struct Flight {
     node: Option<u16>,
     /// The connection was refused, so the service never had the request.
     is_refused: bool,
+    /// The request got no response, or an error that leaves its outcome unknown.
     is_dropped: bool,
 }
 
@@ -40,8 +41,9 @@ impl Flight {
         }
     }
 
-    /// `targets` are the nodes that requests are sent to directly; any request may depend on the others.
-    fn spans(&self, shutdown: &Shutdown, targets: &[&str]) -> bool {
+    /// Whether the request was in flight during `shutdown` and may have needed that node. `targets` are the nodes that
+    /// receive requests directly; any request may depend on a node that is not among them.
+    fn overlaps(&self, shutdown: &Shutdown, targets: &[&str]) -> bool {
         let target = self.node.and_then(|node| targets.get(usize::from(node)));
         let needs_node = target
             .is_none_or(|target| *target == shutdown.node || !targets.contains(&shutdown.node.as_str()));
@@ -49,7 +51,8 @@ impl Flight {
     }
 }
 
-/// The times of the shutdowns are known only after the load, so until then its requests wait in an unnamed file.
+/// The requests of the load. They are kept in a temporary file, because the times of the shutdowns are known only
+/// afterwards.
 #[derive(Debug)]
 pub(crate) struct Flights {
     /// When the first `stop` is due. Requests that end earlier are not kept.
@@ -82,17 +85,20 @@ impl Flights {
         else {
             return;
         };
-        let (is_refused, is_dropped) = match done.cause {
+        let could_not_connect = matches!(
+            done.cause,
+            Some(Cause::Refused | Cause::NoConnection | Cause::Tls)
+        );
+        // With an unknown outcome, an earlier attempt reached the service and was cut off.
+        let is_refused = could_not_connect && done.outcome != Outcome::Unknown;
+        let is_dropped = match done.cause {
             Some(Cause::Stopped) => return,
-            // The outcome is unknown only if an earlier attempt was cut off.
-            Some(Cause::Refused | Cause::NoConnection | Cause::Tls) => {
-                (done.outcome != Outcome::Unknown, true)
+            Some(Cause::Reset | Cause::Timeout) => true,
+            _ => {
+                could_not_connect
+                    || (done.outcome != Outcome::Ok
+                        && done.status.map(Status::meaning) == Some(Meaning::Unknown))
             }
-            Some(Cause::Reset | Cause::Timeout) => (false, true),
-            _ => (
-                false,
-                done.outcome != Outcome::Ok && done.status.map(Status::meaning) == Some(Meaning::Unknown),
-            ),
         };
         self.push(&Flight {
             sent: done.timing.sent.unwrap_or(end),
@@ -133,18 +139,18 @@ impl Flights {
             .flat_map(|fault| &mut fault.aftermath.shutdowns)
             .collect();
         let mut last_request_end = 0;
-        let mut still_served = false;
+        let mut was_last_request_served = false;
         let read = self.for_each(|flight| {
             if let Some(shutdown) = shutdowns
                 .iter_mut()
-                .rfind(|shutdown| flight.spans(shutdown, targets))
+                .rfind(|shutdown| flight.overlaps(shutdown, targets))
             {
                 shutdown.in_flight += 1;
                 shutdown.dropped += u64::from(flight.is_dropped);
             }
             if flight.end >= last_request_end {
                 last_request_end = flight.end;
-                still_served = !flight.is_dropped;
+                was_last_request_served = !flight.is_dropped;
             }
         });
 
@@ -157,9 +163,11 @@ impl Flights {
                     .problem
                     .get_or_insert(format!("the requests in flight could not be counted: {error}"));
             }
+            // A shutdown was not tested if it began after the load, or if the node served until the load ended and
+            // exited much later.
             if let Some(late) = fault.aftermath.shutdowns.iter().find(|shutdown| {
                 shutdown.signalled > last_request_end
-                    || (still_served && shutdown.exited > last_request_end + EXIT_MARGIN)
+                    || (was_last_request_served && shutdown.exited > last_request_end + EXIT_MARGIN)
             }) {
                 fault.problem.get_or_insert(format!(
                     "the load had ended before `{}` was stopped; lengthen `measure`",

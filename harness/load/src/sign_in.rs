@@ -23,7 +23,7 @@ pub(crate) struct SignIn {
 pub(crate) enum Intent {
     /// The experiment expects the sign-in page.
     Meant,
-    /// It passes its checks, which may as well have been written for another page.
+    /// The response passes its checks, but they may have been written for another page.
     Unclear,
     /// The service denied the request.
     TurnedAway,
@@ -39,26 +39,26 @@ impl SignIn {
         if !is_redirect && response.trail().is_empty() {
             return None;
         }
-        let mut places: Vec<&str> = response.trail().iter().map(String::as_str).collect();
+        let mut redirect_urls: Vec<&str> = response.trail().iter().map(String::as_str).collect();
         if is_redirect {
-            places.extend(response.header("location"));
+            redirect_urls.extend(response.header("location"));
         }
 
-        let is_page = |url: &&str| is_sign_in_url(url) || is_login_form(loads, url);
-        let last = places.iter().rposition(is_page)?;
-        let has_gone_on = match &places[last + 1..] {
+        let is_sign_in_page = |url: &&str| is_sign_in_url(url) || is_login_form(loads, url);
+        let last = redirect_urls.iter().rposition(is_sign_in_page)?;
+        let has_left_sign_in = match &redirect_urls[last + 1..] {
             [] => false,
             _ if request.is_foreign => true,
-            later => request.purpose != Purpose::Other && later.iter().any(|place| place.starts_with('/')),
+            later => request.purpose != Purpose::Other && later.iter().any(|url| url.starts_with('/')),
         };
-        (!has_gone_on).then(|| Self {
-            page: crate::transcript::url_excerpt(without_query(places[last]).trim_end_matches('/')),
-            is_direct: is_page(&places[0]),
+        (!has_left_sign_in).then(|| Self {
+            page: crate::transcript::url_excerpt(without_query(redirect_urls[last]).trim_end_matches('/')),
+            is_direct: is_sign_in_page(&redirect_urls[0]),
         })
     }
 
-    /// Whether the experiment means `request` to end there. `is_expected` says that a check expects the status of its response, and
-    /// `passes` whether that passes all checks.
+    /// Whether the experiment expects `request` to end at the sign-in page. `is_expected` says that a check expects the
+    /// response's status, and `passes` evaluates all checks on the response.
     pub(crate) fn intent(
         load: &BoundLoad,
         request: &PreparedRequest,
@@ -66,17 +66,18 @@ impl SignIn {
         passes: impl FnOnce() -> bool,
     ) -> Intent {
         let access = &load.access;
-        let is_relied_on = load.writes() || load.read_value().is_some();
-        if !is_relied_on && (access.is_anonymous || request.purpose == Purpose::Session) {
+        // A checker would take a success as an acknowledged write, or as the value of a key.
+        let feeds_checker = load.writes() || load.read_value().is_some();
+        if !feeds_checker && (access.is_anonymous || request.purpose == Purpose::Session) {
             return Intent::Meant;
         }
 
-        let asks = |about: fn(&BoundCheck) -> bool| load.checks.iter().any(|(_, check)| about(check));
-        let checks_page = asks(BoundCheck::asks_content);
-        // A registration may end there, which its read-back then confirms.
-        let intent = if asks(BoundCheck::asks_destination) || (is_relied_on && checks_page) {
+        let any_check = |about: fn(&BoundCheck) -> bool| load.checks.iter().any(|(_, check)| about(check));
+        let checks_page = any_check(BoundCheck::asks_content);
+        // A write such as a registration may rightly end at the sign-in page; reading it back then confirms it.
+        let intent = if any_check(BoundCheck::asks_destination) || (feeds_checker && checks_page) {
             Intent::Meant
-        } else if is_relied_on || access.should_be_signed_in() {
+        } else if feeds_checker || access.should_be_signed_in() {
             Intent::TurnedAway
         } else if access.has_captures
             || (is_expected && request.purpose == Purpose::Read)
@@ -89,6 +90,7 @@ impl SignIn {
             Intent::TurnedAway
         };
 
+        // A step that has succeeded without the sign-in page before is not meant to end there.
         if intent != Intent::TurnedAway && !access.was_served() && passes() {
             intent
         } else {
@@ -107,8 +109,9 @@ impl SignIn {
         format!("it was redirected to the sign-in page `{}`", self.page)
     }
 
-    /// Makes `done` a failure. A read has had no effect, and neither has a request that was sent straight there instead of to its
-    /// usual place. Any other may have been carried out before its confirmation was turned away.
+    /// Marks `done` as failed. The request certainly had no effect if it is a read, or if it was redirected straight to
+    /// the sign-in page although its step normally is not. Otherwise it may have been carried out, with only its
+    /// confirmation page denied.
     pub(crate) fn fail(&self, load: &BoundLoad, request: &PreparedRequest, done: &mut Completion) {
         let is_refused = request.purpose == Purpose::Read || (self.is_direct && load.access.was_served());
         done.outcome = if is_refused {

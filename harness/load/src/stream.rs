@@ -1,7 +1,7 @@
-//! What a streamed response adds to the outcome of its request.
+//! Judges and measures streamed responses: server-sent events and JSON Lines.
 //!
-//! A server that shuts down, or a proxy whose upstream died, may end a stream as if it were complete. Only the file can say where
-//! it should have ended.
+//! A server that shuts down, or a proxy whose upstream died, may end a stream as if it were complete. Only the step's
+//! `stream` setting says where it should have ended.
 
 use tally_clients::{Events, Exchange, Failure, Response, Sent, StreamEnd};
 use tally_history::STREAM_SAMPLES;
@@ -10,9 +10,9 @@ use crate::requests::{BoundLoad, BoundLoads};
 
 /// Why a stream with a successful status is no success, if the server ended it early.
 pub(crate) fn cut_short(end: &StreamEnd, Exchange { sent, response }: &Exchange) -> Option<String> {
-    response
-        .as_ref()
-        .filter(|response| (200..300).contains(&response.status()))?;
+    if !(200..300).contains(&response.as_ref()?.status()) {
+        return None;
+    }
     let events = sent.events.filter(|events| !events.has_reached_end)?;
 
     let expected = match (&end.last, end.events) {
@@ -34,6 +34,7 @@ pub(crate) fn doubt(
     response: &Response,
 ) -> Option<String> {
     match (&load.stream, sent.events) {
+        // The step expects a stream, but the response was not read as one.
         (Some(_), None) if (200..300).contains(&response.status()) => {
             let is_stream = response.is_json_lines()
                 || response
@@ -48,6 +49,7 @@ pub(crate) fn doubt(
                     .to_owned(),
             })
         }
+        // The response is a stream, and nothing would show that it was truncated.
         (None, Some(_))
             if loads.has_faults
                 && response.header("content-length").is_none()

@@ -18,11 +18,14 @@ use crate::protocol::PreparedRequest;
 pub const FILE: &str = "trace.json";
 /// The most entries. After them, only the first failure is kept.
 const MAX_ENTRIES: usize = 2_000;
-/// The characters that are shown of a body or a value, and the bytes that are kept until it is masked.
+/// The characters that are shown of a body or a value.
 const MAX_SHOWN_CHARS: usize = 2_000;
+/// The bytes of a body that are kept until it is masked.
 const MAX_KEPT_BYTES: usize = 32 << 10;
+/// The most words of one body or header that are masked as possible tokens.
+const MAX_TOKENS_PER_TEXT: usize = 100;
 
-/// A request with its results, or a remark about the way to the next one.
+/// A request with its results, or a remark about what happened between requests.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct Entry {
     /// The name of its load.
@@ -116,6 +119,7 @@ impl Message {
                             .split(';')
                             .enumerate()
                             .map(|(index, part)| match part.split_once('=') {
+                                // The later parts of `Set-Cookie` are attributes, such as `Path`.
                                 _ if index > 0 && name == "set-cookie" => part.to_owned(),
                                 Some(pair) => hide(pair, "="),
                                 None => hide(("", part), ""),
@@ -188,6 +192,7 @@ impl Entry {
         }
     }
 
+    /// Adds the outcome of the request.
     pub(crate) fn ended(self, done: &Completion) -> Self {
         let is_decided = !matches!(
             done.cause,
@@ -279,7 +284,7 @@ impl Trace {
         if entry.issues_secrets {
             let responses = entry.exchanges.iter_mut().flat_map(|(_, response)| response);
             for text in responses.flat_map(Message::texts) {
-                state.secrets.extend(tokens(text).take(100));
+                state.secrets.extend(tokens(text).take(MAX_TOKENS_PER_TEXT));
             }
         }
         state.entries.push(entry);
@@ -296,12 +301,10 @@ impl Trace {
         with_issued(secrets.into_iter().collect(), || {
             entries.iter_mut().for_each(Entry::mask);
         });
-        entries.extend((omitted > 0).then(|| {
-            Entry::note(
-                format!("{omitted} more requests and conditions are not shown"),
-                false,
-            )
-        }));
+        if omitted > 0 {
+            let text = format!("{omitted} more requests and conditions are not shown");
+            entries.push(Entry::note(text, false));
+        }
         entries
     }
 }

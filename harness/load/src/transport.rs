@@ -1,4 +1,5 @@
-//! How requests outside the load reach the service, and the clock beside them. A simulation has its own.
+//! The network and the clock for requests outside the measured load, such as those that read writes back. It is a trait
+//! so that a simulation can replace both.
 
 use std::time::Duration;
 

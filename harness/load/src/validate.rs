@@ -39,6 +39,7 @@ pub fn check_files(
     let scope = Scope {
         any_environment: true,
         environment: inputs::variables(),
+        // Nothing is started, so any port number will do.
         ..scope::with_ports(service, || Ok(1))?
     };
     if service.is_grpc() && scope.schema.is_none() {

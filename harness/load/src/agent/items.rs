@@ -1,4 +1,7 @@
-//! Hands the items that an agent's scenarios wrote to the harness, which reads them back. They hold the sessions of their users.
+//! Passes items from an agent to the harness, which later reads them back to check that no write was lost.
+//!
+//! An *item* is the record of what one iteration of a scenario wrote, such as an order. It includes the user's
+//! credentials, so it is sent encrypted.
 
 use tally_agents::{Data, Harness, SealingKey};
 

@@ -1,4 +1,5 @@
-//! Which experiments agents cannot send, as far as the file shows it.
+//! Rejects, before anything starts, an experiment whose load cannot be sent by agents (separate sending processes or
+//! pods).
 
 use std::net::IpAddr;
 
@@ -15,7 +16,7 @@ pub fn refuse_agents(
 ) -> Option<(String, String)> {
     let service = experiment.service()?;
     let connections = sender::connections_for_load(experiment, service, true);
-    let (what, help) = if service.loads.iter().any(|load| load.model.is_some()) {
+    let (reason, help) = if service.loads.iter().any(|load| load.model.is_some()) {
         (
             "agents cannot send a load with `model`, whose checker needs a single clock".to_owned(),
             "run without agents",
@@ -27,10 +28,12 @@ pub fn refuse_agents(
             format!("`connections` leaves {connections} for {count} agents, and each needs one"),
             "raise `connections` in [target], or use fewer agents",
         )
+    } else if in_cluster {
+        refuse_pods(experiment, service)?
     } else {
-        in_cluster.then(|| refuse_pods(experiment, service))??
+        return None;
     };
-    Some((what, help.to_owned()))
+    Some((reason, help.to_owned()))
 }
 
 fn is_loopback(url: &Url) -> bool {
@@ -41,13 +44,14 @@ fn is_loopback(url: &Url) -> bool {
             .is_ok_and(|address: IpAddr| address.to_canonical().is_loopback())
 }
 
+/// Why agents that run as pods cannot send the load, and the remedy.
 fn refuse_pods(experiment: &Experiment, service: &Service) -> Option<(String, &'static str)> {
     let is_on_cluster = service.kind().environment == tally_config::Environment::Kubernetes;
     let mut urls = service
         .url
         .iter()
         .chain(service.nodes().filter_map(|node| node.url.as_ref()));
-    let local = urls.find_map(|url| {
+    let loopback_url = urls.find_map(|url| {
         Some(service.connection.connect_to.as_ref().unwrap_or(url)).filter(|url| is_loopback(url))
     });
     let help = if is_on_cluster {
@@ -55,7 +59,7 @@ fn refuse_pods(experiment: &Experiment, service: &Service) -> Option<(String, &'
     } else {
         "name an address that pods can reach with `url` in [target]; --agents N alone sends from N processes of this machine"
     };
-    if let Some(url) = local {
+    if let Some(url) = loopback_url {
         return Some((format!("agents on the cluster cannot reach {}", url.host), help));
     } else if service.url.is_none() && !is_on_cluster {
         let noun = service.kind().noun;
@@ -73,18 +77,19 @@ fn refuse_pods(experiment: &Experiment, service: &Service) -> Option<(String, &'
         ));
     }
 
-    // Between agents and the pods that they address, the node agent injects network faults.
+    // Network faults on the load go through a proxy on this machine, unless the load addresses pods directly: then they
+    // are injected on the cluster's nodes.
     let has_proxy = service.kind().capabilities.contains(&Capability::Traffic)
         && (!is_on_cluster || service.routed_nodes().is_empty());
     let mut links = service.declared_links();
     links.retain(|link| has_proxy && link.from == LOAD && link.can_redirect);
-    let proxied = experiment.faults.iter().find(|fault| {
+    let proxied_fault = experiment.faults.iter().find(|fault| {
         matches!(fault.kind.primitive(), Some(Primitive::Network(network)) if links.iter().any(|link| link.may_be_hit(&network, &fault.selector.among)))
     })?;
     Some((
         format!(
             "fault `{}` needs a proxy on this machine, which agents on the cluster do not send through",
-            proxied.name
+            proxied_fault.name
         ),
         "inject it with a fault of the kind `command`, or leave out --in-cluster",
     ))

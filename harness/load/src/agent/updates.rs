@@ -1,4 +1,7 @@
-//! What only the harness knows, and tells its agents: the results of the setup, and where each request goes now.
+//! Updates from the harness to its agents, the processes that send the load for it.
+//!
+//! Only the harness runs a scenario's setup steps and watches the cluster. So it tells the agents the variables and
+//! cookies that the setup produced, and which nodes should currently receive requests.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -21,14 +24,16 @@ enum Update {
     /// The session that each setup ended with, by the index of its load.
     Setup(Vec<(u16, Session)>),
     Routes {
-        /// The nodes with the role that the load follows.
+        /// The indices of the nodes that claim the role to which the load is sent, such as the leader.
         followed: Vec<usize>,
+        /// The indices of the nodes that are gone for good.
         retired: Vec<usize>,
-        /// Of each node; empty if they do not change.
+        /// The current address of each node; empty if addresses never change.
         addresses: Vec<SocketAddr>,
     },
 }
 
+/// The [`Update::Setup`] message; none if no scenario has run a setup.
 pub(crate) fn setup(loads: &BoundLoads) -> Option<Value> {
     let sessions = (0..).zip(&loads.loads).filter_map(|(index, load)| {
         let scenario = load
@@ -41,11 +46,13 @@ pub(crate) fn setup(loads: &BoundLoads) -> Option<Value> {
     (!sessions.is_empty()).then(|| json!(Update::Setup(sessions)))
 }
 
+/// The [`Update::Routes`] message; none unless the target is a cluster.
 pub(crate) fn routes(client: &ServiceClient<'_>, addresses: Vec<SocketAddr>) -> Option<Value> {
     let nodes = &client.nodes;
     let role = client.service.client.follow.as_ref();
     let mut followed = role.map_or_else(Vec::new, |role| nodes.claimants(role));
     if !client.service.client.follow_deposed {
+        // The newest claim comes first.
         followed.truncate(1);
     }
     let retired = (0..nodes.targets().len())

@@ -1,7 +1,11 @@
-//! `tally serve driver`: passes operations from the engine's connections to a driver's standard input, and its completions back.
+//! `tally serve driver`: connects the load generator (the *engine*) to a *driver*, a program of the user's that
+//! performs operations.
 //!
-//! If the driver exits, its open operations are unknown, its supervisor is told, and the next operation starts it again. If it breaks the protocol, it is
-//! stopped for good, because none of its completions can be trusted.
+//! The engine sends one operation per line over TCP. This host gives it an id, writes it to the driver's standard
+//! input, and returns the completion that the driver prints. Until then the operation is *open*.
+//!
+//! If the driver exits, the outcome of its open operations is unknown, the exit is logged, and the next operation
+//! restarts it. If it breaks the protocol, it is stopped for good, because none of its completions can be trusted.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufRead as _, BufReader, BufWriter, Read as _, Write as _};
@@ -19,9 +23,9 @@ use tally_programs::{DRIVER_COMMAND, DRIVER_EXITED};
 use super::KEY_VARIABLE;
 
 /// The longest line of a driver.
-const MAX_LINE: u64 = 64 << 20;
+const MAX_LINE_BYTES: u64 = 64 << 20;
 /// Further operations fail without reaching the driver.
-const MAX_OPEN: usize = 100_000;
+const MAX_OPEN_OPERATIONS: usize = 100_000;
 /// The least time between two starts, so that a driver that cannot run does not take the CPU.
 const RESTART_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -60,11 +64,15 @@ impl Completion<'_> {
         if code.is_empty() || code == "OK" || !code.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err("`code` must be one word, other than OK".to_owned());
         }
-        Ok(error(outcome, &code, self.error.as_deref().unwrap_or_default()))
+        Ok(error_response(
+            outcome,
+            &code,
+            self.error.as_deref().unwrap_or_default(),
+        ))
     }
 }
 
-fn error(outcome: &str, code: &str, message: &str) -> String {
+fn error_response(outcome: &str, code: &str, message: &str) -> String {
     format!("{outcome} {code} {}", serde_json::Value::from(message))
 }
 
@@ -86,12 +94,12 @@ impl Caller {
 }
 
 /// The open operations of one process, by id; none once it has exited.
-type Open = Mutex<Option<BTreeMap<u64, Caller>>>;
+type OpenOperations = Mutex<Option<BTreeMap<u64, Caller>>>;
 
 /// One start of the driver.
 struct Process {
     input: BufWriter<ChildStdin>,
-    open: Arc<Open>,
+    open: Arc<OpenOperations>,
     started: Instant,
     last_id: u64,
 }
@@ -102,7 +110,7 @@ struct Host {
     key: String,
     process: Mutex<Option<Process>>,
     /// The response to every operation once the driver has broken the protocol.
-    broken: OnceLock<String>,
+    fatal_response: OnceLock<String>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -127,7 +135,7 @@ pub fn serve_driver() -> io::Result<()> {
         command: serde_json::from_str(&variable(DRIVER_COMMAND)?)?,
         key: variable(KEY_VARIABLE)?,
         process: Mutex::default(),
-        broken: OnceLock::new(),
+        fatal_response: OnceLock::new(),
     });
     for stream in TcpListener::bind((Ipv4Addr::LOCALHOST, port))?.incoming() {
         let host = Arc::clone(&host);
@@ -158,7 +166,8 @@ impl Host {
             };
             let mut process = lock(&self.process);
             self.submit(&mut process, caller, members);
-            if let (Some(process), false) = (&mut *process, requests.buffer().contains(&b'\n')) {
+            let has_more_requests = requests.buffer().contains(&b'\n');
+            if !has_more_requests && let Some(process) = &mut *process {
                 // If the driver has exited, the reader of its output completes the open operations.
                 let _ = process.input.flush();
             }
@@ -168,30 +177,32 @@ impl Host {
         Ok(())
     }
 
+    /// Writes an operation to the driver, which is started if necessary. `members` is its JSON object without the
+    /// opening brace.
     fn submit(self: &Arc<Self>, process: &mut Option<Process>, caller: Caller, members: &str) {
         let is_restart_due = |process: &Process| {
             lock(&process.open).is_none() && process.started.elapsed() >= RESTART_INTERVAL
         };
-        if process.as_ref().is_none_or(is_restart_due) && self.broken.get().is_none() {
+        if process.as_ref().is_none_or(is_restart_due) && self.fatal_response.get().is_none() {
             *process = self
                 .start()
                 .map_err(|error| self.give_up(&format!("`{}` cannot be started: {error}", self.command[0])))
                 .ok();
         }
-        let (Some(process), None) = (process, self.broken.get()) else {
-            return caller.respond(self.broken.get().map_or("", String::as_str));
+        let (Some(process), None) = (process, self.fatal_response.get()) else {
+            return caller.respond(self.fatal_response.get().map_or("", String::as_str));
         };
         process.last_id += 1;
         match &mut *lock(&process.open) {
-            Some(open) if open.len() < MAX_OPEN => open.insert(process.last_id, caller),
+            Some(open) if open.len() < MAX_OPEN_OPERATIONS => open.insert(process.last_id, caller),
             Some(_) => {
-                return caller.respond(&error(
+                return caller.respond(&error_response(
                     "fail",
                     "DRIVER_BUSY",
                     "the driver has too many open operations",
                 ));
             }
-            None => return caller.respond(&error("fail", "DRIVER_EXITED", "the driver has exited")),
+            None => return caller.respond(&error_response("fail", "DRIVER_EXITED", "the driver has exited")),
         };
         let _ = write!(process.input, "{{\"id\":{},{members}", process.last_id);
     }
@@ -222,7 +233,7 @@ impl Host {
     }
 
     /// Passes on the completions of a process, and when it ends, completes what it has left open.
-    fn watch(&self, mut child: Child, output: ChildStdout, open: &Open) {
+    fn watch(&self, mut child: Child, output: ChildStdout, open: &OpenOperations) {
         let mut output = BufReader::new(output);
         let driver = Pid::from_child(&child);
         let result = std::thread::scope(|scope| {
@@ -237,7 +248,7 @@ impl Host {
         let response = match result {
             Ok(()) => {
                 log(&format!("{DRIVER_EXITED}{status}"));
-                error(
+                error_response(
                     "unknown",
                     "DRIVER_EXITED",
                     &format!("the driver has exited ({status})"),
@@ -251,9 +262,11 @@ impl Host {
         }
     }
 
+    /// Marks the driver as broken, and returns the response that all operations get from now on.
     fn give_up(&self, why: &str) -> &str {
         log(why);
-        self.broken.get_or_init(|| error("invalid", "-", why))
+        self.fatal_response
+            .get_or_init(|| error_response("invalid", "-", why))
     }
 }
 
@@ -267,17 +280,18 @@ fn kill_group_on_failure(driver: Pid) {
 }
 
 /// Returns when the output ends. A last line without a line break was cut off by the driver's exit.
-fn relay(output: &mut BufReader<ChildStdout>, open: &Open) -> Result<(), String> {
+fn relay(output: &mut BufReader<ChildStdout>, open: &OpenOperations) -> Result<(), String> {
     let mut line = Vec::new();
     let mut number = 0_u64;
     while output
         .by_ref()
-        .take(MAX_LINE)
+        .take(MAX_LINE_BYTES)
         .read_until(b'\n', &mut line)
         .is_ok()
         && line.ends_with(b"\n")
     {
         number += 1;
+        // Skips a UTF-8 byte order mark.
         let text = line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&line).trim_ascii();
         if !text.is_empty() {
             // The line is passed on in full, so that secrets in it are recognised and masked.
@@ -291,17 +305,18 @@ fn relay(output: &mut BufReader<ChildStdout>, open: &Open) -> Result<(), String>
         line.clear();
     }
 
-    if line.len() as u64 == MAX_LINE {
+    if line.len() as u64 == MAX_LINE_BYTES {
         return Err(format!(
             "line {} of its output is longer than {} MiB",
             number + 1,
-            MAX_LINE >> 20
+            MAX_LINE_BYTES >> 20
         ));
     }
     Ok(())
 }
 
-fn complete(line: &[u8], open: &Open) -> Result<(), String> {
+/// Parses a line of the driver's output, and responds to the operation that it completes.
+fn complete(line: &[u8], open: &OpenOperations) -> Result<(), String> {
     if line.contains(&0) {
         return Err("not UTF-8".to_owned());
     }

@@ -1,4 +1,7 @@
 //! Errors that a service reports in the body of a response whose status is a success.
+//!
+//! The user describes such errors with the condition `error` in `[target]`. A response for which that condition passes
+//! is an error.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Protocols whose requests are commands. Their codecs decide the outcome and give the result as JSON.
+//! What Redis, PostgreSQL and drivers share: a request is a list of commands, and the codec decides the outcome and
+//! gives the result as JSON.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ pub(super) struct Commands {
     pub(super) probe: &'static str,
     /// The error for a user who may not send that probe. It shows that the server is up and has accepted the login.
     pub(super) probe_denied: Option<&'static str>,
-    /// The errors of a login that is wrong, rather than early.
+    /// The error codes which mean that the login is wrong, and not that the server is still starting.
     pub(super) wrong_login: &'static [&'static str],
 }
 

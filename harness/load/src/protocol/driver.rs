@@ -1,4 +1,5 @@
-//! Operations for a driver, sent to the process that hosts it.
+//! The protocol for a *driver*, a program of the user's that performs operations. They are sent over TCP to its *host*,
+//! the Tally process that runs it.
 
 use std::sync::LazyLock;
 
@@ -10,7 +11,8 @@ use super::commands::Commands;
 /// The name of the port of a driver's host, if the driver is a client of the service. No program can have this name.
 pub(crate) const DRIVER_PORT: &str = "(driver)";
 
-/// What every connection to a host begins with. Any local user can connect to its port, but cannot read its environment.
+/// The secret that every connection to a host must send first. Any local user can connect to the host's port, but
+/// cannot read this key from its environment.
 pub(crate) static DRIVER_KEY: LazyLock<String> = LazyLock::new(|| format!("{:032x}", rand::random::<u128>()));
 
 pub(super) const DRIVER: Commands = Commands {

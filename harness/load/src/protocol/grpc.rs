@@ -44,13 +44,13 @@ impl Protocol for Grpc {
 
     fn error(&self, response: &Response) -> (Option<String>, String) {
         let code = Some(code(response)).filter(|code| *code != Code::OK);
-        (code.map(|code| code.name().to_owned()), text(response))
+        (code.map(|code| code.name().to_owned()), status_message(response))
     }
 
     /// With the status OK, the body must have exactly one message.
     fn validate(&self, _: &BoundRequest, response: &Response) -> Result<(), String> {
         match response.body() {
-            Ok(body) if code(response) == Code::OK => message(&body).map(drop),
+            Ok(body) if code(response) == Code::OK => single_message(&body).map(drop),
             _ => Ok(()),
         }
     }
@@ -64,18 +64,18 @@ impl Protocol for Grpc {
         inspect: &mut dyn FnMut(&ResponseView<'_>),
     ) -> Result<(), String> {
         let code = code(response);
-        let text = text(response);
+        let text = status_message(response);
         let body = response.body();
         let message = match &body {
             _ if code != Code::OK => Ok(None),
-            Ok(body) => decompressed(response, message(body)?).map(Some),
+            Ok(body) => decompressed(response, single_message(body)?).map(Some),
             Err(error) => Err(error.to_string()),
         };
         let headers: &Headers<'_> = &|name| {
             if name.eq_ignore_ascii_case("grpc-message") {
                 (!text.is_empty()).then_some(text.as_str())
             } else {
-                field(response, name)
+                trailer_or_header(response, name)
             }
         };
         inspect(&match &message {
@@ -86,7 +86,7 @@ impl Protocol for Grpc {
     }
 
     fn is_ready(&self, probe: &BoundRequest, response: &Response, is_default: bool) -> Result<(), String> {
-        if field(response, "grpc-status").is_none() {
+        if trailer_or_header(response, "grpc-status").is_none() {
             let status = response.status();
             return Err(format!(
                 "it speaks HTTP/2, but not gRPC: the status is {status}, and there is no `grpc-status`"
@@ -103,7 +103,13 @@ impl Protocol for Grpc {
             Code::OK => {}
             // A server that has no health service, or denies access to it, is still up.
             code if is_default && Status::Grpc(code).meaning() != Meaning::Unknown => {}
-            code => return Err(format!("it responds with {}: {}", code.name(), text(response))),
+            code => {
+                return Err(format!(
+                    "it responds with {}: {}",
+                    code.name(),
+                    status_message(response)
+                ));
+            }
         }
         match health.as_deref() {
             Some("SERVING") | None => Ok(()),
@@ -112,13 +118,13 @@ impl Protocol for Grpc {
     }
 }
 
-fn field<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
+fn trailer_or_header<'a>(response: &'a Response, name: &str) -> Option<&'a str> {
     response.trailer(name).or_else(|| response.header(name))
 }
 
 /// The gRPC code of a response; derived from the HTTP status if it has none.
 pub(crate) fn code(response: &Response) -> Code {
-    match field(response, "grpc-status").map(str::parse) {
+    match trailer_or_header(response, "grpc-status").map(str::parse) {
         Some(Ok(number)) => Code::numbered(number),
         Some(Err(_)) => Code::numbered(u32::MAX),
         None => Code::of_http(response.status()),
@@ -126,8 +132,8 @@ pub(crate) fn code(response: &Response) -> Code {
 }
 
 /// What the server says beside the code.
-fn text(response: &Response) -> String {
-    let text = field(response, "grpc-message").unwrap_or_default();
+fn status_message(response: &Response) -> String {
+    let text = trailer_or_header(response, "grpc-message").unwrap_or_default();
     percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
@@ -146,7 +152,7 @@ fn decompressed<'a>(
 }
 
 /// The only message of a body, and whether it is compressed.
-fn message(body: &[u8]) -> Result<(bool, &[u8]), String> {
+fn single_message(body: &[u8]) -> Result<(bool, &[u8]), String> {
     let Some((prefix, rest)) = body.split_first_chunk::<MESSAGE_PREFIX_BYTES>() else {
         return Err("the response has the status OK, but no message".to_owned());
     };
@@ -165,14 +171,14 @@ mod tests {
     /// One message is a response; none, half of one and two are not.
     #[test]
     fn a_response_has_one_message() {
-        assert_eq!(message(&[0, 0, 0, 0, 2, 8, 1]), Ok((false, &[8, 1][..])));
-        assert_eq!(message(&[1, 0, 0, 0, 0]), Ok((true, &[][..])));
+        assert_eq!(single_message(&[0, 0, 0, 0, 2, 8, 1]), Ok((false, &[8, 1][..])));
+        assert_eq!(single_message(&[1, 0, 0, 0, 0]), Ok((true, &[][..])));
         for (body, why) in [
             (&[][..], "no message"),
             (&[0, 0, 0, 0, 2, 8], "truncated"),
             (&[0, 0, 0, 0, 0, 0, 0, 0, 0, 0], "more than one"),
         ] {
-            let reason = message(body).unwrap_err();
+            let reason = single_message(body).unwrap_err();
             assert!(reason.contains(why), "{reason}");
         }
     }

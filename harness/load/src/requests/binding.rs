@@ -1,4 +1,7 @@
 //! Resolves once, before the trial, everything that is the same for all requests of a load.
+//!
+//! This is called *binding*. It also decides whether a load's requests can be prepared ahead, or need virtual users
+//! that build each one when it is due (`has_users`).
 
 use std::sync::atomic::AtomicU32;
 use std::sync::{Mutex, OnceLock};
@@ -9,7 +12,10 @@ use tally_request::{Draws, Name, ParseError, Request, Scope, Template, Within};
 use tally_trial::TrialError;
 use tally_workloads::{Pattern, Stream};
 
-use super::{Bound, BoundLoad, BoundLoads, ReadBackCheck, flawed, holds, origins, preconditions, steps};
+use super::{
+    BoundLoad, BoundLoads, BoundRegister, ReadBackCheck, check_grpc_fields, flawed, origins, preconditions,
+    steps,
+};
 use crate::body_files::searchable;
 use crate::inputs::{self, Input};
 use crate::protocol::PreparedRequest;
@@ -157,13 +163,13 @@ impl BoundLoad {
             ..scope.clone()
         };
         let read_backs = service.checks_of(&load.name, true).filter_map(|check| {
-            let is_own = |name: &Name| {
+            let varies = |name: &Name| {
                 matches!(
                     name,
                     Name::Id | Name::Number | Name::Captured | Name::Row(_) | Name::Variable(_)
                 )
             };
-            let bound = ReadBackCheck::bind(check, service, plan, &read_back_scope, authority, &is_own)
+            let bound = ReadBackCheck::bind(check, service, plan, &read_back_scope, authority, &varies)
                 .transpose()?;
             Some(bound.map_err(|error| flawed(&place(&format!("the check `{}`", check.name)), error)))
         });
@@ -186,11 +192,11 @@ impl BoundLoad {
         }
 
         for check in &read_backs {
-            holds(&check.name, &check.that, check.request.bound.call().into_iter())?;
+            check_grpc_fields(&check.name, &check.that, check.request.bound.call().into_iter())?;
         }
         let checks: Vec<_> = checks.collect::<Result<_, TrialError>>()?;
         for (name, check) in &checks {
-            holds(
+            check_grpc_fields(
                 name,
                 check,
                 requests.iter().filter_map(|request| request.bound.call()),
@@ -226,16 +232,19 @@ impl BoundLoad {
     }
 }
 
-fn bind_register(register: &Register, scope: &Scope) -> Result<Bound, ParseError> {
+fn bind_register(register: &Register, scope: &Scope) -> Result<BoundRegister, ParseError> {
     Ok(match register {
         Register::Writes { key, value } => {
-            Bound::Writes(key.bind(scope, Within::Text)?, value.bind(scope, Within::Text)?)
+            BoundRegister::Writes(key.bind(scope, Within::Text)?, value.bind(scope, Within::Text)?)
         }
-        Register::Reads { key, value } => Bound::Reads(key.bind(scope, Within::Text)?, value.bind(scope)?),
+        Register::Reads { key, value } => {
+            BoundRegister::Reads(key.bind(scope, Within::Text)?, value.bind(scope)?)
+        }
     })
 }
 
-/// Whether a fault waits for a call to the disk from the start of the load on. The call may be one that only the first write makes.
+/// Whether a disk fault waits for a system call from the very start of the load. The call may be one that only the
+/// service's first write makes, so no write may be sent before the load to try out the checks.
 fn awaits_first_write(plan: &Plan) -> bool {
     const START_WINDOW_NS: u64 = 100_000_000;
     let mut early = plan.faults.iter().filter(|fault| fault.start < START_WINDOW_NS);

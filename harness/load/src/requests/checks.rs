@@ -1,4 +1,4 @@
-//! Lists the checks of a load's responses for the contract.
+//! Lists the checks on a load's responses for the *contract*, the stored description of what a trial tests.
 
 use tally_config::{RequestSpec, Service};
 use tally_history::CheckContract;
@@ -11,23 +11,28 @@ pub(super) fn of(name: &str, spec: &RequestSpec, service: &Service) -> Vec<Check
     let Some(scenario) = &spec.scenario else {
         let checks = service.checks_of(name, false);
         return checks
-            .map(|check| listed(&check.name, &check.that, None))
+            .map(|check| check_contract(&check.name, &check.that, None))
             .collect();
     };
 
-    let mut all = Vec::new();
+    let mut contracts = Vec::new();
+    // `number` counts only the measured steps, as the history does. `index` also counts the setup steps before them.
     for (number, (index, step)) in (0..).zip((scenario.login.start..).zip(scenario.measured())) {
         for check in checks_of(name, scenario, index, service) {
-            all.push(listed(&check.name, &check.that, Some(number)));
+            contracts.push(check_contract(&check.name, &check.that, Some(number)));
         }
         if let Some(check) = &step.check {
-            all.push(listed(&format!("{name}.{}", step.name), check, Some(number)));
+            contracts.push(check_contract(
+                &format!("{name}.{}", step.name),
+                check,
+                Some(number),
+            ));
         }
     }
-    all
+    contracts
 }
 
-fn listed(name: &str, that: &Check, step: Option<u16>) -> CheckContract {
+fn check_contract(name: &str, that: &Check, step: Option<u16>) -> CheckContract {
     CheckContract {
         name: name.to_owned(),
         that: that.text().to_owned(),

@@ -1,4 +1,4 @@
-//! The part of a trial's contract that describes its loads.
+//! Describes each load for the *contract*, the stored record that tells the checkers what to examine in a trial.
 
 use tally_config::{Experiment, Register, Scenario, Service};
 use tally_history::{LoadContract, ModelContract, ReadBackContract, group_sample};

@@ -19,19 +19,22 @@ pub(super) fn is_within(path: &str, name: &str) -> bool {
 pub(super) struct SecretKeys(BTreeSet<String>);
 
 impl SecretKeys {
-    /// The last key of each path that is `sent` as a credential, or by which `experiment` reads a field of a `secret` variable.
+    /// Collects the last key of dotted paths, skipping array indices: `auth.tokens.0` gives `tokens`.
+    ///
+    /// The paths are those `sent` as credentials, and those in the text of `experiment` that start at one of the
+    /// `secret_variables`.
     pub(super) fn new<'a>(
         experiment: &'a str,
         sent: impl IntoIterator<Item = &'a str>,
-        secret: &[&str],
+        secret_variables: &[&str],
     ) -> Self {
-        let read = experiment
+        let secret_paths = experiment
             .split(|c: char| !c.is_alphanumeric() && !"_-.".contains(c))
             .filter(|path| {
                 path.split_once('.')
-                    .is_some_and(|(name, _)| secret.contains(&name))
+                    .is_some_and(|(name, _)| secret_variables.contains(&name))
             });
-        let keys = read
+        let keys = secret_paths
             .chain(sent)
             .filter_map(|path| path.rsplit('.').find(|key| key.parse::<usize>().is_err()));
 
@@ -41,7 +44,7 @@ impl SecretKeys {
     /// The credentials inside `text`, which is the value of the variable `name`.
     pub(super) fn find(&self, name: &str, text: &str) -> Vec<String> {
         if !text.trim_start().starts_with(['{', '[']) {
-            return token_of(text)
+            return bearer_token(text)
                 .into_iter()
                 .chain(signatures(text).map(str::to_owned))
                 .collect();
@@ -49,14 +52,16 @@ impl SecretKeys {
         let root = serde_json::from_str(text).unwrap_or(Value::Null);
 
         let mut found = Vec::new();
-        let mut open = vec![(name, &root)];
-        while let Some((key, value)) = open.pop() {
+        let mut pending = vec![(name, &root)];
+        while let Some((key, value)) = pending.pop() {
             match value {
-                Value::Array(items) => open.extend(items.iter().map(|item| (key, item))),
-                Value::Object(fields) => open.extend(fields.iter().map(|(key, field)| (key.as_str(), field))),
+                Value::Array(items) => pending.extend(items.iter().map(|item| (key, item))),
+                Value::Object(fields) => {
+                    pending.extend(fields.iter().map(|(key, field)| (key.as_str(), field)));
+                }
                 Value::String(text) if self.contains(key) => {
                     found.push(text.clone());
-                    found.extend(token_of(text));
+                    found.extend(bearer_token(text));
                 }
                 Value::String(text) => found.extend(signatures(text).map(str::to_owned)),
                 Value::Number(number) if self.contains(key) => found.push(number.to_string()),
@@ -72,7 +77,7 @@ impl SecretKeys {
 }
 
 /// The token of `Bearer TOKEN`.
-fn token_of(text: &str) -> Option<String> {
+fn bearer_token(text: &str) -> Option<String> {
     let (scheme, token) = text.split_once(' ')?;
     scheme.eq_ignore_ascii_case("bearer").then(|| token.to_owned())
 }

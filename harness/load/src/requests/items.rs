@@ -50,7 +50,8 @@ impl Session {
     }
 }
 
-/// A request that was acknowledged or may have happened, from the first that declares an effect on. Any of them may change the item.
+/// A request that may have changed an item: it was acknowledged, or its outcome is unknown. Versions start at the first
+/// step that declares an `effect`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Version {
     /// The number of the request.

@@ -1,4 +1,9 @@
-//! What one check has been seen to detect, in the rehearsal and in the read-backs since.
+//! What Tally has learned about how one read-back check responds to the steps of a load.
+//!
+//! A *read-back* reads an *item* (what one iteration wrote, such as an order) to see whether the service kept it. A
+//! failed check does not always mean a lost write: with the steps create, pay and delete, `state == 'paid'` rightly
+//! fails after the first and the third. So the *rehearsal* runs the steps before the load, and notes what the check
+//! finds after each. Later read-backs add to these observations.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +20,7 @@ pub(crate) type Path = BTreeSet<usize>;
 pub(crate) struct Mismatch {
     /// `Changed` if the reply shows something of the item, and otherwise `Gone`.
     pub(crate) state: Found,
+    /// The parts of the check's condition, each with its result and the values that it read.
     pub(crate) clauses: Vec<Clause>,
 }
 
@@ -23,7 +29,7 @@ impl Mismatch {
     fn resembles(&self, other: &Self) -> bool {
         let mut pairs = self.clauses.iter().zip(&other.clauses);
         [self.state, other.state] == [Found::Changed; 2]
-            && pairs.all(|(own, other)| own.holds || !other.holds)
+            && pairs.all(|(clause, other)| clause.holds || !other.holds)
     }
 }
 
@@ -32,7 +38,7 @@ impl Mismatch {
 pub(crate) struct Deletion {
     pub(crate) steps: Vec<usize>,
     pub(crate) deleted: Mismatch,
-    /// The same item on its way to the state that the check wants.
+    /// How the same item failed the check earlier, before it reached the state that the check expects.
     pub(crate) unfinished: Vec<Mismatch>,
 }
 
@@ -50,7 +56,8 @@ impl Deletion {
                 .iter()
                 .zip(&state.clauses)
                 .zip(&self.deleted.clauses);
-            clauses.any(|((own, earlier), deleted)| !deleted.holds && own == earlier && own != deleted)
+            clauses
+                .any(|((clause, earlier), deleted)| !deleted.holds && clause == earlier && clause != deleted)
         })
     }
 }
@@ -67,7 +74,7 @@ pub(crate) struct Observations {
     pub(crate) unfinished: Vec<Mismatch>,
     /// By step with an `effect`: whether that has ever made a difference to the check.
     visibility: BTreeMap<usize, bool>,
-    /// It has held for a reply with content.
+    /// The check has passed for a reply that was not empty.
     pub(crate) has_seen_content: bool,
     /// It has failed for an item that was not written yet, or was deleted.
     pub(crate) has_seen_absence: bool,
@@ -82,6 +89,7 @@ pub(crate) struct Observations {
 }
 
 impl Observations {
+    /// Reduces `steps` to those that may change whether the check holds.
     pub(crate) fn path(&self, steps: impl IntoIterator<Item = usize>) -> Path {
         let matters =
             |step: &usize| !matches!(self.changes.get(step), Some(Change::Unchanged | Change::Update));
@@ -109,12 +117,12 @@ impl Observations {
         self.states.insert(path, Found::Kept);
     }
 
-    /// Whether `reply` shows a live item, although `steps` were seen to leave it deleted.
+    /// Whether a deleted item has come back: `reply` shows a live item, although `steps` deleted it in the rehearsal.
     pub(crate) fn has_returned(&self, steps: &[usize], reply: &Mismatch) -> bool {
         let flips_check =
             |step: &&usize| matches!(self.changes.get(*step), Some(Change::Write | Change::Delete));
         // A delete may do something else to an item for which the check has never held.
-        let alike = self.deletions.iter().filter(|deletion| {
+        let comparable = self.deletions.iter().filter(|deletion| {
             deletion.steps.last() == steps.last()
                 && deletion
                     .steps
@@ -122,15 +130,15 @@ impl Observations {
                     .filter(flips_check)
                     .all(|step| steps.contains(step))
         });
-        // True if there is at least one such deletion, and the reply undoes all of them.
-        alike.map(|deletion| deletion.is_undone_in(reply)).min() == Some(true)
+        let mut comparable = comparable.peekable();
+        comparable.peek().is_some() && comparable.all(|deletion| deletion.is_undone_in(reply))
     }
 
     /// Whether `reply` fails the check only by values that a rehearsed item had before one of its steps.
     pub(crate) fn is_unfinished(&self, reply: &Mismatch) -> bool {
         self.unfinished.iter().any(|state| {
             let mut pairs = reply.clauses.iter().zip(&state.clauses);
-            reply.resembles(state) && pairs.all(|(own, earlier)| own.holds || own == earlier)
+            reply.resembles(state) && pairs.all(|(clause, earlier)| clause.holds || clause == earlier)
         })
     }
 

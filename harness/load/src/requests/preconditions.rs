@@ -1,4 +1,7 @@
 //! Refuses experiments that a correct service could not pass, because their requests break what a checker assumes.
+//!
+//! For example, if two writes give a key the same value, a read cannot show which of them it saw. And if two writes go
+//! to the same item, reading back the first finds the value of the second, which looks like a lost write.
 
 use std::collections::HashSet;
 
@@ -32,12 +35,13 @@ pub(super) fn check(
         let requests = || (0..planned.requests as u32).map(|ordinal| RequestPosition { load, ordinal, n: 0 });
         if has_reads
             && let Some(Register::Writes { key, value }) = &spec.register
-            && !is_unique([key, value])
+            && !is_unique_per_request([key, value])
         {
             let mut writes = requests().filter_map(|position| match loads.register_op(position)? {
                 RegisterOp::Write { key, value } => Some((key, value)),
                 RegisterOp::Read { .. } => None,
             });
+            // `replace` returns the earlier entry if the set already had this write.
             if let Some((key, value)) = writes.find_map(|write| written.replace(write)) {
                 let (key, value) = (transcript::excerpt(&key), transcript::excerpt(&value));
                 return Err(TrialError::input(
@@ -53,16 +57,16 @@ pub(super) fn check(
             let is_shared = check
                 .after
                 .as_ref()
-                .is_some_and(|after| !is_unique(after.request.templates()));
+                .is_some_and(|after| !is_unique_per_request(after.request.templates()));
             if !is_shared || !check.that.singles_out_a_request() {
                 continue;
             }
 
-            let mut read = HashSet::new();
+            let mut read_requests = HashSet::new();
             let is_repeated = |position: &RequestPosition| {
                 let mut bytes = Vec::new();
                 loads.values(*position, |values| bound.request.write(values, &mut bytes));
-                !read.insert(bytes)
+                !read_requests.insert(bytes)
             };
             if let Some(position) = requests().find(is_repeated) {
                 let request = loads.masking_row(position, || {
@@ -81,12 +85,14 @@ pub(super) fn check(
     Ok(())
 }
 
-/// An interrupted write has no response to capture from, and only a new item shows by its absence that nothing was written.
+/// Fails unless an `atomic` check can look up a write that got no response. There is nothing to capture from such a
+/// write, and an absent item proves that nothing was written only if the item is new, so it must be named by `{{ id
+/// }}`.
 fn check_atomic(check: &ServiceCheck, is_scenario: bool) -> Result<(), TrialError> {
     let Some(after) = check.after.as_ref().filter(|after| after.atomic) else {
         return Ok(());
     };
-    let mut item = after
+    let mut item_names = after
         .request
         .body
         .iter()
@@ -99,7 +105,7 @@ fn check_atomic(check: &ServiceCheck, is_scenario: bool) -> Result<(), TrialErro
         .cloned()
         .chain(check.that.names())
         .chain(after.count.iter().flat_map(|count| count.names()));
-    if !is_scenario && item.any(|name| *name == Name::Id) && names.all(|name| name != Name::Captured) {
+    if !is_scenario && item_names.any(|name| *name == Name::Id) && names.all(|name| name != Name::Captured) {
         return Ok(());
     }
     Err(TrialError::input(
@@ -112,7 +118,7 @@ fn check_atomic(check: &ServiceCheck, is_scenario: bool) -> Result<(), TrialErro
 }
 
 /// Whether the templates differ for any two requests.
-fn is_unique<'a>(templates: impl IntoIterator<Item = &'a Template>) -> bool {
+fn is_unique_per_request<'a>(templates: impl IntoIterator<Item = &'a Template>) -> bool {
     let mut names = templates.into_iter().flat_map(Template::names);
     names.any(|name| matches!(name, Name::Id | Name::Number | Name::Captured))
 }

@@ -7,7 +7,7 @@ use tally_request::{BoundCheck, Check, ParseError, Request, Scope, Template};
 
 use super::variables::{Assignment, assignments, indices, variable};
 
-/// Targets are indices of instructions.
+/// One action of a virtual user. Jump targets are indices of instructions; steps and variables are given by index too.
 #[derive(Debug)]
 pub(crate) enum Instruction {
     /// Goes on only if these variables have values.
@@ -37,6 +37,7 @@ pub(crate) struct Loop {
     /// The steps in it.
     pub(crate) steps: Range<usize>,
     pub(crate) repeat: Option<Repeat>,
+    /// The loop variable, and the list whose elements it takes.
     pub(crate) each: Option<Assignment>,
     pub(crate) as_long_as: Option<BoundCheck>,
     pub(crate) until: Option<BoundCheck>,
@@ -46,7 +47,7 @@ pub(crate) struct Loop {
 pub(crate) struct Program {
     pub(crate) instructions: Vec<Instruction>,
     pub(crate) loops: Vec<Loop>,
-    /// Where each part begins.
+    /// The index of the first instruction of the setup. The next three fields give the same for the other parts.
     pub(crate) setup: usize,
     pub(crate) login: usize,
     pub(crate) iteration: usize,
@@ -65,10 +66,10 @@ impl Program {
         };
         let [setup, login, teardown] = spec.flows_around();
         Ok(Self {
-            setup: compiler.part(&setup)?,
-            login: compiler.part(&login)?,
-            iteration: compiler.part(&spec.flow)?,
-            teardown: compiler.part(&teardown)?,
+            setup: compiler.compile_part(&setup)?,
+            login: compiler.compile_part(&login)?,
+            iteration: compiler.compile_part(&spec.flow)?,
+            teardown: compiler.compile_part(&teardown)?,
             ..compiler.program
         })
     }
@@ -76,7 +77,7 @@ impl Program {
     pub(crate) fn has_parallel_steps(&self) -> bool {
         self.instructions
             .iter()
-            .any(|one| matches!(one, Instruction::Send(steps) if steps.len() > 1))
+            .any(|instruction| matches!(instruction, Instruction::Send(steps) if steps.len() > 1))
     }
 }
 
@@ -97,7 +98,7 @@ impl Compiler<'_> {
         self.next_index() - 1
     }
 
-    /// Makes the next instruction the target of the one `at`.
+    /// Points the jump at index `at`, which was pushed with the placeholder target 0, to the next instruction.
     fn patch_jump(&mut self, at: usize) {
         let next_index = self.next_index();
         if let Instruction::Jump(target) | Instruction::JumpUnless(_, target) | Instruction::Pass(target) =
@@ -107,7 +108,8 @@ impl Compiler<'_> {
         }
     }
 
-    fn part(&mut self, flow: &[Vec<Branch>]) -> Result<usize, ParseError> {
+    /// Compiles the setup, login, iteration or teardown, and returns the index of its first instruction.
+    fn compile_part(&mut self, flow: &[Vec<Branch>]) -> Result<usize, ParseError> {
         let start = self.next_index();
         for (salt, choice) in (0..).zip(flow) {
             self.choice(choice, salt)?;
@@ -116,6 +118,7 @@ impl Compiler<'_> {
         Ok(start)
     }
 
+    /// Compiles a nested flow. Bit 32 keeps the salts of its random choices apart from those of the top level.
     fn flow(&mut self, flow: &[Vec<Branch>]) -> Result<(), ParseError> {
         flow.iter()
             .try_for_each(|choice| self.choice(choice, 1 << 32 | self.next_index() as u64))
@@ -127,12 +130,12 @@ impl Compiler<'_> {
         }
         // A placeholder, which becomes `Choose` once the targets are known.
         let at = self.push(Instruction::End);
-        let mut sum = 0;
+        let mut cumulative_weight = 0;
         let mut targets = Vec::new();
         let mut exits = Vec::new();
         for branch in choice {
-            sum += u64::from(branch.weight);
-            targets.push((sum, self.next_index()));
+            cumulative_weight += u64::from(branch.weight);
+            targets.push((cumulative_weight, self.next_index()));
             self.branch(branch)?;
             exits.push(self.push(Instruction::Jump(0)));
         }
@@ -154,12 +157,12 @@ impl Compiler<'_> {
             return Ok(());
         };
         let Some(condition) = self.condition(block.condition.as_ref())? else {
-            return self.passes(block, branch);
+            return self.compile_block(block, branch);
         };
-        let test = self.push(Instruction::JumpUnless(condition, 0));
-        self.passes(block, branch)?;
+        let jump_to_otherwise = self.push(Instruction::JumpUnless(condition, 0));
+        self.compile_block(block, branch)?;
         let exit = self.push(Instruction::Jump(0));
-        self.patch_jump(test);
+        self.patch_jump(jump_to_otherwise);
         self.flow(&block.otherwise)?;
         self.patch_jump(exit);
         Ok(())
@@ -173,7 +176,8 @@ impl Compiler<'_> {
         check.bind(self.scope).map(Some)
     }
 
-    fn passes(&mut self, block: &Block, branch: &Branch) -> Result<(), ParseError> {
+    /// Compiles the content of a block, inside a loop if the block repeats.
+    fn compile_block(&mut self, block: &Block, branch: &Branch) -> Result<(), ParseError> {
         let mut loop_start = None;
         if block.is_loop() {
             self.require(block.each.as_slice(), Vec::new());
@@ -225,7 +229,8 @@ impl Compiler<'_> {
         self.push(Instruction::Send(steps));
     }
 
-    /// Requires the variables that `set` reads, and those that are `needed` after it.
+    /// Emits a `Require` for the variables that must have a value before the assignments in `set` run: those that they
+    /// read, and those `needed` afterwards, unless `set` assigns them first.
     fn require(&mut self, set: &[(String, Template)], mut needed: Vec<usize>) {
         for (name, value) in set.iter().rev() {
             needed.retain(|other| *other != variable(name, self.scope));

@@ -1,4 +1,8 @@
-//! A read-back check, bound to one load.
+//! A *read-back* check: a request that reads an acknowledged write again, and a condition that shows whether the
+//! service kept it.
+//!
+//! For example, `GET /orders/{{ id }}` reads back the *item* that `PUT /orders/{{ id }}` wrote. The placeholders that
+//! the check uses decide what its result can prove, so they are classified here, once for each load.
 
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -16,13 +20,16 @@ pub(crate) struct ReadBackCheck {
     pub(crate) request: PreparedRequest,
     /// The request as the experiment has it.
     pub(crate) line: String,
+    /// The condition that the response must meet.
     pub(crate) that: BoundCheck,
+    /// Extracts how many copies of the item there are, to detect a write that was applied twice.
     pub(crate) count: Option<BoundCheck>,
     /// How long a write may take to appear.
     pub(crate) within: Duration,
     /// Whether the experiment gives writes time to appear, by a `within` of its own.
     pub(crate) is_eventual: bool,
     pub(crate) on_all_nodes: bool,
+    /// Whether the check has `atomic`, and so also reads back writes that got no response.
     pub(crate) is_atomic: bool,
     /// The names by which its path or body selects the item.
     pub(crate) item: Vec<Name>,
@@ -77,6 +84,7 @@ impl ReadBackCheck {
         };
 
         let item = after.request.body.iter().chain([&after.request.path]);
+        // Every second piece lies outside the condition's string literals.
         let mut unquoted = check.that.text().split(['\'', '"']).step_by(2);
         if after.request.line().starts_with("HEAD ")
             && unquoted.any(|code| code.contains("body") || code.contains("json("))
@@ -105,11 +113,11 @@ impl ReadBackCheck {
             .map(|name| name.among(&scope.variables))
             .collect();
         let is_constant = names.iter().all(is_fixed);
-        let is_sought = |name: Name| is_per_iteration(&name) && !request_names.contains(&name);
+        let is_compared_but_not_sent = |name: Name| is_per_iteration(&name) && !request_names.contains(&name);
         let may_be_search = names
             .iter()
             .map(|name| name.among(&scope.variables))
-            .any(is_sought)
+            .any(is_compared_but_not_sent)
             && !request_names
                 .iter()
                 .any(|name| matches!(name, Name::Id | Name::Number | Name::Captured));

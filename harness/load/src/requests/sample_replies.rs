@@ -1,4 +1,5 @@
-//! Tries a read-back's check on made-up replies, to learn what it demands.
+//! Evaluates a read-back check (one that reads a write again later) on made-up replies, to learn whether it expects the
+//! written item to be present or absent.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ pub(crate) fn holds_only_if_absent(check: &ReadBackCheck, values: &Values<'_>) -
         |contents: &[Option<&str>]| contents.iter().any(|content| passes(check, values, *content));
     let n = values.n.to_string();
     let id = format!("\"{}\"", values.id);
-    any_passes(&[None, Some("0")]) && !any_passes(&[Some("1"), Some(&n), Some(&id)])
+    let passes_if_absent = any_passes(&[None, Some("0")]);
+    passes_if_absent && !any_passes(&[Some("1"), Some(&n), Some(&id)])
 }
 
 /// Whether the check passes for a reply of its protocol that has the JSON value `content`, or for the empty reply.
@@ -27,6 +29,7 @@ pub(crate) fn passes(check: &ReadBackCheck, values: &Values<'_>, content: Option
         (Some(_), None) => "null".to_owned(),
         (_, content) => content.unwrap_or_default().to_owned(),
     };
+    // Command protocols have a syntax, gRPC has a call, and HTTP has neither.
     let status = match (syntax, request.bound.call(), content) {
         (Some(_), ..) => Status::OK,
         (None, Some(_), None) => Status::Grpc(Code::NOT_FOUND),

@@ -1,4 +1,8 @@
 //! The steps of a scenario, with everything resolved that is the same for all users.
+//!
+//! A scenario has a setup, a login for each virtual user, the iteration that users repeat, and a teardown. What one
+//! iteration writes, such as an order, is an *item*; a *read-back* reads it again later to check that the service kept
+//! it. Variables are referred to by their index.
 
 use std::collections::BTreeSet;
 use std::sync::OnceLock;
@@ -16,7 +20,7 @@ use super::items::{Item, Items, Session, Version};
 use super::origins;
 use super::program::Program;
 use super::variables::{Assignment, assignments, indices, variable};
-use super::{BoundLoad, ReadBackCheck, RequestPosition, flawed, holds};
+use super::{BoundLoad, ReadBackCheck, RequestPosition, check_grpc_fields, flawed};
 use crate::access::Access;
 use crate::body_files::searchable;
 use crate::credential_names::is_credential_name;
@@ -32,10 +36,11 @@ pub(crate) struct BoundStep {
     pub(crate) origin: Option<usize>,
     /// If it follows a captured URL: its request for another origin, without the credentials.
     pub(crate) foreign: Option<PreparedRequest>,
+    /// The variables that are assigned before the request is sent.
     pub(crate) set: Vec<Assignment>,
-    /// Each with the name of its metric.
+    /// The name of each custom metric, and the expression that extracts its sample.
     pub(crate) metrics: Vec<(String, BoundCheck)>,
-    /// Each with the index of its variable.
+    /// The index of each captured variable, and the expression that extracts its value.
     pub(crate) captures: Vec<(usize, BoundCheck)>,
     /// Without its response, a read-back does not know where the item is or what it should contain.
     pub(crate) needs_response: bool,
@@ -58,9 +63,9 @@ impl BoundStep {
         let full_name = format!("{name}.{}", step.name);
 
         let mut request = requests[index].clone();
-        let common = service.headers.iter().filter(|_| origin.is_none());
+        let target_headers = service.headers.iter().filter(|_| origin.is_none());
         if step.stream.is_some()
-            && !common
+            && !target_headers
                 .chain(&request.headers)
                 .any(|(name, _)| name.eq_ignore_ascii_case("accept"))
         {
@@ -130,8 +135,8 @@ impl BoundStep {
     }
 }
 
-/// `request` for an origin that a response chooses. It has neither the load's headers, apart from those of its body, nor any of its
-/// own that holds a credential. `authority` stands in until that origin is known.
+/// Prepares `request` for a captured URL that leads to another server. Removes the headers that hold credentials, and
+/// those inherited from the load except `Content-*`. `authority` is a placeholder until that server is known.
 fn bind_foreign(
     request: &Request,
     spec: &Scenario,
@@ -143,8 +148,8 @@ fn bind_foreign(
         Name::Cookie(_) => true,
         Name::Environment(name) | Name::Row(name) => suggests_credential(name),
         Name::Variable(name) => {
-            let mut of_login = spec.steps[spec.login.clone()].iter().flat_map(Step::variables);
-            suggests_credential(name) || of_login.any(|own| own == name)
+            let mut login_variables = spec.steps[spec.login.clone()].iter().flat_map(Step::variables);
+            suggests_credential(name) || login_variables.any(|login_variable| login_variable == name)
         }
         _ => false,
     };
@@ -178,8 +183,8 @@ pub(crate) struct BoundScenario {
     pub(crate) counters: [Option<usize>; 3],
     /// The variables that outlast an iteration: those of the setup and the login.
     pub(crate) lasting: Vec<usize>,
-    /// Those that a new login replaces for a read-back.
-    of_login: Vec<usize>,
+    /// The variables that are replaced when a user logs in again for a read-back.
+    login_variables: Vec<usize>,
     /// The variables and the columns that hold credentials.
     pub(crate) secrets: Vec<usize>,
     secret_columns: Vec<usize>,
@@ -204,16 +209,15 @@ pub(super) fn checks_of<'a>(
     index: usize,
     service: &'a Service,
 ) -> impl Iterator<Item = &'a tally_config::ServiceCheck> {
-    let is_iterated = (spec.login.end..spec.teardown).contains(&index);
+    let is_in_iteration = (spec.login.end..spec.teardown).contains(&index);
     let full_name = Some(format!("{name}.{}", spec.steps[index].name));
-    let own = service
+    let step_checks = service
         .checks
         .iter()
         .filter(move |check| check.after.is_none() && check.load == full_name);
-    service
-        .checks_of(name, false)
-        .filter(move |_| is_iterated)
-        .chain(own)
+    // The checks of the whole load do not apply to its setup, login and teardown.
+    let load_checks = service.checks_of(name, false).filter(move |_| is_in_iteration);
+    load_checks.chain(step_checks)
 }
 
 /// Binds the load `name`, which has a scenario.
@@ -252,8 +256,8 @@ pub(super) fn bind(
         // With a login, rows belong to users.
         Name::Row(_) => spec.login.is_empty(),
         _ => index_of(name).is_some_and(|index| {
-            let [_, iteration, of_user] = scenario.counters;
-            !scenario.lasting.contains(&index) || [iteration, of_user].contains(&Some(index))
+            let [_, iteration, user_iteration] = scenario.counters;
+            !scenario.lasting.contains(&index) || [iteration, user_iteration].contains(&Some(index))
         }),
     };
 
@@ -268,7 +272,7 @@ pub(super) fn bind(
     }
     for check in &mut read_backs {
         check.request.bound.drop_emptied(&spec.headers);
-        holds(&check.name, &check.that, check.request.bound.call().into_iter())?;
+        check_grpc_fields(&check.name, &check.that, check.request.bound.call().into_iter())?;
     }
 
     Ok(BoundLoad {
@@ -328,13 +332,13 @@ impl BoundScenario {
                 .any(|name| compared.contains(&variable(name, scope)));
             let conditions = bound.load.checks.iter().map(|(_, check)| check);
             for condition in conditions.chain(bound.captures.iter().map(|(_, from)| from)) {
-                holds(&full_name, condition, bound.request().bound.call().into_iter())?;
+                check_grpc_fields(&full_name, condition, bound.request().bound.call().into_iter())?;
             }
             steps.push(bound);
         }
 
-        let part = serde_json::json!([spec, searchable(requests), service.headers, service.checks]);
-        let secrets = secret_variables(spec, requests, &part, scope);
+        let definition = serde_json::json!([spec, searchable(requests), service.headers, service.checks]);
+        let secrets = secret_variables(spec, requests, &definition, scope);
         let writes = steps
             .iter()
             .zip(&spec.steps)
@@ -358,11 +362,11 @@ impl BoundScenario {
             .chain(&spec.counters)
             .map(|name| variable(name, scope))
             .collect();
-        let of_steps: Vec<&String> = spec.steps[spec.login.clone()]
+        let set_by_login_steps: Vec<&String> = spec.steps[spec.login.clone()]
             .iter()
             .flat_map(Step::variables)
             .collect();
-        let iterated = spec.variables_of(&spec.flow);
+        let set_by_iteration = spec.variables_of(&spec.flow);
         program.tested.retain(|variable| !lasting.contains(variable));
 
         let following = requests
@@ -379,9 +383,9 @@ impl BoundScenario {
             set,
             program,
             lasting,
-            of_login: login
+            login_variables: login
                 .iter()
-                .filter(|name| of_steps.contains(name) || !iterated.contains(name))
+                .filter(|name| set_by_login_steps.contains(name) || !set_by_iteration.contains(name))
                 .map(|name| variable(name, scope))
                 .collect(),
             counters: COUNTERS.map(|name| {
@@ -390,10 +394,10 @@ impl BoundScenario {
                     .any(|used| used == name)
                     .then(|| variable(name, scope))
             }),
-            secret_keys: secret_keys(&secrets, &part, scope),
+            secret_keys: secret_keys(&secrets, &definition, scope),
             names: scope.variables.clone(),
             secrets,
-            secret_columns: secret_columns(&scope.columns, &part),
+            secret_columns: secret_columns(&scope.columns, &definition),
             key,
             blank: Session {
                 variables: vec![Cell::empty(CellType::Unset); scope.variables.len()],
@@ -426,12 +430,12 @@ impl BoundScenario {
     /// Gives `session` the credentials of a later `login` of its user.
     pub(crate) fn adopt_login(&self, session: &mut Session, login: &Session) {
         session.cookies = login.cookies.clone();
-        for index in &self.of_login {
+        for index in &self.login_variables {
             session.variables[*index] = login.variables[*index].clone();
         }
     }
 
-    /// A write as evidence.
+    /// The text of the write at `position`, with credentials masked, for reports.
     pub(super) fn as_sent(&self, position: RequestPosition, rows: &Rows) -> Option<String> {
         let item = self.items.get(position.ordinal)?;
         let version = item.versions.iter().find(|version| version.n == position.n)?;
@@ -454,12 +458,16 @@ impl BoundScenario {
         );
         let cookies = values.cookies.into_iter().flat_map(CookieJar::values);
         // A request may carry a decoded copy, as that of an XSRF cookie.
-        let forms = |text: &str| {
+        let raw_and_decoded = |text: &str| {
             [text.to_owned()]
                 .into_iter()
                 .chain(text.contains('%').then(|| url_decode(text)))
         };
-        let mut secrets: Vec<String> = cells.map(Cell::text).chain(cookies).flat_map(forms).collect();
+        let mut secrets: Vec<String> = cells
+            .map(Cell::text)
+            .chain(cookies)
+            .flat_map(raw_and_decoded)
+            .collect();
 
         for (variable, value) in values.variables.iter().enumerate() {
             secrets.extend(self.secrets_inside(variable, value));
@@ -473,32 +481,32 @@ impl BoundScenario {
     }
 }
 
-fn secret_keys(secrets: &[usize], part: &serde_json::Value, scope: &Scope) -> SecretKeys {
+fn secret_keys(secrets: &[usize], definition: &serde_json::Value, scope: &Scope) -> SecretKeys {
     let names: Vec<&str> = secrets
         .iter()
         .map(|index| scope.variables[*index].as_str())
         .collect();
-    SecretKeys::new(&part.to_string(), credential_sources(part), &names)
+    SecretKeys::new(&definition.to_string(), credential_sources(definition), &names)
 }
 
-/// The columns that have the name of a credential, or that `part` of the experiment sends as one.
-pub(super) fn secret_columns(columns: &[String], part: &impl serde::Serialize) -> Vec<usize> {
+/// The columns that have the name of a credential, or that the load's `definition` sends as one.
+pub(super) fn secret_columns(columns: &[String], definition: &impl serde::Serialize) -> Vec<usize> {
     if columns.is_empty() {
         return Vec::new();
     }
-    let part = serde_json::to_value(part).unwrap_or_default();
-    let sources = credential_sources(&part);
+    let definition = serde_json::to_value(definition).unwrap_or_default();
+    let sources = credential_sources(&definition);
     let sent = (0..columns.len()).filter(|index| {
-        let own = format!("row.{}", columns[*index]);
+        let placeholder = format!("row.{}", columns[*index]);
         sources
             .iter()
-            .any(|name| *name == "row" || name.eq_ignore_ascii_case(&own))
+            .any(|name| *name == "row" || name.eq_ignore_ascii_case(&placeholder))
     });
-    Vec::from_iter(credentials(columns).chain(sent).collect::<BTreeSet<_>>())
+    Vec::from_iter(credential_indices(columns).chain(sent).collect::<BTreeSet<_>>())
 }
 
 /// The indices of the names that suggest a credential.
-fn credentials(names: &[String]) -> impl Iterator<Item = usize> {
+fn credential_indices(names: &[String]) -> impl Iterator<Item = usize> {
     (0..names.len()).filter(|index| is_credential_name(&names[*index]))
 }
 
@@ -506,7 +514,7 @@ fn credentials(names: &[String]) -> impl Iterator<Item = usize> {
 fn secret_variables(
     spec: &Scenario,
     requests: &[Request],
-    part: &serde_json::Value,
+    definition: &serde_json::Value,
     scope: &Scope,
 ) -> Vec<usize> {
     let captures = spec.steps.iter().flat_map(|step| &step.captures);
@@ -524,7 +532,7 @@ fn secret_variables(
         .filter(|(name, _)| is_credential_header(name));
     let sent = indices(headers.flat_map(|(_, value)| value.names()), scope);
 
-    let sources = credential_sources(part);
+    let sources = credential_sources(definition);
     let all = named
         .chain(
             scope
@@ -534,6 +542,6 @@ fn secret_variables(
         )
         .map(|name| variable(name, scope))
         .chain(sent)
-        .chain(credentials(&scope.variables));
+        .chain(credential_indices(&scope.variables));
     Vec::from_iter(all.collect::<BTreeSet<_>>())
 }

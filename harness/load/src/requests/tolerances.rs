@@ -1,4 +1,4 @@
-//! Which responses of a load share a limit on failed checks.
+//! Groups a load's steps by their `tolerate` limit: the share of responses that may fail a check.
 
 use tally_config::{RequestSpec, Service};
 use tally_history::Tolerance;
@@ -8,13 +8,15 @@ use super::steps::checks_of;
 /// A step with `tolerate` has its own limit. The load's covers the other steps that can fail a check, so that unchecked ones do
 /// not dilute the share.
 pub(super) fn of(name: &str, spec: &RequestSpec, service: &Service) -> Vec<Tolerance> {
-    let mut all = Vec::new();
-    let mut shared = Vec::new();
+    let mut tolerances = Vec::new();
+    let mut steps_under_load_limit = Vec::new();
     if let Some(scenario) = &spec.scenario {
         let polled = scenario.polled_steps();
+        // `number` counts only the measured steps, as the history does. `index` also counts the setup steps before
+        // them.
         for (number, (index, step)) in (0..).zip((scenario.login.start..).zip(scenario.measured())) {
             if let Some(millionths) = step.tolerate {
-                all.push(Tolerance {
+                tolerances.push(Tolerance {
                     name: format!("{name}.{}", step.name),
                     steps: vec![number],
                     millionths,
@@ -25,14 +27,14 @@ pub(super) fn of(name: &str, spec: &RequestSpec, service: &Service) -> Vec<Toler
                 || !step.captures.is_empty()
                 || checks_of(name, scenario, index, service).next().is_some()
             {
-                shared.push(number);
+                steps_under_load_limit.push(number);
             }
         }
     }
-    all.extend(spec.tolerate.map(|millionths| Tolerance {
+    tolerances.extend(spec.tolerate.map(|millionths| Tolerance {
         name: name.to_owned(),
-        steps: shared,
+        steps: steps_under_load_limit,
         millionths,
     }));
-    all
+    tolerances
 }

@@ -35,11 +35,12 @@ pub(super) fn assignments(set: &[(String, Template)], scope: &Scope) -> Result<V
     set.iter().map(bind).collect()
 }
 
-/// The index of a variable; they are sorted.
+/// The index of the variable `name` in the sorted list of `scope`.
 pub(super) fn variable(name: &str, scope: &Scope) -> usize {
     scope.variables.partition_point(|other| other.as_str() < name)
 }
 
+/// The indices of those `names` that are variables.
 pub(super) fn indices<'a>(
     names: impl Iterator<Item = &'a Name>,
     scope: &Scope,

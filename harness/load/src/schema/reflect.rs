@@ -40,8 +40,8 @@ pub(crate) fn ask(
             line: format!("GRPC grpc.reflection.{version}.ServerReflection/ServerReflectionInfo"),
         };
         match reflection.schema() {
-            Err(Refusal::Unknown) => reason = "it has no reflection".to_owned(),
-            Err(Refusal::Other(why)) => {
+            Err(QueryError::Unimplemented) => reason = "it has no reflection".to_owned(),
+            Err(QueryError::Other(why)) => {
                 reason = why;
                 break;
             }
@@ -56,13 +56,13 @@ pub(crate) fn ask(
 }
 
 /// Why a query failed.
-enum Refusal {
+enum QueryError {
     /// The server does not know the service.
-    Unknown,
+    Unimplemented,
     Other(String),
 }
 
-impl From<String> for Refusal {
+impl From<String> for QueryError {
     fn from(why: String) -> Self {
         Self::Other(why)
     }
@@ -78,7 +78,7 @@ struct Reflection<'a> {
 
 impl Reflection<'_> {
     /// All files of all services, and what they import.
-    fn schema(&self) -> Result<Schema, Refusal> {
+    fn schema(&self) -> Result<Schema, QueryError> {
         let response = self.query(&json!({ "listServices": "*" }))?;
         let services = response
             .pointer("/listServicesResponse/service")
@@ -89,15 +89,15 @@ impl Reflection<'_> {
             .filter_map(|service| service["name"].as_str());
         let mut files = Files::default();
         for name in names.filter(|name| !name.starts_with("grpc.reflection.")) {
-            self.take(&json!({ "fileContainingSymbol": name }), &mut files)?;
+            self.fetch_files(&json!({ "fileContainingSymbol": name }), &mut files)?;
         }
         let mut requested = BTreeSet::new();
-        let next = |files: &Files, requested: &BTreeSet<String>| {
+        let next_missing_import = |files: &Files, requested: &BTreeSet<String>| {
             let missing = files.missing().find(|name| !requested.contains(*name));
             missing.map(str::to_owned)
         };
-        while let Some(missing) = next(&files, &requested) {
-            self.take(&json!({ "fileByFilename": missing }), &mut files)?;
+        while let Some(missing) = next_missing_import(&files, &requested) {
+            self.fetch_files(&json!({ "fileByFilename": missing }), &mut files)?;
             requested.insert(missing);
             if requested.len() > MAX_FILES {
                 return Err(format!("it has more than {MAX_FILES} files").into());
@@ -106,7 +106,7 @@ impl Reflection<'_> {
         Ok(files.reflected_schema()?)
     }
 
-    fn take(&self, query: &Value, files: &mut Files) -> Result<(), Refusal> {
+    fn fetch_files(&self, query: &Value, files: &mut Files) -> Result<(), QueryError> {
         let response = self.query(query)?;
         let found = response
             .pointer("/fileDescriptorResponse/fileDescriptorProto")
@@ -117,8 +117,8 @@ impl Reflection<'_> {
         Ok(())
     }
 
-    fn query(&self, query: &Value) -> Result<Value, Refusal> {
-        let invalid = |invalid: tally_request::ParseError| Refusal::Other(invalid.to_string());
+    fn query(&self, query: &Value) -> Result<Value, QueryError> {
+        let invalid = |invalid: tally_request::ParseError| QueryError::Other(invalid.to_string());
         let mut request = Request::parse(&self.line).map_err(invalid)?;
         request.body = Some(Template::literal(&query.to_string()));
         let request = PreparedRequest::new(&request, self.service, &self.scope, &self.url.authority())
@@ -127,7 +127,7 @@ impl Reflection<'_> {
             .fetch(self.endpoint, "methods", self.scope.timeout)
             .map_err(|error| error.to_string())?;
         match request.protocol.error(&response) {
-            _ if grpc::code(&response) == Code::UNIMPLEMENTED => return Err(Refusal::Unknown),
+            _ if grpc::code(&response) == Code::UNIMPLEMENTED => return Err(QueryError::Unimplemented),
             (Some(code), text) => return Err(format!("{code}: {text}").into()),
             (None, _) => {}
         }
