@@ -1,4 +1,8 @@
 //! `tally check RUN...`: checks stored histories again with the current checker and the options of the run.
+//!
+//! A run consists of trials, and each trial has a *history* of its requests and responses. Checking yields *claims*:
+//! statements that hold, fail or are unknown, and that together decide the verdict. A *gap* is a missing part of the
+//! record, which rules out a pass.
 
 mod history;
 
@@ -81,16 +85,16 @@ pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {
             .map_err(|error| (Exit::BadInput, error.to_string()))
             .and_then(|run| check_run(&run, args, output));
         match checked {
-            Ok((worse, report)) => {
-                exit = exit.worse(worse);
+            Ok((run_exit, report)) => {
+                exit = exit.worse(run_exit);
                 reports.push(report);
             }
-            Err((worse, problem)) => {
+            Err((run_exit, problem)) => {
                 output.error(
                     &problem,
                     Some("runs are named `latest`, `burst/latest`, or by their path; a history in a file needs --model"),
                 );
-                exit = exit.worse(worse);
+                exit = exit.worse(run_exit);
             }
         }
     }
@@ -100,16 +104,16 @@ pub(crate) fn run(args: &Check, global: &Global, output: &Output) -> Exit {
 }
 
 /// The verdict of a run with its JSON report, or the exit code with the reason why the run cannot be checked.
-type Checked = Result<(Exit, Value), (Exit, String)>;
+type CheckOutcome = Result<(Exit, Value), (Exit, String)>;
 
-fn check_run(run: &RunReader, args: &Check, output: &Output) -> Checked {
+fn check_run(run: &RunReader, args: &Check, output: &Output) -> CheckOutcome {
     let unreadable = |error: HistoryError| (Exit::Environment, error.to_string());
     let stored = run.trials().map_err(unreadable)?;
     if stored.is_empty() {
         return Err((Exit::BadInput, format!("{} has no trial to check", run.id())));
     }
     let status = run.record().status;
-    let mut gaps = gaps(run, stored.len());
+    let mut gaps = record_gaps(run, stored.len());
     let changed = run.changed().map_err(unreadable)?;
     // A run that has not finished has no results, and edited ones prove nothing.
     let mut results: Option<RunReport> = run.document(Document::Results).ok();
@@ -178,7 +182,7 @@ fn check_run(run: &RunReader, args: &Check, output: &Output) -> Checked {
         }
         trials.push(report);
     }
-    // An edited report is mentioned, but only the record is checked here.
+    // Every edited file is mentioned below, but only an edit to a file that the checker reads affects the verdict.
     let edits = if changed.iter().any(|file| is_evidence(file)) {
         describe_changes(&changed)
     } else {
@@ -217,7 +221,7 @@ struct Resolved {
 }
 
 /// Why parts of a run cannot be checked, even if the rest is correct.
-fn gaps(run: &RunReader, stored_trials: usize) -> Vec<String> {
+fn record_gaps(run: &RunReader, stored_trials: usize) -> Vec<String> {
     let mut gaps = Vec::new();
     let why_unfinished = match run.record().status {
         RunStatus::Complete => None,

@@ -109,13 +109,14 @@ pub fn parse(
     plugin: Option<&dyn CommandPlugin>,
 ) -> Result<ArgMatches, clap::Error> {
     let (mut cli, words) = (definition(plugin), Vec::from_iter(words));
+    // `tally --help` prints a short overview, while `tally help` keeps clap's full text.
     if !words.iter().any(|word| word == "help") {
         let overview = crate::overview::overview(&cli);
         cli = cli.override_help(overview);
     }
     let matches = cli
         .try_get_matches_from_mut(words)
-        .map_err(crate::habits::with_pointer)?;
+        .map_err(crate::habits::with_flag_hint)?;
     match unused_flags::find(&matches, &cli, plugin.map_or(&[], CommandPlugin::rules)) {
         Some(problem) => Err(cli.error(ErrorKind::ArgumentConflict, problem)),
         None => Ok(matches),
@@ -177,6 +178,7 @@ fn dispatch(
             compare::run(&args, global, output)
         }
         Command::Export(args) => export::run(&args, global, output),
+        // With `--model`, the arguments are files and not names of runs.
         Command::Check(args) if args.history.model.is_some() => check::run(&args, global, output),
         Command::Check(mut args) => {
             args.runs = latest::runs(&global.runs_dir, &args.runs, output);

@@ -1,4 +1,6 @@
 //! `tally compare [A B...]`: stored runs side by side.
+//!
+//! An *arm* is one of the compared variants, and a *gate* is a `--fail-if` condition on its difference from the first arm.
 
 use std::path::PathBuf;
 
@@ -32,7 +34,7 @@ pub(crate) struct Compare {
     pub(crate) recovery: bool,
 }
 
-/// Refuses a gate that names none of `loads`.
+/// Refuses a gate that refers to a load which is not among `loads`.
 pub(crate) fn check_gates<'a>(
     gates: &[Gate],
     loads: impl IntoIterator<Item = &'a String>,

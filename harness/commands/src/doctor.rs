@@ -95,7 +95,7 @@ fn failed_prerequisite(
 }
 
 /// Every kind of fault, with the targets on which it works here; if there is none, with a check that did not succeed.
-fn faults(
+fn fault_availability(
     format: &Format,
     works: &dyn Fn(&str) -> bool,
 ) -> Vec<(&'static str, Result<String, &'static str>)> {
@@ -104,7 +104,7 @@ fn faults(
         let usable = TargetKind::keys_where(|target| {
             offers(target) && failed_prerequisite(target, kind.needs, works).is_none()
         });
-        // The kinds of a plug-in need what programs do.
+        // No built-in target offers a plug-in's kind of fault; it has the prerequisites of local programs.
         let first = TargetKind::ALL
             .iter()
             .find(|target| offers(target))
@@ -117,7 +117,7 @@ fn faults(
     format.fault_kinds().map(fault).collect()
 }
 
-fn compose() -> Finding {
+fn check_compose() -> Finding {
     let version = tally_container_target::compose_version();
     Finding {
         check: COMPOSE,
@@ -147,7 +147,7 @@ fn left_over_trials() -> Option<Finding> {
     })
 }
 
-fn docker(works: bool) -> Finding {
+fn check_docker(works: bool) -> Finding {
     Finding {
         check: DOCKER,
         state: if works { State::Ok } else { State::Limited },
@@ -169,18 +169,18 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
 
     let engine = Engine::detect();
     let mut findings = vec![
-        cpus(),
-        load(),
-        files(),
-        loopback(),
-        accept_queue(),
-        processes(),
-        realtime(),
-        disk(&global.runs_dir),
-        fuse(),
-        namespaces(),
-        docker(engine.is_some()),
-        compose(),
+        check_cpus(),
+        check_load_average(),
+        check_open_file_limit(),
+        check_loopback(),
+        check_listen_backlog(),
+        check_process_table(),
+        check_realtime_scheduling(),
+        check_free_disk(&global.runs_dir),
+        check_fuse(),
+        check_network_namespaces(),
+        check_docker(engine.is_some()),
+        check_compose(),
         cluster_tools(engine.is_some()),
     ];
     if engine.is_some() {
@@ -210,7 +210,7 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
             .iter()
             .any(|finding| finding.check == check && finding.state == State::Ok)
     };
-    for (kind, availability) in faults(&tally_runner::registry().format, &works) {
+    for (kind, availability) in fault_availability(&tally_runner::registry().format, &works) {
         let (mark, needs) = match availability {
             Ok(targets) if targets.is_empty() => ("ok      ", targets),
             Ok(targets) => ("ok      ", format!("with {targets}")),
@@ -227,7 +227,7 @@ pub fn run(args: &Doctor, extra: &dyn Fn() -> Vec<Finding>, global: &Global, out
     }
 }
 
-fn cpus() -> Finding {
+fn check_cpus() -> Finding {
     let count = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     Finding {
         check: "CPUs",
@@ -238,7 +238,7 @@ fn cpus() -> Finding {
     }
 }
 
-fn load() -> Finding {
+fn check_load_average() -> Finding {
     let count = std::thread::available_parallelism().map_or(1, std::num::NonZero::get) as f64;
     let load = tally_history::load_average().map_or(0.0, |load| load[0]);
     Finding {
@@ -254,7 +254,7 @@ fn load() -> Finding {
     }
 }
 
-fn files() -> Finding {
+fn check_open_file_limit() -> Finding {
     let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     Finding {
         check: "open files",
@@ -269,7 +269,7 @@ fn files() -> Finding {
     }
 }
 
-fn loopback() -> Finding {
+fn check_loopback() -> Finding {
     let bound = TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr());
     Finding {
         check: LOOPBACK,
@@ -281,7 +281,7 @@ fn loopback() -> Finding {
 }
 
 /// The most connections that may wait for a server to accept them. Linux allows 4,096 since 5.4, and 128 before.
-fn accept_queue() -> Finding {
+fn check_listen_backlog() -> Finding {
     let allowed = std::fs::read_to_string("/proc/sys/net/core/somaxconn").unwrap_or_default();
     let allowed = allowed.trim();
     Finding {
@@ -297,7 +297,7 @@ fn accept_queue() -> Finding {
     }
 }
 
-fn processes() -> Finding {
+fn check_process_table() -> Finding {
     let status = std::fs::read_to_string("/proc/self/status").is_ok();
     Finding {
         check: PROCESS_TABLE,
@@ -313,7 +313,7 @@ fn processes() -> Finding {
     }
 }
 
-fn realtime() -> Finding {
+fn check_realtime_scheduling() -> Finding {
     let allowed = tally_clients::realtime_allowed();
     Finding {
         check: "real-time scheduling",
@@ -324,7 +324,7 @@ fn realtime() -> Finding {
     }
 }
 
-fn disk(runs: &Path) -> Finding {
+fn check_free_disk(runs: &Path) -> Finding {
     // The folder is created by the first run, on the disk of its nearest existing ancestor.
     let place = runs
         .ancestors()
@@ -349,7 +349,7 @@ fn disk(runs: &Path) -> Finding {
     }
 }
 
-fn namespaces() -> Finding {
+fn check_network_namespaces() -> Finding {
     let (state, found) = match tally_network::check() {
         Ok(()) => (State::Ok, "used for links between nodes".to_owned()),
         Err(error) => (State::Limited, format!("only the proxy: {error}")),
@@ -363,7 +363,7 @@ fn namespaces() -> Finding {
     }
 }
 
-fn fuse() -> Finding {
+fn check_fuse() -> Finding {
     let mounted = tally_disk::probe();
     Finding {
         check: FUSE,
@@ -479,7 +479,7 @@ mod tests {
     #[test]
     fn a_fault_works_only_if_what_it_needs_does() {
         let without = |missing: &str| -> Vec<&str> {
-            let all = faults(tally_faults::format(), &|check| check != missing).into_iter();
+            let all = fault_availability(tally_faults::format(), &|check| check != missing).into_iter();
             all.filter_map(|(kind, availability)| availability.err().map(|_| kind))
                 .collect()
         };

@@ -22,28 +22,29 @@ pub(super) fn table<const N: usize>(entries: [(&str, Value); N]) -> Value {
 
 /// The text of a file with these keys in their order; values come before tables, and empty lists are left out.
 pub(super) fn file<'k>(keys: impl IntoIterator<Item = (&'k str, Value)>) -> Result<String, ProblemWithHelp> {
-    let mut whole = String::new();
+    let mut document = String::new();
     for (key, value) in keys {
         if matches!(&value, Value::Array(list) if list.is_empty()) {
             continue;
         }
         let is_plain = !matches!(value, Value::Table(_) | Value::Array(_));
         let entry = Value::Table(Table::from_iter([(key.to_owned(), value)]));
-        let entry = printable(entry).map_err(|error| {
+        let entry = to_printable_toml(entry).map_err(|error| {
             let help = "please report this".to_owned();
             (format!("`{key}` makes no file: {error}"), help)
         })?;
         if !is_plain {
-            whole.push('\n');
+            document.push('\n');
         }
-        whole.push_str(&entry);
+        document.push_str(&entry);
     }
-    Ok(whole)
+    Ok(document)
 }
 
-/// Serializes a table so that it can be printed unchanged. The output escapes invisible characters, such as the joiner in an emoji,
-/// in a form that is not TOML, and the library writes them raw; so strings that have any are written here.
-fn printable(mut table: Value) -> Result<String, toml::ser::Error> {
+/// Serializes a table so that it is still valid TOML after printing. The `toml` crate writes invisible characters, such as
+/// the joiner in an emoji, as they are, and Tally's terminal output would escape them in Rust's syntax. So they get TOML
+/// escapes here.
+fn to_printable_toml(mut table: Value) -> Result<String, toml::ser::Error> {
     let plain = toml::to_string_pretty(&table)?;
     // Such strings are swapped for a numbered marker that occurs nowhere else, and put back in escaped form at the end.
     let mut marker = "hidden".to_owned();
@@ -52,13 +53,16 @@ fn printable(mut table: Value) -> Result<String, toml::ser::Error> {
     }
 
     let mut unvisited = vec![&mut table];
-    let mut hidden = Vec::new();
+    let mut replaced_strings = Vec::new();
     while let Some(value) = unvisited.pop() {
         match value {
             Value::Table(table) => unvisited.extend(table.iter_mut().map(|(_, value)| value)),
             Value::Array(list) => unvisited.extend(list),
             Value::String(text) if sanitize(text, false) != *text => {
-                hidden.push(std::mem::replace(text, format!("{marker}{}", hidden.len())));
+                replaced_strings.push(std::mem::replace(
+                    text,
+                    format!("{marker}{}", replaced_strings.len()),
+                ));
             }
             _ => {}
         }
@@ -69,12 +73,12 @@ fn printable(mut table: Value) -> Result<String, toml::ser::Error> {
         _ if sanitize(&c.to_string(), false).starts_with('\\') => format!("\\u{:04X}", u32::from(c)),
         _ => c.to_string(),
     };
-    let mut whole = toml::to_string_pretty(&table)?;
-    for (index, text) in hidden.iter().enumerate() {
+    let mut document = toml::to_string_pretty(&table)?;
+    for (index, text) in replaced_strings.iter().enumerate() {
         let text: String = text.chars().map(escaped).collect();
-        whole = whole.replacen(&format!("\"{marker}{index}\""), &format!("\"{text}\""), 1);
+        document = document.replacen(&format!("\"{marker}{index}\""), &format!("\"{text}\""), 1);
     }
-    Ok(whole)
+    Ok(document)
 }
 
 /// Host and port from curl's `HOST:PORT:HOST:PORT`, or from `HOST:PORT`.

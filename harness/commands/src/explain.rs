@@ -1,4 +1,5 @@
-//! `tally explain [NAME]`: an experiment, or what any name in one means, or a verdict; without a name, all of them.
+//! `tally explain [NAME]`: describes an experiment, a term of experiment files or reports, or a verdict. Without a name, it
+//! lists the known names.
 
 use std::path::Path;
 use std::sync::LazyLock;
@@ -24,7 +25,7 @@ pub(crate) struct Explain {
     pub(crate) what: Vec<String>,
 }
 
-/// Where names begin in lists.
+/// The width of the column of names in lists.
 const NAME_COLUMN: usize = 18;
 
 /// Prints the explanation. A name such as `burst` can be both a word of experiments and an experiment; then both are
@@ -38,17 +39,17 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
     let what = what.as_str();
     if ["exit", "exit code", "exit codes", "verdict", "verdicts"].contains(&what) {
         output.line(&tally_output::table());
-        let entries: Vec<_> = Exit::ALL.map(|exit| document(&verdict(exit))).to_vec();
+        let entries: Vec<_> = Exit::ALL.map(|exit| meaning_to_json(&verdict(exit))).to_vec();
         output.document(&json!({ "what": what, "help": null, "meanings": entries }));
         return Exit::Pass;
     }
 
     let path = Path::new(what);
     let mut meanings = tally_config::meanings(what, &tally_runner::registry().format);
-    let called = Exit::ALL.into_iter().filter(|exit| is_called(*exit, what));
-    meanings.extend(called.map(verdict));
+    let named_verdicts = Exit::ALL.into_iter().filter(|exit| names_verdict(*exit, what));
+    meanings.extend(named_verdicts.map(verdict));
     if meanings.is_empty() {
-        meanings.extend(of_glossary(what));
+        meanings.extend(glossary_entry(what));
     }
     for meaning in &meanings {
         print_meaning(meaning, output);
@@ -66,7 +67,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
     }
 
     let help = meanings.first().map(|meaning| meaning.help);
-    let entries: Vec<_> = meanings.iter().map(document).collect();
+    let entries: Vec<_> = meanings.iter().map(meaning_to_json).collect();
     if !is_experiment {
         output.document(&json!({ "what": what, "help": help, "meanings": entries }));
         return Exit::Pass;
@@ -95,7 +96,7 @@ pub(crate) fn run(args: &Explain, output: &Output) -> Exit {
 }
 
 /// A word of reports, as the glossary of the manual explains it.
-fn of_glossary(what: &str) -> Option<Meaning> {
+fn glossary_entry(what: &str) -> Option<Meaning> {
     /// The glossary with its link targets removed.
     static TEXT: LazyLock<String> = LazyLock::new(|| {
         let mut parts = include_str!("../../../docs/reference/glossary.md").split("](");
@@ -135,7 +136,7 @@ fn verdict(exit: Exit) -> Meaning {
 }
 
 /// Whether a verdict is meant: by its name, as a summary writes it, or by its exit code.
-fn is_called(exit: Exit, what: &str) -> bool {
+fn names_verdict(exit: Exit, what: &str) -> bool {
     let word = what.replace('-', " ");
     let code = what.trim_start_matches("exit ").trim_start_matches("code ");
     [exit.name(), exit.word()]
@@ -159,7 +160,7 @@ fn print_meaning(meaning: &Meaning, output: &Output) {
     }
 }
 
-fn document(meaning: &Meaning) -> serde_json::Value {
+fn meaning_to_json(meaning: &Meaning) -> serde_json::Value {
     let values: Vec<_> = meaning
         .values
         .iter()
@@ -188,7 +189,7 @@ fn list_all_names(output: &Output) -> Exit {
     }
     let experiments: Vec<_> = CATALOG.iter().map(|entry| entry.name).collect();
     output.document(&json!({
-        "meanings": all.iter().map(document).collect::<Vec<_>>(), "experiments": experiments,
+        "meanings": all.iter().map(meaning_to_json).collect::<Vec<_>>(), "experiments": experiments,
     }));
     output.note("\n`tally explain NAME` says more of each.");
     Exit::Pass

@@ -1,4 +1,7 @@
-//! `--find-rate`: runs an experiment at one rate after another.
+//! `--find-rate`: finds the highest rate at which an experiment's expectations hold. This file rewrites the experiment for
+//! each rate and sets the bounds of the search; [`RateSearch`] chooses the rates.
+//!
+//! Rates count *arrivals*: single requests, or iterations of a scenario with several steps.
 
 use std::time::Duration;
 
@@ -19,7 +22,7 @@ use crate::experiment_file::{table, text};
 const MIN_RUN_DURATION: Duration = Duration::from_secs(2);
 
 /// An experiment file whose loads get constant rates, in fixed proportions.
-struct Scalable<'a> {
+struct ScalableExperiment<'a> {
     file: Table,
     original: &'a Experiment,
     /// The arrivals per second of each load as the file has it.
@@ -27,7 +30,7 @@ struct Scalable<'a> {
     warmup: Duration,
 }
 
-impl<'a> Scalable<'a> {
+impl<'a> ScalableExperiment<'a> {
     fn new(source: &str, original: &'a Experiment, service: &Service) -> Option<Self> {
         let mut file = source.parse::<Table>().ok()?;
         let mut rates = Vec::new();
@@ -48,6 +51,8 @@ impl<'a> Scalable<'a> {
                 .scenario
                 .as_ref()
                 .map_or(think, |scenario| scenario.pauses(think));
+            // A closed loop has no rate. The estimate is one iteration per user and think time, and at most one per user
+            // and second.
             rates.push(match load.pattern.users() {
                 Some(users) => f64::from(users) / pauses.as_secs_f64().max(1.0),
                 None => load.pattern.peak().micro() as f64 / 1e6,
@@ -67,7 +72,7 @@ impl<'a> Scalable<'a> {
         let mut metrics = original
             .expectations
             .iter()
-            .flat_map(|one| one.metrics())
+            .flat_map(|expectation| expectation.metrics())
             .flat_map(MetricRef::metrics);
         if !metrics.any(|metric| matches!(metric, Metric::SuccessRate | Metric::ErrorRate))
             && let Some(Value::Array(expectations)) = file.get_mut("expect")
@@ -86,7 +91,7 @@ impl<'a> Scalable<'a> {
         })
     }
 
-    fn total(&self) -> f64 {
+    fn total_rate(&self) -> f64 {
         self.rates.iter().sum()
     }
 
@@ -113,7 +118,7 @@ impl<'a> Scalable<'a> {
             .flatten()
             .filter_map(Value::as_table_mut);
         for (load, load_rate) in loads.zip(&self.rates) {
-            let load_rate = Rate::from_micro((rate as f64 * 1e6 * (load_rate / self.total())) as u64);
+            let load_rate = Rate::from_micro((rate as f64 * 1e6 * (load_rate / self.total_rate())) as u64);
             load.insert("rate".to_owned(), text(&load_rate.to_string()));
         }
         file.to_string()
@@ -126,7 +131,7 @@ fn is_amount(key: &str) -> bool {
 }
 
 /// Whether the search sets the key at `path` itself. A `--set` of such a key only affects where the search starts.
-fn is_replaced(path: &str) -> bool {
+fn is_set_by_search(path: &str) -> bool {
     match path.split('.').collect::<Vec<_>>()[..] {
         ["load", _, key, ..] => is_amount(key),
         [top, ..] => matches!(top, "seed" | "phases" | "trials" | "compare"),
@@ -148,7 +153,7 @@ pub(crate) fn run(
         .service()
         .filter(|service| service.loads.iter().all(|spec| spec.model.is_none()));
     let Some((service, file)) =
-        service.and_then(|service| Some((service, Scalable::new(source, original, service)?)))
+        service.and_then(|service| Some((service, ScalableExperiment::new(source, original, service)?)))
     else {
         output.error(
             "--find-rate needs loads of requests or steps on your own service",
@@ -167,7 +172,7 @@ pub(crate) fn run(
 
     let overrides: Vec<_> = overrides
         .iter()
-        .filter(|(path, _)| !is_replaced(path))
+        .filter(|(path, _)| !is_set_by_search(path))
         .cloned()
         .collect();
     let settings = &Settings {
@@ -197,7 +202,7 @@ pub(crate) fn run(
             .as_ref()
             .map_or(1.0, Scenario::requests_per_iteration)
     });
-    let requests_per_arrival = requests.sum::<f64>() / file.total();
+    let requests_per_arrival = requests.sum::<f64>() / file.total_rate();
     let longest_run_seconds = (file.warmup + 2 * phases.measure).as_secs_f64();
     let highest_rate = (original.safety.max_rate.micro() as f64 / 1e6 / requests_per_arrival)
         .min(MAX_OPEN_SERVICE as f64 / longest_run_seconds)
@@ -219,7 +224,7 @@ pub(crate) fn run(
     };
 
     let search = RateSearch {
-        start: (file.total().ceil() as u64).clamp(lowest_rate, highest_rate),
+        start: (file.total_rate().ceil() as u64).clamp(lowest_rate, highest_rate),
         rates: lowest_rate..=highest_rate,
         connections: (!service.connection.http2).then_some(service.connection.max_connections),
         requests_per_iteration: service

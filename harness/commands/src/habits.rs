@@ -1,4 +1,4 @@
-//! Pointers for those who bring the habits of other load generators.
+//! Hints for users who write the flags or placeholders of another load generator, such as k6's `--vus` or `${name}`.
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use tally_config::{Experiment, Service};
@@ -21,9 +21,10 @@ const FLAGS: &[(&[&str], &str)] = &[
 ];
 
 /// Adds a tip to the error about a flag that `tally run` or `tally load` does not have.
-pub(crate) fn with_pointer(mut error: clap::Error) -> clap::Error {
+pub(crate) fn with_flag_hint(mut error: clap::Error) -> clap::Error {
     let [flag, usage] = [ContextKind::InvalidArg, ContextKind::Usage]
         .map(|kind| error.get(kind).map(ToString::to_string).unwrap_or_default());
+    // The text begins with `Usage: tally COMMAND`.
     let sends_load = matches!(usage.split_whitespace().nth(2), Some("run" | "load"));
     if error.kind() == ErrorKind::UnknownArgument
         && sends_load
@@ -55,7 +56,7 @@ pub(crate) fn warn_of_placeholders(experiment: &Experiment, output: &Output) {
         .flat_map(|spec| &spec.requests)
         .chain(read_backs);
     let scenarios = service.loads.iter().flat_map(|spec| &spec.scenario);
-    let set = scenarios.flat_map(|scenario| {
+    let assignments = scenarios.flat_map(|scenario| {
         scenario
             .steps
             .iter()
@@ -64,7 +65,7 @@ pub(crate) fn warn_of_placeholders(experiment: &Experiment, output: &Output) {
     });
     let templates = requests
         .flat_map(Request::templates)
-        .chain(set.chain(&service.headers).map(|(_, value)| value));
+        .chain(assignments.chain(&service.headers).map(|(_, value)| value));
     let templates: Vec<&Template> = templates.collect();
 
     if templates
@@ -77,14 +78,14 @@ pub(crate) fn warn_of_placeholders(experiment: &Experiment, output: &Output) {
 
     // Forms and URLs are percent-encoded by now.
     for text in templates.into_iter().map(Template::text).map(url_decode) {
-        if let Some(written) = foreign_placeholder(&text) {
-            let name = match &written[2..written.len() - 1] {
+        if let Some(placeholder) = foreign_placeholder(&text) {
+            let name = match &placeholder[2..placeholder.len() - 1] {
                 "__VU" => "vu".to_owned(),
                 "__ITER" => "vu_iteration".to_owned(),
                 name => name.replace("__ENV.", "env."),
             };
             output.note_once(&format!(
-                "warning: `{written}` is not a placeholder, so no value replaces it: write `{{{{ {name} }}}}`"
+                "warning: `{placeholder}` is not a placeholder, so no value replaces it: write `{{{{ {name} }}}}`"
             ));
         }
     }

@@ -1,4 +1,4 @@
-//! `tally hpa-cases FILE`.
+//! `tally hpa-cases FILE`: checks Tally's model of Kubernetes' horizontal pod autoscaler against cases with known results.
 
 use std::path::{Path, PathBuf};
 

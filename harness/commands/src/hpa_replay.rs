@@ -1,4 +1,7 @@
 //! `tally hpa-replay RUN...`: replays the live autoscalers of stored runs through the current model, or with other settings.
+//!
+//! A *live* autoscaler is a real horizontal pod autoscaler (HPA) that was recorded on a cluster. The *model* is Tally's
+//! implementation of the same algorithm.
 
 use std::path::PathBuf;
 
@@ -45,7 +48,7 @@ pub fn run(args: &HpaReplay, plugin: ReplayTrial, global: &Global, output: &Outp
     let alternatives = match args
         .manifest
         .iter()
-        .map(|file| settings(file))
+        .map(|file| read_manifest(file))
         .collect::<Result<Vec<_>, _>>()
     {
         Ok(settings) => Alternatives {
@@ -81,7 +84,7 @@ pub fn run(args: &HpaReplay, plugin: ReplayTrial, global: &Global, output: &Outp
 }
 
 /// Reads a manifest; the error has the problem and its remedy.
-fn settings(file: &std::path::Path) -> Result<Settings, (String, String)> {
+fn read_manifest(file: &std::path::Path) -> Result<Settings, (String, String)> {
     let name = file.display().to_string();
     let text = tally_tables::read_text(file, tally_config::MAX_FILE_BYTES as u64).map_err(|problem| {
         let help = "name the manifest of a HorizontalPodAutoscaler";

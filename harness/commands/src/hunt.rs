@@ -1,4 +1,8 @@
 //! `tally hunt EXPERIMENT`: searches for a violation, shrinks it, and writes it as an experiment file.
+//!
+//! A *case* is one variation of the experiment, with its own seed and schedule of faults. The search runs cases until one
+//! yields a *finding*: a checker's violation, or a service that exits or stays down. That case is reduced to the faults and
+//! load that the failure needs, and then repeated to measure how reliably it fails.
 
 mod aim;
 mod allowed;
@@ -117,6 +121,7 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
         output.note("add a `power-loss`: without one, what a `disk-fail` lost stays in the page cache, and cannot be checked");
     }
 
+    // Faults can be aimed at disk calls only if the programs can run on Tally's FUSE file system.
     let mut allowed = Allowed::of(&original, &experiment);
     if !service.kind().capabilities.contains(&Capability::Disk) {
         allowed.clear();
@@ -142,12 +147,12 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
         Ok(Some((case, finding))) => {
             return shrink_and_print(args, &case, &finding, runner, &coverage, output);
         }
-        Ok(None) if cannot_tell(&coverage, &runner).is_none() => Exit::Pass,
+        Ok(None) if why_inconclusive(&coverage, &runner).is_none() => Exit::Pass,
         Ok(None) => Exit::Inconclusive,
         Err(exit) if coverage.runs == 0 => return Err(exit),
         Err(exit) => exit,
     };
-    let conclusion = cannot_tell(&coverage, &runner).map_or_else(
+    let conclusion = why_inconclusive(&coverage, &runner).map_or_else(
         || "No violation was found in what was tried. That does not show that there is none.".to_owned(),
         |why| format!("Cannot tell: {why}."),
     );
@@ -156,7 +161,7 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
     output.line(&conclusion);
     output.line(&coverage.to_string());
     for (directory, doubt) in &kept {
-        output.line(&format!("kept: {}\n  {doubt}", page_of(directory)));
+        output.line(&format!("kept: {}\n  {doubt}", report_location(directory)));
     }
     let kept: Vec<_> = kept.into_iter().map(|(directory, _)| directory).collect();
     let next = tally_runner::run::seed(original.seed, coverage.seeds_used);
@@ -171,7 +176,7 @@ fn hunt(args: &Hunt, global: &Global, output: &Output) -> Result<Exit, Exit> {
 }
 
 /// Why a search that found nothing is inconclusive; none if it is not.
-fn cannot_tell(coverage: &Coverage, runner: &Runner<'_>) -> Option<&'static str> {
+fn why_inconclusive(coverage: &Coverage, runner: &Runner<'_>) -> Option<&'static str> {
     if runner.failures_with_overlap > 0 {
         Some("runs failed only when faults overlapped. Leave more time between the faults of the file")
     } else if coverage.checked == 0 {
@@ -215,6 +220,7 @@ struct Confirmed {
     runs: u32,
 }
 
+/// Repeats `case`, and counts how often it fails like `first`. `latest` is updated to the newest such finding.
 fn confirm(
     case: Case,
     limit: Duration,
@@ -250,11 +256,11 @@ fn shrink_and_print(
     output: &Output,
 ) -> Result<Exit, Exit> {
     // Saved at once, so that an interruption loses nothing.
-    let file = create_beside(&args.file);
-    let backoff = runner.backoff.afresh();
+    let file = create_shrunk_file(&args.file);
+    let backoff = runner.backoff.for_new_pods();
     let save = |case: &Case, remark: &str| {
         let file = file.as_ref().map_err(ToString::to_string)?;
-        let text = backoff.stretched(case).text().map_err(|(why, _)| why)?;
+        let text = backoff.with_restart_waits(case).text().map_err(|(why, _)| why)?;
         let text = format!("# Found by `tally hunt`. {remark}\n{}", without_secrets(&text));
         tally_secrets::gate::write_file(file, tally_secrets::gate::Content::Text, text)
             .map(|()| file)
@@ -262,7 +268,7 @@ fn shrink_and_print(
     };
     let _reported_below = save(found, "Not shrunk.");
     let (started, mut latest) = (Instant::now(), first.clone());
-    runner.keeps_doubts = false;
+    runner.keeps_inconclusive_runs = false;
     runner.status = format!("looking for `{}` again", first.kinds[0]);
     let case = shrink::shrink(found.clone(), &first.suspects, &mut |case| {
         if started.elapsed() >= args.shrink_for {
@@ -272,6 +278,7 @@ fn shrink_and_print(
     });
 
     let limit = args.shrink_for.max(CONFIRM_FOR);
+    // If the shrunk case fails unreliably, a repetition of its faults or the unshrunk case may do better.
     let fallbacks = [case.repeated(REPETITIONS), found.clone()];
     let mut best = confirm(case, limit, &mut runner, first, &mut latest);
     for case in fallbacks {
@@ -312,9 +319,9 @@ fn shrink_and_print(
                 "If these last log lines differ in kind, there are two bugs:\n  found:  {before}\n  shrunk: {after}"
             ));
         }
-        output.line(&format!("first:  {}", page_of(&first.directory)));
+        output.line(&format!("first:  {}", report_location(&first.directory)));
     }
-    output.line(&format!("report: {}", page_of(&latest.directory)));
+    output.line(&format!("report: {}", report_location(&latest.directory)));
     let saved = save(&case, &remark);
     match &saved {
         Ok(file) => output.line(&format!("repeat: tally run {}", file.display())),
@@ -337,7 +344,7 @@ fn shrink_and_print(
 }
 
 /// The page of the run in `directory`, or how to get one that could not be written.
-fn page_of(directory: &Path) -> String {
+fn report_location(directory: &Path) -> String {
     let page = directory.join(tally_history::Document::Report.file_name());
     if page.is_file() {
         return page.display().to_string();
@@ -363,7 +370,7 @@ fn without_secrets(text: &str) -> String {
 }
 
 /// Creates `NAME-shrunk.toml`, or a numbered one, where the experiment's relative paths hold. It is as private as the experiment.
-fn create_beside(experiment: &Path) -> io::Result<PathBuf> {
+fn create_shrunk_file(experiment: &Path) -> io::Result<PathBuf> {
     let stem = experiment.file_stem().unwrap_or_default().display();
     let mode = experiment.metadata()?.mode() & 0o666 | 0o600;
     let mut number = 1;

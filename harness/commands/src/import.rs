@@ -81,12 +81,12 @@ const ALL_AS_ONE: &str = "*";
 pub(crate) fn run(args: &Import, given: &ArgMatches, output: &Output) -> Exit {
     match requests::import(args, given, output) {
         Some(exit) => exit,
-        None => trace(args, output),
+        None => import_trace(args, output),
     }
 }
 
-fn trace(args: &Import, output: &Output) -> Exit {
-    match import(args) {
+fn import_trace(args: &Import, output: &Output) -> Exit {
+    match experiment_from_trace(args) {
         Ok(text) => print(args, &text, output),
         Err(problems) => {
             let problems: Vec<String> = problems.iter().map(TableError::to_string).collect();
@@ -102,7 +102,7 @@ fn trace(args: &Import, output: &Output) -> Exit {
     }
 }
 
-fn import(args: &Import) -> Result<String, Vec<TableError>> {
+fn experiment_from_trace(args: &Import) -> Result<String, Vec<TableError>> {
     let bucket = check_flags(args).map_err(|problem| vec![problem])?;
     let open = |file: &Path| Table::open(file).map_err(|problem| vec![problem]);
     let invocations = open(&args.file)?;

@@ -34,7 +34,7 @@ pub(crate) struct Init {
 }
 
 /// Templates for other software, which are written only on request.
-const EXAMPLES: [Named; 6] = [
+const EXAMPLES: [NamedText; 6] = [
     (
         "statefulset",
         include_str!("../../../examples/containers/etcd-pods.toml"),
@@ -45,8 +45,8 @@ const EXAMPLES: [Named; 6] = [
     ("nats", include_str!("../../../examples/drivers/nats.toml")),
     ("driver", include_str!("../../../examples/drivers/sqlite.toml")),
 ];
-/// Each is written beside a template that names it.
-const COMPANIONS: [Named; 3] = [
+/// Drivers and manifests. Each is written beside a template that mentions its file name.
+const COMPANIONS: [NamedText; 3] = [
     (
         "etcd-statefulset.yaml",
         include_str!("../../../examples/containers/etcd-statefulset.yaml"),
@@ -64,7 +64,7 @@ const COMPANIONS: [Named; 3] = [
 /// The schema beside the experiments.
 const SCHEMA: &str = "tally.schema.json";
 /// Points editors to the schema; it must be the first line.
-const DIRECTIVE: &str = "#:schema ./tally.schema.json\n";
+const SCHEMA_DIRECTIVE: &str = "#:schema ./tally.schema.json\n";
 
 /// A file to write.
 struct NewFile {
@@ -77,7 +77,7 @@ struct NewFile {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Role {
     /// The experiment that `--template` or `--from` names.
-    Named,
+    Requested,
     /// One of the experiments that are written if none is named.
     Default,
     /// A driver or manifest that the experiment needs.
@@ -101,13 +101,13 @@ pub(crate) fn run(args: &Init, output: &Output) -> Exit {
             output.error(what, Some(help));
             None
         }
-        None => chosen(args, output),
+        None => choose_templates(args, output),
     };
     let Some(chosen) = chosen else {
         return Exit::BadInput;
     };
     let role = if args.from.is_some() || args.template.is_some() {
-        Role::Named
+        Role::Requested
     } else {
         Role::Default
     };
@@ -117,7 +117,11 @@ pub(crate) fn run(args: &Init, output: &Output) -> Exit {
         files.push(NewFile { name, text, role });
     };
     for (name, source) in &chosen {
-        add(&format!("{name}.toml"), format!("{DIRECTIVE}{source}"), role);
+        add(
+            &format!("{name}.toml"),
+            format!("{SCHEMA_DIRECTIVE}{source}"),
+            role,
+        );
     }
     for (name, source) in COMPANIONS {
         if chosen[0].1.contains(name) {
@@ -131,13 +135,13 @@ pub(crate) fn run(args: &Init, output: &Output) -> Exit {
 }
 
 /// A name and a text.
-type Named = (&'static str, &'static str);
+type NamedText = (&'static str, &'static str);
 
-fn templates() -> Vec<Named> {
+fn templates() -> Vec<NamedText> {
     [tally_runner::registry().format.templates(), EXAMPLES.to_vec()].concat()
 }
 
-fn catalog() -> Vec<Named> {
+fn catalog() -> Vec<NamedText> {
     CATALOG.iter().map(|entry| (entry.name, entry.source)).collect()
 }
 
@@ -151,22 +155,22 @@ fn list(output: &Output) -> Exit {
         .map(|(name, _)| name.len())
         .max()
         .unwrap_or(0);
-    for (head, texts) in [
+    for (heading, texts) in [
         ("Templates: --template NAME", &templates),
         ("Experiments of the catalog: --from NAME", &catalog),
     ] {
-        output.line(head);
+        output.line(heading);
         for (name, text) in texts {
             output.line(&format!("  {name:<widest$}  {}", source::title(text)));
         }
     }
-    let names = |texts: &[Named]| -> Vec<&str> { texts.iter().map(|(name, _)| *name).collect() };
+    let names = |texts: &[NamedText]| -> Vec<&str> { texts.iter().map(|(name, _)| *name).collect() };
     output.document(&json!({ "templates": names(&templates), "catalog": names(&catalog) }));
     Exit::Pass
 }
 
 /// The texts to write: an experiment of the catalog, one template, or all of them.
-fn chosen(args: &Init, output: &Output) -> Option<Vec<Named>> {
+fn choose_templates(args: &Init, output: &Output) -> Option<Vec<NamedText>> {
     let (wanted, what, texts) = match (&args.from, &args.template) {
         (Some(from), _) => (from, "experiment in the catalog called", catalog()),
         (None, Some(template)) => (template, "template", templates()),
@@ -175,16 +179,17 @@ fn chosen(args: &Init, output: &Output) -> Option<Vec<Named>> {
     let found = texts.iter().find(|(name, _)| name == wanted);
     if found.is_none() {
         let names: Vec<&str> = texts.iter().map(|(name, _)| *name).collect();
-        let near = tally_config::did_you_mean(wanted, names.iter().copied());
-        let near = near.map_or_else(String::new, |near| format!("did you mean `{near}`? "));
-        let help = format!("{near}there are {}", names.join(", "));
+        let suggestion = tally_config::did_you_mean(wanted, names.iter().copied());
+        let suggestion =
+            suggestion.map_or_else(String::new, |suggestion| format!("did you mean `{suggestion}`? "));
+        let help = format!("{suggestion}there are {}", names.join(", "));
         output.error(&format!("there is no {what} `{wanted}`"), Some(&help));
     }
     found.map(|found| vec![*found])
 }
 
 impl NewFile {
-    /// Whether a file of the user's has its name in `dir`, and stays even with `--force`.
+    /// Whether `dir` has a file of this name that belongs to the user, and so is kept even with `--force`.
     fn is_taken_by_user(&self, dir: &Path) -> bool {
         let path = dir.join(&self.name);
         if path.symlink_metadata().is_err() {
@@ -192,8 +197,8 @@ impl NewFile {
         }
         let found = tally_tables::read_text(&path, tally_config::MAX_FILE_BYTES as u64).unwrap_or_default();
         match self.role {
-            Role::Named => false,
-            Role::Default => !found.starts_with(DIRECTIVE.trim_end()),
+            Role::Requested => false,
+            Role::Default => !found.starts_with(SCHEMA_DIRECTIVE.trim_end()),
             Role::Companion => found != self.text,
             // The schemas of all releases have the same title.
             Role::Schema => schema_title(&found) != schema_title(&self.text),
@@ -211,7 +216,7 @@ fn write_all(dir: &Path, files: &[NewFile], force: bool, output: &Output) -> Exi
     let experiments = || {
         let all = files
             .iter()
-            .filter(|file| matches!(file.role, Role::Named | Role::Default));
+            .filter(|file| matches!(file.role, Role::Requested | Role::Default));
         all.map(|file| file.name.as_str())
     };
     let existing: Vec<&str> = experiments().filter(|name| dir.join(name).exists()).collect();

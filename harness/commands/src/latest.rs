@@ -11,7 +11,7 @@ use tally_output::Output;
 /// # Errors
 /// A message, if there is nothing to compare.
 pub(super) fn to_compare(root: &Path) -> Result<Vec<String>, String> {
-    if let Some(comparison) = comparison(root, "latest") {
+    if let Some(comparison) = newer_comparison(root, "latest") {
         return Ok(vec![comparison.directory().display().to_string()]);
     }
     let newest =
@@ -42,7 +42,7 @@ pub(super) fn to_compare(root: &Path) -> Result<Vec<String>, String> {
 }
 
 /// The comparison of this name, if it is newer than the run of the same name.
-fn comparison(root: &Path, name: &str) -> Option<ComparisonReader> {
+fn newer_comparison(root: &Path, name: &str) -> Option<ComparisonReader> {
     // Anything else is the path of one run or one comparison.
     if name.contains('/') && !name.ends_with("/latest") {
         return None;
@@ -53,11 +53,12 @@ fn comparison(root: &Path, name: &str) -> Option<ComparisonReader> {
     is_newer.then_some(comparison)
 }
 
-/// For commands that take runs: if the newest result is a comparison, all of its runs.
+/// Resolves the arguments of a command that takes runs. A name whose newest result is a comparison expands to all of its
+/// runs.
 pub(super) fn runs(root: &Path, wanted: &[String], output: &Output) -> Vec<String> {
     let mut runs = Vec::new();
     for name in wanted {
-        let Some(comparison) = comparison(root, name) else {
+        let Some(comparison) = newer_comparison(root, name) else {
             runs.push(name.clone());
             continue;
         };
@@ -76,14 +77,15 @@ pub(super) fn runs(root: &Path, wanted: &[String], output: &Output) -> Vec<Strin
     runs
 }
 
-/// For `compare`: the newest comparison or run, each with or without `LABEL=` before it.
+/// Resolves the arguments of `tally compare`. A name such as `latest` can mean both a run and a comparison, and the newer
+/// is taken. A `LABEL=` prefix is kept.
 pub(super) fn compared(root: &Path, wanted: &[String], output: &Output) -> Vec<String> {
     let resolve = |text: &String| {
         let (label, name) = match text.split_once('=') {
             Some((label, name)) if !Path::new(text).exists() => (format!("{label}="), name),
             _ => (String::new(), text.as_str()),
         };
-        if let Some(comparison) = comparison(root, name) {
+        if let Some(comparison) = newer_comparison(root, name) {
             return format!("{label}{}", comparison.directory().display());
         }
         let older = ComparisonReader::open(root, name).ok().flatten();

@@ -7,7 +7,7 @@ use tally_config::{DEFAULT_EXPECTATION, Url};
 use tally_request::{MAX_BODY, Request, Within, body_text, split_url};
 use toml::{Table, Value};
 
-use crate::experiment_file::{ProblemWithHelp, connect_to, file as written, save, table, text};
+use crate::experiment_file::{ProblemWithHelp, connect_to, file as render_file, save, table, text};
 use crate::global::Global;
 use crate::launcher::Services;
 use crate::overwrite::{self, Kind};
@@ -200,8 +200,8 @@ pub(crate) fn run(args: &Load, global: &Global, output: &Output) -> Exit {
 /// The experiment file that the flags stand for.
 fn experiment(args: &Load) -> Result<String, ProblemWithHelp> {
     let (host, path) = split_url(&args.url);
-    let wrong = |(problem, help)| (format!("`{}`: {problem}", args.url.escape_debug()), help);
-    let url = Url::parse(&host).map_err(wrong)?;
+    let url_error = |(problem, help)| (format!("`{}`: {problem}", args.url.escape_debug()), help);
+    let url = Url::parse(&host).map_err(url_error)?;
 
     let checks = args.check.iter().enumerate().map(|(place, that)| {
         table([
@@ -231,9 +231,9 @@ fn experiment(args: &Load) -> Result<String, ProblemWithHelp> {
             "phases",
             table([("warmup", text(&args.warmup)), ("measure", text(&args.length))]),
         ),
-        ("target", target(args, &url)?),
-        ("program", Value::Array(Vec::from_iter(program(args)))),
-        ("load", Value::Array(vec![load(args, &path)?])),
+        ("target", target_table(args, &url)?),
+        ("program", Value::Array(Vec::from_iter(program_table(args)))),
+        ("load", Value::Array(vec![load_table(args, &path)?])),
         ("check", Value::Array(checks.collect())),
         (
             "expect",
@@ -263,16 +263,16 @@ fn experiment(args: &Load) -> Result<String, ProblemWithHelp> {
         ));
     }
 
-    written(keys)
+    render_file(keys)
 }
 
 /// The `[[program]]` of the words after `--`.
-fn program(args: &Load) -> Option<Value> {
+fn program_table(args: &Load) -> Option<Value> {
     let command = Value::Array(args.command.iter().map(|word| text(word)).collect());
     (!args.command.is_empty()).then(|| table([("name", text("service")), ("command", command)]))
 }
 
-fn target(args: &Load, url: &Url) -> Result<Value, ProblemWithHelp> {
+fn target_table(args: &Load, url: &Url) -> Result<Value, ProblemWithHelp> {
     let mut target = Table::new();
     let mut put = |key: &str, value: Value| drop(target.insert(key.to_owned(), value));
     put("url", text(url.to_string().trim_end_matches('/')));
@@ -314,7 +314,7 @@ fn is_grpc_call(args: &Load) -> bool {
             .any(|known| scheme.eq_ignore_ascii_case(known))
 }
 
-fn load(args: &Load, path: &str) -> Result<Value, ProblemWithHelp> {
+fn load_table(args: &Load, path: &str) -> Result<Value, ProblemWithHelp> {
     let mut load = Table::new();
     let mut put = |key: &str, value: Value| drop(load.insert(key.to_owned(), value));
     put("name", text("load"));

@@ -1,4 +1,4 @@
-//! `tally manual FOLDER`.
+//! `tally manual FOLDER`: writes the man pages.
 
 use std::path::{Path, PathBuf};
 
@@ -18,7 +18,7 @@ pub(crate) struct Manual {
 
 /// Writes a page for `tally` and one for each command.
 pub(crate) fn run(args: &Manual, cli: clap::Command, output: &Output) -> Exit {
-    if let Err(exit) = check(&cli, "tally", &args.folder, output) {
+    if let Err(exit) = check_overwrites(&cli, "tally", &args.folder, output) {
         return exit;
     }
     match write(cli, &args.folder) {
@@ -38,12 +38,17 @@ pub(crate) fn run(args: &Manual, cli: clap::Command, output: &Output) -> Exit {
     Exit::Pass
 }
 
-/// Checks the page of `command`, which is called `name`, and those of its subcommands.
-fn check(command: &clap::Command, name: &str, folder: &Path, output: &Output) -> Result<(), Exit> {
+/// Refuses if the page `name` of `command`, or the page of a subcommand, would replace a file that Tally did not write.
+fn check_overwrites(command: &clap::Command, name: &str, folder: &Path, output: &Output) -> Result<(), Exit> {
     overwrite::check(&folder.join(format!("{name}.1")), Kind::Manual, output)?;
-    command
-        .get_subcommands()
-        .try_for_each(|below| check(below, &format!("{name}-{}", below.get_name()), folder, output))
+    command.get_subcommands().try_for_each(|subcommand| {
+        check_overwrites(
+            subcommand,
+            &format!("{name}-{}", subcommand.get_name()),
+            folder,
+            output,
+        )
+    })
 }
 
 fn write(cli: clap::Command, folder: &Path) -> std::io::Result<()> {

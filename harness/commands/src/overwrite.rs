@@ -41,7 +41,7 @@ impl Kind {
         }
     }
 
-    fn is_in(self, file: &Path) -> bool {
+    fn is_marked_in(self, file: &Path) -> bool {
         let mut head = Vec::new();
         let read = File::open(file).and_then(|file| file.take(MARK_SEARCH_BYTES).read_to_end(&mut head));
         read.is_ok() && String::from_utf8_lossy(&head).contains(self.mark())
@@ -53,25 +53,26 @@ impl Kind {
 /// # Errors
 /// If another file is there; that has been printed.
 pub fn check(file: &Path, kind: Kind, output: &Output) -> Result<(), Exit> {
-    refuse_unless(file, || kind.is_in(file), output)
+    refuse_unless(file, || kind.is_marked_in(file), output)
 }
 
 /// Like [`check`], for a `page` and the files that Tally writes beside it, which have no mark of their own.
 pub(crate) fn check_with_page(page: &Path, others: &[&str], output: &Output) -> Result<(), Exit> {
     check(page, Kind::Page, output)?;
-    let is_own = || has_content(page);
+    let is_written_by_tally = || has_content(page);
     others
         .iter()
-        .try_for_each(|name| refuse_unless(&page.with_file_name(name), is_own, output))
+        .try_for_each(|name| refuse_unless(&page.with_file_name(name), is_written_by_tally, output))
 }
 
-/// Like [`check`], for an experiment. People edit those, so it must be `text`, or be as [`sealed`] left it.
+/// Like [`check`], for an experiment. Users edit experiments, so the existing file must either equal `text` or still match
+/// the checksum that [`sealed`] appended.
 pub(crate) fn check_experiment(file: &Path, text: &str, output: &Output) -> Result<(), Exit> {
-    let is_own = || {
+    let is_written_by_tally = || {
         let found = tally_tables::read_text(file, tally_config::MAX_FILE_BYTES as u64);
         found.is_ok_and(|found| found == text || is_sealed(&found))
     };
-    refuse_unless(file, is_own, output)
+    refuse_unless(file, is_written_by_tally, output)
 }
 
 /// `text` with a last line by which [`check_experiment`] recognises it.
@@ -99,8 +100,8 @@ fn has_content(file: &Path) -> bool {
             .is_ok_and(|found| found.is_file() && found.len() > 0)
 }
 
-fn refuse_unless(file: &Path, is_own: impl Fn() -> bool, output: &Output) -> Result<(), Exit> {
-    if !has_content(file) || is_own() {
+fn refuse_unless(file: &Path, is_written_by_tally: impl Fn() -> bool, output: &Output) -> Result<(), Exit> {
+    if !has_content(file) || is_written_by_tally() {
         return Ok(());
     }
     output.error(

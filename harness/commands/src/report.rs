@@ -36,7 +36,7 @@ pub(crate) fn formats(offered: fn(&Format) -> bool) -> impl TypedValueParser<Val
 }
 
 /// How runs are named.
-const NAMES: &str = "runs are named `latest`, `burst/latest`, or by their path";
+const RUN_NAMES_HELP: &str = "runs are named `latest`, `burst/latest`, or by their path";
 
 /// Renders every run.
 pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
@@ -60,7 +60,7 @@ pub(crate) fn run(args: &Report, global: &Global, output: &Output) -> Exit {
         match report_run(wanted, args, global, output) {
             Ok(page) => pages.push(page),
             Err(problem) => {
-                output.error(&problem, Some(NAMES));
+                output.error(&problem, Some(RUN_NAMES_HELP));
                 return Exit::BadInput;
             }
         }
@@ -94,7 +94,7 @@ fn print(args: &Report, format: &Format, global: &Global, output: &Output) -> Ex
             Exit::Pass
         }
         Err(problem) => {
-            output.error(&problem, Some(NAMES));
+            output.error(&problem, Some(RUN_NAMES_HELP));
             Exit::BadInput
         }
     }

@@ -1,4 +1,8 @@
-//! `tally run EXPERIMENT...`.
+//! `tally run EXPERIMENT...`: reads and validates all experiments, and then runs each by itself or as a comparison.
+//!
+//! An *arm* is one variant in a comparison. *Agents* are extra processes that send the load. Throughout this file, a
+//! `(String, Experiment)` is an experiment with its TOML source, and an *override* is a key and a value as given to
+//! `--set`.
 
 mod against;
 mod once;
@@ -98,8 +102,8 @@ pub trait RunPlugin {
     /// Why an experiment cannot run with these flags. It is asked about every experiment, also those of a service.
     fn refusals(&self, experiment: &Experiment, agents: Option<Agents>, output: &Output) -> Vec<Refusal>;
 
-    /// The arms of a comparison of the plug-in's experiment `own`: those in `names`, and unless `is_complete` the file's own
-    /// settings. The flag says that the `[live]` table applies to all of them.
+    /// Builds the arms in `names` for the plug-in's experiment `own`. Unless `is_complete`, the unchanged experiment is an arm
+    /// too. The returned boolean says whether the file's `[live]` table applies to all arms.
     ///
     /// # Errors
     /// Everything that is wrong with the names.

@@ -40,12 +40,12 @@ pub fn is_given(given: &ArgMatches, id: &str) -> bool {
 }
 
 /// The first flag without an effect, and why it has none.
-pub(crate) fn find(given: &ArgMatches, whole: &Command, more: &[Rule]) -> Option<String> {
+pub(crate) fn find(given: &ArgMatches, cli: &Command, plugin_rules: &[Rule]) -> Option<String> {
     let (name, given) = given.subcommand()?;
-    let command = whole.find_subcommand(name)?;
+    let command = cli.find_subcommand(name)?;
     let mut rules = RULES
         .iter()
-        .chain(more)
+        .chain(plugin_rules)
         .filter(|rule| rule.command == name && (rule.applies)(given));
     rules.find_map(|rule| {
         let id = rule.flags.iter().find(|id| is_given(given, id))?;

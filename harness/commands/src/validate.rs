@@ -1,4 +1,4 @@
-//! `tally validate EXPERIMENT...`.
+//! `tally validate EXPERIMENT...`, and the functions with which all commands read and check an experiment file.
 
 use std::path::{Path, PathBuf};
 
@@ -54,7 +54,7 @@ pub(crate) fn run(args: &Validate, output: &Output) -> Exit {
     exit
 }
 
-/// The experiment, if the files that it names can be used, too.
+/// Checks the files that the experiment refers to, such as data tables. Returns `loaded` unchanged if they are usable.
 pub(crate) fn validate_files(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
     let experiment = &loaded.1;
     if experiment.service().is_none() {
@@ -71,6 +71,7 @@ pub(crate) fn validate_files(file: &Path, loaded: (String, Experiment), output: 
         experiment,
         &Plan::expand(experiment, &tally_runner::registry().format),
     );
+    // The error may quote a secret, which must be registered in order to be masked.
     if checked.is_err() {
         Services.register_secrets(experiment, Path::new(""));
     }
@@ -87,7 +88,7 @@ pub(crate) fn validate_files(file: &Path, loaded: (String, Experiment), output: 
     }
 }
 
-/// The experiment, if it can also be run with the changes of each arm in its [compare].
+/// Checks each variant (*arm*) that the `[compare]` table defines. Returns `loaded` unchanged if all are valid.
 fn validate_arms(file: &Path, loaded: (String, Experiment), output: &Output) -> Loaded {
     if let Some(compare) = &loaded.1.compare {
         for (arm, changes) in compare.arms.iter().zip(&compare.changes) {
@@ -110,7 +111,7 @@ pub(super) fn fingerprint_files(service: &mut Service, output: &Output) -> Resul
     })
 }
 
-/// An experiment and its text.
+/// The TOML source and the parsed experiment, or the exit code for a problem that has been printed.
 type Loaded = Result<(String, Experiment), Exit>;
 
 /// Reads and parses an experiment, a file or one of the catalog, with overrides; problems are printed.

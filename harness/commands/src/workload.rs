@@ -1,4 +1,5 @@
-//! What `doctor` and `down` do for an experiment with a workload on Kubernetes.
+//! Checks permissions for a user's Kubernetes workload (`tally doctor`), and restores it after a killed run (`tally down`).
+//! Both cover every *arm*, that is, every variant in the experiment's `[compare]` table.
 
 use std::path::Path;
 
@@ -11,7 +12,7 @@ use tally_trial::TrialError;
 use crate::validate::load;
 
 /// Reads an experiment, which must test a workload, as it stands and with the changes of each arm.
-fn read(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
+fn read_with_arms(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
     let (_, experiment) = load(file, &[], output)?;
     if experiment
         .service()
@@ -34,7 +35,7 @@ fn read(file: &Path, output: &Output) -> Result<Vec<Experiment>, Exit> {
 /// The permissions that an experiment and its arms need, each once.
 fn permissions_of_all_arms(file: &Path, in_cluster: bool, output: &Output) -> Result<Vec<Permission>, Exit> {
     let mut all = Vec::new();
-    for arm in read(file, output)? {
+    for arm in read_with_arms(file, output)? {
         let Some(service) = arm.service() else { continue };
         let faults: Vec<_> = arm
             .faults
@@ -116,7 +117,7 @@ pub(super) fn check(experiment: &Experiment, in_cluster: bool, output: &Output) 
 
 /// Puts back what a killed run of the experiment left changed, in any of its arms.
 pub fn restore(file: &Path, output: &Output) -> Exit {
-    let arms = match read(file, output) {
+    let arms = match read_with_arms(file, output) {
         Ok(arms) => arms,
         Err(exit) => return exit,
     };

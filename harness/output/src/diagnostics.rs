@@ -25,8 +25,10 @@ pub(super) fn render(name: &str, source: &str, problem: &Diagnostic, color: bool
         let label = problem.label.as_ref().map(shown);
         diagnostic = diagnostic.with_label(LabeledSpan::new(label, marked.start, marked.end - marked.start));
     }
-    let report =
-        Report::new(diagnostic).with_source_code(NamedSource::new(sanitize(name, false), visible(&context)));
+    let report = Report::new(diagnostic).with_source_code(NamedSource::new(
+        sanitize(name, false),
+        replace_unprintable(&context),
+    ));
 
     let mut text = String::new();
     let theme = if color {
@@ -47,8 +49,8 @@ pub(super) fn render(name: &str, source: &str, problem: &Diagnostic, color: bool
     let heading = |(line, column): (usize, usize)| format!(":{line}:{column}]");
     match problem.span {
         Some(span) => text.replacen(
-            &heading(place(marked, &context)),
-            &heading(place(span, source)),
+            &heading(line_and_column(marked, &context)),
+            &heading(line_and_column(span, source)),
             1,
         ),
         None => text,
@@ -56,7 +58,7 @@ pub(super) fn render(name: &str, source: &str, problem: &Diagnostic, color: bool
 }
 
 /// Control and bidirectional characters must not reach a terminal; each is replaced by as many bytes, so that offsets stay valid.
-fn visible(source: &str) -> String {
+fn replace_unprintable(source: &str) -> String {
     source
         .replace("\r\n", " \n")
         .chars()
@@ -80,11 +82,11 @@ struct Located<'a> {
 /// All problems as JSON.
 pub(super) fn to_json<'a>(name: &'a str, source: &str, problems: &'a [Diagnostic]) -> Vec<serde_json::Value> {
     let located = |problem: &'a Diagnostic| {
-        let place = problem.span.map(|span| place(span, source));
+        let place = problem.span.map(|span| line_and_column(span, source));
         Located {
             file: name,
-            line: place.map(|p| p.0),
-            column: place.map(|p| p.1),
+            line: place.map(|(line, _)| line),
+            column: place.map(|(_, column)| column),
             problem,
         }
     };
@@ -95,7 +97,7 @@ pub(super) fn to_json<'a>(name: &'a str, source: &str, problems: &'a [Diagnostic
 }
 
 /// Line and column, both from 1.
-fn place(span: Span, source: &str) -> (usize, usize) {
+fn line_and_column(span: Span, source: &str) -> (usize, usize) {
     let before = &source[..source.floor_char_boundary(span.start)];
     let line_start = before.rfind('\n').map_or(0, |end| end + 1);
     (before.matches('\n').count() + 1, before.len() - line_start + 1)

@@ -167,17 +167,18 @@ impl From<Exit> for ExitCode {
 }
 
 /// The help text on the precedence of exit codes.
-const ORDER: &str = "\
+const PRECEDENCE_HELP: &str = "\
 When several apply, the first of 70, 4, 130/143, 1, 2, 6, 5, 3, 7, 0 is used; the report and --json list
 the others as warnings and errors.";
 
 /// All exit codes with their meanings, for `--help`.
 pub fn table() -> String {
-    let printed_so_far = Exit::ALL.into_iter().filter(|exit| *exit != Exit::Terminated);
+    // The line of `Interrupted` also describes `Terminated`.
+    let listed = Exit::ALL.into_iter().filter(|exit| *exit != Exit::Terminated);
     let line = |exit: Exit| format!("{:>5}  {:<12}  {}\n", exit.code(), exit.name(), exit.meaning());
     format!(
-        "Exit codes:\n{}{ORDER}",
-        printed_so_far.map(line).collect::<String>()
+        "Exit codes:\n{}{PRECEDENCE_HELP}",
+        listed.map(line).collect::<String>()
     )
 }
 

@@ -41,7 +41,8 @@ pub struct Output {
     state: Arc<Mutex<Printed>>,
 }
 
-/// Which streams take colour: each for itself, because one may be a terminal and the other a file.
+/// Whether to colour standard output (`results`) and standard error (`problems`). One may be a terminal and the other a
+/// file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Colors {
     results: bool,
@@ -58,16 +59,21 @@ impl Colors {
         )
     }
 
-    /// Decides from the `asked` setting, whether colour is `wanted` at all, and which streams are terminals.
-    fn choose(asked: Color, wanted: bool, results: bool, problems: bool) -> Self {
+    /// Applies the `--color` setting to each stream. `environment_allows` is false if `NO_COLOR` is set.
+    fn choose(
+        asked: Color,
+        environment_allows: bool,
+        stdout_is_terminal: bool,
+        stderr_is_terminal: bool,
+    ) -> Self {
         let on = |is_terminal| match asked {
             Color::Always => true,
             Color::Never => false,
-            Color::Auto => wanted && is_terminal,
+            Color::Auto => environment_allows && is_terminal,
         };
         Self {
-            results: on(results),
-            problems: on(problems),
+            results: on(stdout_is_terminal),
+            problems: on(stderr_is_terminal),
         }
     }
 }
@@ -75,7 +81,7 @@ impl Colors {
 /// What has been reported so far, so that nothing is printed twice.
 #[derive(Debug, Default)]
 struct Printed {
-    printed: bool,
+    has_result: bool,
     notes: Vec<String>,
     errors: Vec<Value>,
 }
@@ -150,33 +156,35 @@ impl Output {
         }
         let mut state = self.state();
         let mut value = serde_json::to_value(value).unwrap_or_default();
-        if let Some(fields) = value.as_object_mut().filter(|_| !state.errors.is_empty()) {
+        if !state.errors.is_empty()
+            && let Some(fields) = value.as_object_mut()
+        {
             fields.insert(
                 "errors".to_owned(),
                 Value::Array(std::mem::take(&mut state.errors)),
             );
         }
         if let Ok(text) = serde_json::to_string_pretty(&value) {
-            state.printed = true;
+            state.has_result = true;
             write_out(Content::Json, &text);
         }
     }
 
     /// Ends a command. With `--json`, prints a document with the exit code and errors if no result was printed.
     pub fn finish(&self, exit: Exit) {
-        let printed = self.state().printed;
-        if !printed {
+        let has_result = self.state().has_result;
+        if !has_result {
             self.document(&json!({ "exit_code": exit.code(), "verdict": exit.word() }));
         }
     }
 
     /// Text that is the result whatever the format (a schema, a script).
     pub fn raw(&self, text: &str) {
-        self.state().printed = true;
+        self.state().has_result = true;
         write_out(if self.json { Content::Json } else { Content::Text }, text);
     }
 
-    fn note_errors(&self, errors: impl IntoIterator<Item = Value>) {
+    fn record_errors(&self, errors: impl IntoIterator<Item = Value>) {
         if self.json {
             self.state().errors.extend(errors);
         }
@@ -222,7 +230,7 @@ impl Output {
         let shown = |text| shorten(&conceal(text, ""));
         let (message, help) = (shown(message), help.map(shown));
         self.emit("error", &message, help.as_deref());
-        self.note_errors([json!({ "message": message, "help": help })]);
+        self.record_errors([json!({ "message": message, "help": help })]);
     }
 
     /// Problems in a text, each at its place.
@@ -240,7 +248,7 @@ impl Output {
         let source = &tally_secrets::conceal_source(source);
         let located = || diagnostics::to_json(name, source, problems);
         if self.json {
-            self.note_errors(located());
+            self.record_errors(located());
         } else if self.progress == ProgressForm::Json {
             for problem in located() {
                 write_event(&json!({ "event": "problem", "problem": problem }));
@@ -302,20 +310,20 @@ pub fn terminal_width() -> Option<usize> {
 }
 
 /// The first error in writing to standard output.
-static UNWRITTEN: OnceLock<String> = OnceLock::new();
+static STDOUT_ERROR: OnceLock<String> = OnceLock::new();
 
 fn write_out(content: Content, text: &str) {
     // A closed pipe (`| head`) is the reader's choice, not an error.
     if let Err(error) = gate::print_line(content, text)
         && error.kind() != std::io::ErrorKind::BrokenPipe
     {
-        UNWRITTEN.get_or_init(|| error.to_string());
+        STDOUT_ERROR.get_or_init(|| error.to_string());
     }
 }
 
 /// The exit code of the process: `exit`, or a worse one if results could not be written to standard output, which is reported.
 pub fn with_write_errors(exit: Exit) -> Exit {
-    let Some(error) = UNWRITTEN.get() else {
+    let Some(error) = STDOUT_ERROR.get() else {
         return exit;
     };
     write_err(&format!("error: cannot write to standard output: {error}"));

@@ -10,17 +10,17 @@ use super::sanitize::sanitize;
 use super::style::ProgressForm as Kind;
 use super::{write_err, write_event};
 
-/// Plain lines at most this often within a phase.
-const PERIOD: Duration = Duration::from_secs(5);
-/// The same for figures in JSON.
-const FIGURES_PERIOD: Duration = Duration::from_secs(1);
+/// The minimum time between two status lines within a phase.
+const STATUS_INTERVAL: Duration = Duration::from_secs(5);
+/// The minimum time between two JSON events with live measurements.
+const JSON_FIGURES_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A progress display.
 #[derive(Debug)]
 pub struct Progress {
     kind: Kind,
     bar: Option<ProgressBar>,
-    last: Option<Instant>,
+    last_status_at: Option<Instant>,
     started: Instant,
     shows_steps: bool,
 }
@@ -41,7 +41,7 @@ impl Progress {
         Self {
             kind,
             bar,
-            last: (!shows_steps).then(Instant::now),
+            last_status_at: (!shows_steps).then(Instant::now),
             started: started.unwrap_or_else(Instant::now),
             shows_steps,
         }
@@ -60,7 +60,7 @@ impl Progress {
     fn phase(&mut self, mark: &str, text: &str) {
         if self.shows_steps {
             self.line(mark, "phase", text);
-            self.last = None;
+            self.last_status_at = None;
         }
     }
 
@@ -81,10 +81,13 @@ impl Progress {
             bar.set_message(sanitize(text, false));
             return;
         }
-        if self.last.is_some_and(|last| last.elapsed() < PERIOD) {
+        if self
+            .last_status_at
+            .is_some_and(|at| at.elapsed() < STATUS_INTERVAL)
+        {
             return;
         }
-        self.last = Some(Instant::now());
+        self.last_status_at = Some(Instant::now());
         self.line(" ", "tick", text);
     }
 
@@ -93,10 +96,13 @@ impl Progress {
         if self.kind != Kind::Json {
             return self.tick(text);
         }
-        if self.last.is_some_and(|last| last.elapsed() < FIGURES_PERIOD) {
+        if self
+            .last_status_at
+            .is_some_and(|at| at.elapsed() < JSON_FIGURES_INTERVAL)
+        {
             return;
         }
-        self.last = Some(Instant::now());
+        self.last_status_at = Some(Instant::now());
 
         let mut line = json!(figures);
         line["event"] = "tick".into();

@@ -9,15 +9,15 @@ pub fn sanitize(text: &str, colored: bool) -> String {
     const RULES: Sanitizer = Sanitizer::replacing(&[('\n', "\n"), ('\t', "\t")]);
     let text = tally_secrets::mask(text);
     let mut shown = String::with_capacity(text.len());
-    let mut done = 0;
-    for (start, _) in text.match_indices('\u{1b}').filter(|_| colored) {
-        if let Some(length) = color(&text[start..]) {
-            shown.push_str(&RULES.apply(&text[done..start]));
-            done = start + length;
-            shown.push_str(&text[start..done]);
+    let mut copied_until = 0;
+    for (start, _) in text.match_indices('\u{1b}') {
+        if colored && let Some(length) = color_sequence_length(&text[start..]) {
+            shown.push_str(&RULES.apply(&text[copied_until..start]));
+            copied_until = start + length;
+            shown.push_str(&text[start..copied_until]);
         }
     }
-    shown + &RULES.apply(&text[done..])
+    shown + &RULES.apply(&text[copied_until..])
 }
 
 /// An error message without the credentials of the command line, or of the `source` that it is about.
@@ -36,7 +36,7 @@ pub(super) fn mask_json(json: &str) -> String {
 }
 
 /// The length of the colour escape sequence at the start of the text.
-fn color(text: &str) -> Option<usize> {
+fn color_sequence_length(text: &str) -> Option<usize> {
     let inside = text.strip_prefix("\u{1b}[")?;
     let end = inside.find(|c: char| !c.is_ascii_digit() && c != ';')?;
     inside[end..].starts_with('m').then_some(end + 3)

@@ -8,11 +8,15 @@ const MAX_MESSAGE: usize = 20_000;
 /// The most bytes of a file that are shown on either side of a marked place, of each neighboring line, and of the place itself.
 const MAX_CONTEXT: usize = 300;
 
-/// A message without the middle of what is too long. Secrets are masked first, because half of one would not be recognized.
+/// Cuts the middle out of overlong lines and messages. Secrets are masked first, because half a secret would not be
+/// recognized.
 pub(super) fn shorten(message: &str) -> String {
     let masked = tally_secrets::mask(message);
-    let lines: Vec<_> = masked.split('\n').map(|line| ends(line, MAX_LINE)).collect();
-    ends(&lines.join("\n"), MAX_MESSAGE)
+    let lines: Vec<_> = masked
+        .split('\n')
+        .map(|line| elide_middle(line, MAX_LINE))
+        .collect();
+    elide_middle(&lines.join("\n"), MAX_MESSAGE)
 }
 
 pub(super) fn shorten_diagnostic(problem: &Diagnostic) -> Diagnostic {
@@ -25,7 +29,7 @@ pub(super) fn shorten_diagnostic(problem: &Diagnostic) -> Diagnostic {
     }
 }
 
-fn ends(text: &str, limit: usize) -> String {
+fn elide_middle(text: &str, limit: usize) -> String {
     if text.len() <= limit {
         return text.to_owned();
     }
@@ -40,29 +44,31 @@ fn tail(text: &str, length: usize) -> &str {
     &text[text.ceil_char_boundary(text.len().saturating_sub(length))..]
 }
 
-/// The surroundings of `span`, and its place in them. Earlier lines are left empty, so that line numbers stay.
+/// Returns the text around `span`, and the position of the span in that text. Earlier lines are left empty, so that line
+/// numbers do not change.
 pub(super) fn excerpt(source: &str, span: Span) -> (String, Span) {
-    let cut = |text: &str| match head(text, MAX_CONTEXT) {
+    let clip = |text: &str| match head(text, MAX_CONTEXT) {
         kept if kept.len() < text.len() => format!("{kept}..."),
         kept => kept.to_owned(),
     };
     let start = source.floor_char_boundary(span.start);
     let end = source.floor_char_boundary(span.end).max(start);
-    let mut earlier = source[..start].rsplit('\n');
-    let (before, previous) = (earlier.next().unwrap_or_default(), earlier.next());
-    let mut text = "\n".repeat(earlier.count());
-    text.extend(previous.map(|line| cut(line) + "\n"));
-    if before.len() > MAX_CONTEXT {
+    let mut earlier_lines = source[..start].rsplit('\n');
+    let (line_before_span, previous_line) = (earlier_lines.next().unwrap_or_default(), earlier_lines.next());
+    let mut text = "\n".repeat(earlier_lines.count());
+    text.extend(previous_line.map(|line| clip(line) + "\n"));
+    if line_before_span.len() > MAX_CONTEXT {
         text += "...";
     }
-    text += tail(before, MAX_CONTEXT);
-    let from = text.len();
-    text += &cut(&source[start..end]);
-    let marked = Span::new(from, text.len());
+    text += tail(line_before_span, MAX_CONTEXT);
+    let marked_start = text.len();
+    text += &clip(&source[start..end]);
+    let marked = Span::new(marked_start, text.len());
+    // Unless the span itself was clipped, the rest of its line and the next line follow.
     if end - start <= MAX_CONTEXT {
         text.extend(source[end..].split_inclusive('\n').take(2).map(|line| {
             line.strip_suffix('\n')
-                .map_or_else(|| cut(line), |line| cut(line) + "\n")
+                .map_or_else(|| clip(line), |line| clip(line) + "\n")
         }));
     }
     (text, marked)

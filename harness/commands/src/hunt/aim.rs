@@ -8,7 +8,7 @@ use tally_disk::Site;
 
 use super::allowed::{Allowed, KILL, POWER_LOSS, STOP};
 use super::case::{Case, Occurrence, end, time};
-use super::progress::Progress;
+use super::progress::SiteProgress;
 use super::strikes;
 
 /// The load before the first fault, so that there is something to lose.
@@ -22,7 +22,7 @@ const RETRY_WAIT: u64 = 2000;
 
 /// How much time a run leaves the service.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Patience {
+pub(super) enum TimeAllowance {
     /// About as much time as the service was seen to need.
     #[default]
     Brief,
@@ -32,7 +32,7 @@ pub(super) enum Patience {
     PastDeadline,
 }
 
-/// A fault with its cause and its follow-up.
+/// Faults that are scheduled together: the tested fault, any fault that leads the program to its site, and the follow-up.
 #[derive(Clone)]
 pub(super) struct Block {
     pub(super) faults: Vec<Occurrence>,
@@ -53,13 +53,13 @@ pub(super) struct Aim<'a> {
     pub(super) deadline: u64,
     /// How long the program may take to become ready. Waiting for a disk call during its first start uses up this time.
     pub(super) ready_timeout: u64,
-    pub(super) patience: Patience,
+    pub(super) allowance: TimeAllowance,
 }
 
 impl Aim<'_> {
     /// The file's whole load undisturbed, and then one restart.
     pub(super) fn observation(&self) -> Option<Block> {
-        let mut restart = placed(self.allowed.restart()?, self.original.measure);
+        let mut restart = scheduled_at(self.allowed.restart()?, self.original.measure);
         // Only a trigger puts the victim of a kill on Tally's disk.
         if restart.kind() == KILL {
             restart.keys.insert("on".into(), "write".into());
@@ -69,7 +69,7 @@ impl Aim<'_> {
         }
 
         Some(Block {
-            recovered: restart.end() + self.recovery(),
+            recovered: restart.end() + self.recovery_time(),
             faults: vec![restart],
         })
     }
@@ -84,39 +84,42 @@ impl Aim<'_> {
             if !faults.iter().all(|outer| self.allowed.may_overlap(outer, &fault)) {
                 return None;
             }
-            faults.push(placed(fault, at));
+            faults.push(scheduled_at(fault, at));
         }
 
         let at = end(&faults) + self.pause_after(&faults);
-        Some(self.followed_up(faults, at))
+        Some(self.with_follow_up(faults, at))
     }
 
     /// The next fault for a site, and then a restart. `after` is when the previous block of the run ends. Returns none if there
     /// is such a block and the site needs a freshly started program.
-    pub(super) fn strike(&self, site: &Site, progress: &Progress, after: Option<u64>) -> Option<Block> {
+    pub(super) fn strike(&self, site: &Site, progress: &SiteProgress, after: Option<u64>) -> Option<Block> {
         let (fault, round, cause) = self.route(site, progress)?;
         let (at, wait) = match site.during {
-            _ if after.is_some() && progress.is_elusive() => return None,
+            _ if after.is_some() && progress.is_hard_to_hit() => return None,
             Moment::Startup if after.is_some() => return None,
-            Moment::Startup => (0, (2 * self.recovery()).min(self.ready_timeout / 2)),
+            Moment::Startup => (0, (2 * self.recovery_time()).min(self.ready_timeout / 2)),
             Moment::Load if fault.get("during") == Some("load") => {
-                self.under_load(&fault, progress, round, after)?
+                self.window_under_load(&fault, progress, round, after)?
             }
             Moment::Load | Moment::Recovery | Moment::Shutdown => {
-                // Later rounds find the program with more data.
-                let half_measures = if progress.is_elusive() {
-                    progress.misses
+                // Repetitions cycle through the start, middle and end of the load, so that the amount of stored data
+                // varies.
+                let repetition = if progress.is_hard_to_hit() {
+                    progress.consecutive_misses
                 } else {
                     round
-                } % 3;
+                };
+                let half_measures = repetition % 3;
                 let default_start = self
                     .load_before_first_fault()
                     .max(self.original.measure * half_measures as u64 / 2);
-                (after.unwrap_or(default_start), HEAD_START + self.recovery())
+                (after.unwrap_or(default_start), HEAD_START + self.recovery_time())
             }
         };
 
-        let mut fault = placed(fault, at);
+        let mut fault = scheduled_at(fault, at);
+        // A disk error stays active for the whole wait. A crash fires once, and `within` limits its wait for the call.
         let mut latest_end = at + wait;
         if fault.is_disk_error() {
             fault.length = wait;
@@ -129,19 +132,21 @@ impl Aim<'_> {
         }
 
         let mut faults = vec![fault];
-        faults.extend(cause.map(|cause| placed(cause, at + HEAD_START)));
+        faults.extend(cause.map(|cause| scheduled_at(cause, at + HEAD_START)));
+        // Odd rounds always leave the full recovery time before the follow-up.
         let pause = if round.is_multiple_of(2) {
             self.pause_after(&faults)
         } else {
-            self.recovery()
+            self.recovery_time()
         };
         let recovered = latest_end.max(end(&faults)) + pause;
-        Some(self.followed_up(faults, recovered))
+        Some(self.with_follow_up(faults, recovered))
     }
 
-    /// The next fault for a site, its round, and the fault that leads the program there.
-    fn route(&self, site: &Site, progress: &Progress) -> Option<(Occurrence, usize, Option<Occurrence>)> {
-        let armed = |during| {
+    /// Returns the next fault for a site, how often all of its faults have been tried, and the *cause*: a second fault that
+    /// makes the program reach the site, such as a `stop` for a call during shutdown.
+    fn route(&self, site: &Site, progress: &SiteProgress) -> Option<(Occurrence, usize, Option<Occurrence>)> {
+        let fault_during = |during| {
             let (fault, round) = progress.next_fault(
                 &Site {
                     during,
@@ -158,32 +163,33 @@ impl Aim<'_> {
             Some((fault, round, cause))
         };
 
-        let detour = match site.during {
+        let alternative = match site.during {
             // The start after a clean shutdown. A trigger stays armed through it.
-            Moment::Recovery if progress.takes_detour => armed(Moment::Load)
+            Moment::Recovery if progress.uses_alternative_route => fault_during(Moment::Load)
                 .zip(self.allowed.fault(STOP, &[]))
                 .filter(|((fault, ..), stop)| self.allowed.may_overlap(fault, stop))
                 .map(|((fault, round, _), stop)| (fault, round, Some(stop))),
             // The site was only seen after a restart, so it may belong to recovery work that goes on once the program is
             // ready.
-            Moment::Load if progress.stats.times.is_empty() && !progress.takes_detour => {
-                armed(Moment::Recovery)
+            Moment::Load if progress.stats.times.is_empty() && !progress.uses_alternative_route => {
+                fault_during(Moment::Recovery)
             }
             _ => None,
         };
-        detour.or_else(|| armed(site.during))
+        alternative.or_else(|| fault_during(site.during))
     }
 
     /// When to begin waiting for a site under load, and for how long.
-    fn under_load(
+    fn window_under_load(
         &self,
         fault: &Occurrence,
-        progress: &Progress,
+        progress: &SiteProgress,
         round: usize,
         after: Option<u64>,
     ) -> Option<(u64, u64)> {
-        let period = progress.period();
-        if let Some(period) = period.filter(|period| *period <= 2 * self.gap && !progress.is_elusive()) {
+        let period = progress.longest_interval();
+        // A frequent call comes soon enough whenever the wait begins.
+        if let Some(period) = period.filter(|period| *period <= 2 * self.gap && !progress.is_hard_to_hit()) {
             return Some((after.unwrap_or(self.load_before_first_fault()), period + self.gap));
         }
 
@@ -192,7 +198,7 @@ impl Aim<'_> {
             None => Some((at, wait)),
             // After a restart, the time of the disk call is unknown. The follow-up of a disk error could then come too late,
             // once the damage is repaired.
-            Some(_) if fault.is_disk_error() || progress.misses > 0 => None,
+            Some(_) if fault.is_disk_error() || progress.consecutive_misses > 0 => None,
             Some(after) => Some((after.max(at), period? + self.gap)),
         }
     }
@@ -213,52 +219,59 @@ impl Aim<'_> {
         // `round ^ 1` visits the occurrences in the order 1, 0, 3, 2, and so on.
         let index = too_early_count + (round ^ 1) % (times.len() - too_early_count);
         let previous = index.checked_sub(1).map_or(0, |index| times[index]);
+        // Timings vary between runs, so the wait begins halfway between two calls, and a brief wait gets a margin of 5 %.
         let at = previous.midpoint(times[index]);
 
-        match self.patience {
-            Patience::Brief => (at, times[index] - at + self.gap + times[index] / 20),
-            Patience::Ample | Patience::PastDeadline => (at, measure),
+        match self.allowance {
+            TimeAllowance::Brief => (at, times[index] - at + self.gap + times[index] / 20),
+            TimeAllowance::Ample | TimeAllowance::PastDeadline => (at, measure),
         }
     }
 
-    /// A program that ignores an error needs no time to restart, and must get none to repair the damage.
+    /// The time between `faults` and their follow-up. It is short after disk errors alone: a program that ignores an error
+    /// does not restart, and must not get time to repair the damage.
     fn pause_after(&self, faults: &[Occurrence]) -> u64 {
-        let is_hurried = self.patience == Patience::Brief && faults.iter().all(Occurrence::is_disk_error);
-        if is_hurried { self.gap } else { self.recovery() }
+        let is_hurried =
+            self.allowance == TimeAllowance::Brief && faults.iter().all(Occurrence::is_disk_error);
+        if is_hurried {
+            self.gap
+        } else {
+            self.recovery_time()
+        }
     }
 
     fn load_before_first_fault(&self) -> u64 {
-        match self.patience {
-            Patience::Brief => LOAD_BEFORE_FAULT.max(2 * self.gap),
-            Patience::Ample | Patience::PastDeadline => self.original.measure,
+        match self.allowance {
+            TimeAllowance::Brief => LOAD_BEFORE_FAULT.max(2 * self.gap),
+            TimeAllowance::Ample | TimeAllowance::PastDeadline => self.original.measure,
         }
     }
 
     /// Time to restart and to acknowledge a few writes.
-    const fn recovery(&self) -> u64 {
-        match self.patience {
-            Patience::Brief => self.restart + self.gap,
-            Patience::Ample | Patience::PastDeadline => 3 * (self.restart + self.gap),
+    const fn recovery_time(&self) -> u64 {
+        match self.allowance {
+            TimeAllowance::Brief => self.restart + self.gap,
+            TimeAllowance::Ample | TimeAllowance::PastDeadline => 3 * (self.restart + self.gap),
         }
     }
 
     /// Once the program has `recovered` from `faults`, adds the restart that shows what they have left on the disk.
-    fn followed_up(&self, mut faults: Vec<Occurrence>, mut recovered: u64) -> Block {
-        if self.patience != Patience::Brief && faults.iter().any(Occurrence::is_disk_error) {
+    fn with_follow_up(&self, mut faults: Vec<Occurrence>, mut recovered: u64) -> Block {
+        if self.allowance != TimeAllowance::Brief && faults.iter().any(Occurrence::is_disk_error) {
             recovered = recovered.max(end(&faults) + RETRY_WAIT);
         }
 
-        let names = [
+        let lose_unsynced_names = [
             ("names", "ordered".into()),
             ("lost_names", strikes::ALL_NAMES.into()),
         ];
         if let Some(restart) = self
             .allowed
-            .fault(POWER_LOSS, &names)
+            .fault(POWER_LOSS, &lose_unsynced_names)
             .or_else(|| self.allowed.restart())
         {
-            faults.push(placed(restart, recovered));
-            recovered = end(&faults) + self.recovery();
+            faults.push(scheduled_at(restart, recovered));
+            recovered = end(&faults) + self.recovery_time();
         }
         Block { faults, recovered }
     }
@@ -271,11 +284,11 @@ impl Aim<'_> {
         let mut case = self.original.clone();
         case.seed = self.seed;
         case.is_aimed = true;
-        case.measure = match self.patience {
+        case.measure = match self.allowance {
             // A slow restart at the end would have the whole run repeated.
-            Patience::Brief if !case.has_shaped_load() => recovered + self.recovery(),
-            Patience::Brief | Patience::Ample => case.measure.max(recovered + self.recovery()),
-            Patience::PastDeadline => case.measure.max(recovered + self.deadline * 3 / 2),
+            TimeAllowance::Brief if !case.has_shaped_load() => recovered + self.recovery_time(),
+            TimeAllowance::Brief | TimeAllowance::Ample => case.measure.max(recovered + self.recovery_time()),
+            TimeAllowance::PastDeadline => case.measure.max(recovered + self.deadline * 3 / 2),
         };
 
         // An operator's steps, such as a checkpoint, may be what reaches a site.
@@ -293,7 +306,7 @@ impl Aim<'_> {
 }
 
 /// Schedules `fault` for the time `at`. Unless it is a disk error or has `pick` or `role`, it is shortened to [`BRIEF_DOWNTIME`].
-fn placed(mut fault: Occurrence, at: u64) -> Occurrence {
+fn scheduled_at(mut fault: Occurrence, at: u64) -> Occurrence {
     fault.at = at;
     if !fault.is_disk_error() && fault.get("pick").is_none() && fault.get("role").is_none() {
         fault.length = fault.length.min(BRIEF_DOWNTIME);

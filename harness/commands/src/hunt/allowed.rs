@@ -1,4 +1,7 @@
-//! The faults of the file that the search may aim at the disk of one program.
+//! The storage faults that `tally hunt` may use against one program.
+//!
+//! The search invents no faults. It copies the `[[fault]]` tables of the experiment file, and fills in the keys that the
+//! user left unset. For example, a plain `power-loss` may become a power loss at the next `rename` of `./snapshot`.
 
 use tally_config::Experiment;
 use tally_core::{Pick, Selector};
@@ -14,23 +17,29 @@ pub(super) const FAIL: &str = "disk-fail";
 /// The kinds that test storage. Those that restart a program come first, from the hardest to the gentlest.
 pub(super) const STORAGE: [&str; 5] = [POWER_LOSS, KILL, STOP, FULL, FAIL];
 
+/// The storage faults of the experiment that can hit one program.
 pub(super) struct Allowed {
     /// The name of the program, which all nodes of a cluster share.
     pub(super) program: String,
     pub(super) nodes: Vec<String>,
+    /// Each fault, with the selector of its victims.
     faults: Vec<(Occurrence, Selector)>,
 }
 
 impl Allowed {
-    /// One for each program that has such a fault. A fault with a trigger is aimed already.
+    /// Returns an entry for each program that a storage fault can hit. Faults with a trigger are left out, because the user
+    /// has already chosen when they fire.
     pub(super) fn of(original: &Case, experiment: &Experiment) -> Vec<Self> {
         let programs = experiment.service().map_or(&[][..], |service| &service.programs);
         let all = programs
-            .chunk_by(|one, next| one.group() == next.group())
+            .chunk_by(|node, next| node.group() == next.group())
             .map(|group| {
                 let nodes: Vec<String> = group.iter().map(|node| node.name.clone()).collect();
                 let faults = experiment.faults.iter().filter_map(|fault| {
-                    let occurrence = original.faults.iter().find(|one| one.origin() == fault.name)?;
+                    let occurrence = original
+                        .faults
+                        .iter()
+                        .find(|occurrence| occurrence.origin() == fault.name)?;
                     let can_be_aimed = STORAGE.contains(&occurrence.kind())
                         && !fault.kind.is_one_way()
                         && !occurrence.has_trigger();
@@ -47,17 +56,19 @@ impl Allowed {
         all.filter(|allowed| !allowed.faults.is_empty()).collect()
     }
 
-    /// A fault of this kind, with those of `keys` that the file leaves open. None if the file has none for that moment.
+    /// Copies the experiment's fault of this `kind` that conflicts least with `keys`, and adds the keys that it leaves
+    /// unset. Returns none if there is no such fault, or if all are restricted to another moment by `during`.
     pub(super) fn fault(&self, kind: &str, keys: &[(&str, Value)]) -> Option<Occurrence> {
         let candidates = self.faults.iter().filter(|(fault, _)| fault.kind() == kind);
         let (fault, _) = candidates
-            .filter(|(fault, _)| !conflicts(fault, keys).contains(&"during"))
-            .min_by_key(|(fault, _)| conflicts(fault, keys).len())?;
+            .filter(|(fault, _)| !conflicting_keys(fault, keys).contains(&"during"))
+            .min_by_key(|(fault, _)| conflicting_keys(fault, keys).len())?;
 
         let mut fault = fault.clone();
         for (key, value) in keys {
             fault.keys.entry(*key).or_insert(value.clone());
         }
+        // Removes keys that mean nothing in the resulting crash state.
         if fault.get("names") == Some("kept") {
             fault.keys.remove("lost_names");
         }
@@ -67,14 +78,15 @@ impl Allowed {
         Some(fault)
     }
 
-    /// The fault that makes the program read most from its disk.
+    /// The harshest allowed fault that restarts the program, and so makes it read most from its disk.
     pub(super) fn restart(&self) -> Option<Occurrence> {
         [POWER_LOSS, KILL, STOP]
             .into_iter()
             .find_map(|kind| self.fault(kind, &[]))
     }
 
-    /// Whether two faults have the same candidates. Others must not overlap, because more nodes would be faulty than in the file.
+    /// Whether two faults choose their victims among the same nodes. If not, an overlap would make more nodes faulty at
+    /// once than the experiment does.
     pub(super) fn may_overlap(&self, one: &Occurrence, other: &Occurrence) -> bool {
         let candidates = |fault| {
             self.selector(fault)
@@ -84,7 +96,10 @@ impl Allowed {
     }
 
     fn selector(&self, fault: &Occurrence) -> Option<&Selector> {
-        let found = self.faults.iter().find(|(one, _)| one.origin() == fault.origin());
+        let found = self
+            .faults
+            .iter()
+            .find(|(allowed, _)| allowed.origin() == fault.origin());
         found.map(|(_, selector)| selector)
     }
 
@@ -107,7 +122,7 @@ impl Allowed {
 }
 
 /// Those of `keys` to which the file gives another value.
-fn conflicts<'a>(fault: &Occurrence, keys: &[(&'a str, Value)]) -> Vec<&'a str> {
+fn conflicting_keys<'a>(fault: &Occurrence, keys: &[(&'a str, Value)]) -> Vec<&'a str> {
     let differing = keys
         .iter()
         .filter(|(key, value)| fault.keys.get(*key).is_some_and(|set| set != value));

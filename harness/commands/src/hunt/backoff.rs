@@ -1,5 +1,7 @@
 //! Leaves room in a schedule for the kubelet, which waits ever longer before it restarts a container. Pods outlive a run, and so
 //! does their back-off. Times are in milliseconds; the constants are the kubelet's defaults ("Pod Lifecycle", KEP-4603).
+//!
+//! An *episode* is a group of faults that overlap or touch. It is moved or left out as a whole.
 
 use std::collections::BTreeMap;
 
@@ -54,7 +56,7 @@ impl Backoff {
     }
 
     /// A copy without any back-off, as for newly created pods.
-    pub(super) fn afresh(&self) -> Self {
+    pub(super) fn for_new_pods(&self) -> Self {
         Self {
             candidates: self.candidates.clone(),
             waits: BTreeMap::new(),
@@ -77,7 +79,7 @@ impl Backoff {
     }
 
     /// Returns `case` without the episodes that may cost a long back-off. If that leaves none, the first episode stays.
-    pub(super) fn thinned(&self, mut case: Case) -> Case {
+    pub(super) fn without_long_waits(&self, mut case: Case) -> Case {
         let episodes = case.episodes();
         let mut state = self.clone();
         let mut faults = Vec::new();
@@ -103,7 +105,7 @@ impl Backoff {
     }
 
     /// Returns `case` with the pause after each fault lengthened by the back-off that the fault may cause.
-    pub(super) fn stretched(&self, case: &Case) -> Case {
+    pub(super) fn with_restart_waits(&self, case: &Case) -> Case {
         let mut state = self.clone();
         let mut faults = Vec::new();
         let mut delay = 0;
@@ -126,7 +128,8 @@ impl Backoff {
         case
     }
 
-    /// Victims are chosen when a fault fires, so this counts a restart of each candidate.
+    /// Records the restarts that `fault` may cause, and returns the longest possible delay. Victims are chosen only when a
+    /// fault fires, so every candidate counts as restarted.
     fn worst_wait(&mut self, fault: &Occurrence) -> u64 {
         let nodes = self.candidates.get(fault.origin()).cloned().unwrap_or_default();
         let waits = nodes.iter().map(|node| self.restart(node, 0));
@@ -137,7 +140,7 @@ impl Backoff {
         }
     }
 
-    /// Returns how long this restart waits.
+    /// Records a restart of `node`, which doubles its back-off. Returns how long the kubelet delays this restart.
     fn restart(&mut self, node: &str, now: u64) -> u64 {
         let wait = self.waits.entry(node.to_owned()).or_default();
         let length = wait.length;

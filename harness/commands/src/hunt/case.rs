@@ -1,4 +1,7 @@
-//! An experiment in a form that can be varied and shrunk. Times are in milliseconds.
+//! A *case* is an experiment in a form that `tally hunt` can vary, shrink and write back as TOML.
+//!
+//! Repeating faults are expanded: a fault with `every` becomes one *occurrence* for each time that it fires. Times are in
+//! milliseconds, and those of faults count from the end of the warm-up.
 
 use std::fmt;
 
@@ -10,7 +13,7 @@ use crate::experiment_file::{self, ProblemWithHelp};
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Case {
-    /// The original file, for everything that is not below.
+    /// The original experiment file, which supplies every setting that the other fields do not replace.
     file: Table,
     pub(super) seed: u64,
     pub(super) warmup: u64,
@@ -18,16 +21,16 @@ pub(super) struct Case {
     pub(super) loads: Vec<Value>,
     /// In the order in which they begin.
     pub(super) faults: Vec<Occurrence>,
-    /// Whether its times were chosen to meet the service at a site or a failover.
+    /// Whether the faults are timed to hit a particular disk call or a change of leader.
     pub(super) is_aimed: bool,
-    /// If it strikes several times: cases with one strike each.
+    /// If the case combines several aimed faults, cases that try each alone. Shrinking begins with these.
     pub(super) parts: Vec<Self>,
 }
 
 /// One occurrence of a fault.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Occurrence {
-    /// Unique in its case. Victims and crash states are drawn from it, so shrinking keeps it.
+    /// Unique within the case. The name seeds the choice of victims and crash states, so shrinking must keep it.
     pub(super) name: String,
     /// Its `[[fault]]` table.
     pub(super) keys: Table,
@@ -35,6 +38,7 @@ pub(super) struct Occurrence {
     pub(super) length: u64,
 }
 
+/// Formats a duration for an experiment file: `2s` or `250ms`.
 pub(super) fn time(millis: u64) -> String {
     if millis.is_multiple_of(1000) {
         format!("{}s", millis / 1000)
@@ -56,20 +60,22 @@ impl Occurrence {
         matches!(self.kind(), "disk-full" | "disk-fail")
     }
 
-    /// The name of its fault in the file.
+    /// The name of the `[[fault]]` in the original file that this is an occurrence of.
     pub(super) fn origin(&self) -> &str {
         self.get("name").unwrap_or_default()
     }
 
-    /// Whether it holds its victim up, with its memory intact.
+    /// Whether the fault freezes or isolates its victim without ending the process.
     pub(super) fn is_stall(&self) -> bool {
         matches!(self.kind(), "pause" | "partition" | "blackhole")
     }
 
+    /// Whether the fault waits for a disk call or for a new leader, instead of firing at a fixed time.
     pub(super) fn has_trigger(&self) -> bool {
         self.get("on").is_some() || self.successor_within().is_some()
     }
 
+    /// How long the fault waits for a new leader to hit; none if it does not wait for one.
     pub(super) fn successor_within(&self) -> Option<u64> {
         Some(parse_duration(self.get("successor_within")?)?.as_millis() as u64)
     }
@@ -87,7 +93,7 @@ impl Occurrence {
         self.get("during") == Some("startup")
     }
 
-    /// Names it as the fault with this number in its case.
+    /// Renames the occurrence after its origin and `number`, as in `kill-3`.
     pub(super) fn number(&mut self, number: usize) {
         self.name = format!("{:.32}-{number}", self.origin());
     }
@@ -149,7 +155,7 @@ impl Case {
         })
     }
 
-    /// Whether a shorter run would change its load, and not only cut it off.
+    /// Whether a load varies over time, as a ramp does. A shorter run would change such a load, and not only cut it off.
     pub(super) fn has_shaped_load(&self) -> bool {
         self.loads.iter().any(|load| {
             let pattern = load.get("pattern").and_then(Value::as_str);
@@ -157,7 +163,7 @@ impl Case {
         })
     }
 
-    /// The longest `lease` of its models.
+    /// The longest `lease` that any load declares for its consistency model.
     pub(super) fn lease(&self) -> Option<u64> {
         let leases = self
             .loads
@@ -166,7 +172,8 @@ impl Case {
         leases.max().map(|lease| lease.as_millis() as u64)
     }
 
-    /// Keeps some clients on a deposed leader, unless the file decides that. Without `follow`, they stay anyway.
+    /// Makes some clients keep sending to a former leader, unless the file sets `follow_deposed` itself. This is needed
+    /// only if clients follow the leader at all.
     pub(super) fn follow_deposed(&mut self) {
         if let Some(Value::Table(target)) = self.file.get_mut("target")
             && target.contains_key("follow")
@@ -183,7 +190,7 @@ impl Case {
         value == Some(&Value::Boolean(true))
     }
 
-    /// Its faults several times in a row, for a bug that depends on chance.
+    /// The case with its schedule repeated `times` times, to provoke a bug that depends on chance.
     pub(super) fn repeated(&self, times: u64) -> Self {
         let mut case = self.clone();
         case.measure *= times;
@@ -199,7 +206,7 @@ impl Case {
         case
     }
 
-    /// Its experiment file.
+    /// The case as an experiment file, without expectations and comparisons.
     pub(super) fn text(&self) -> Result<String, ProblemWithHelp> {
         let mut file = self.file.clone();
         file.retain(|key, _| !["expect", "compare", "trials"].contains(&key));
@@ -240,9 +247,10 @@ impl Case {
             let healed = first.healed.as_ref()?.at;
             let second = log.iter().find(|second| {
                 let mut victims = first.scope.victims.iter();
-                second.effective.as_ref().is_some_and(|effect| effect.at < healed)
-                    && victims.any(|one| second.scope.victims.iter().any(|other| other.node != one.node))
-                    && episode(first) < episode(second)
+                let began_before_healing = second.effective.as_ref().is_some_and(|effect| effect.at < healed);
+                let hit_another_node =
+                    victims.any(|victim| second.scope.victims.iter().any(|other| other.node != victim.node));
+                began_before_healing && hit_another_node && episode(first) < episode(second)
             })?;
             Some([first.name.as_str(), second.name.as_str()])
         })
@@ -251,9 +259,9 @@ impl Case {
     /// Its faults in groups that overlap or touch. A group is moved as a whole, because its faults were meant to combine.
     pub(super) fn episodes(&self) -> Vec<&[Occurrence]> {
         let mut end = 0;
-        let groups = self.faults.chunk_by(|one, next| {
-            end = one.end().max(end);
-            next.at <= end && !one.is_at_startup() && !next.is_at_startup()
+        let groups = self.faults.chunk_by(|previous, next| {
+            end = previous.end().max(end);
+            next.at <= end && !previous.is_at_startup() && !next.is_at_startup()
         });
         groups.collect()
     }
@@ -264,7 +272,7 @@ pub(super) fn end(faults: &[Occurrence]) -> u64 {
     faults.iter().map(Occurrence::end).max().unwrap_or(0)
 }
 
-/// An episode that begins at `at`.
+/// Shifts a group of faults so that the first begins at `at`.
 pub(super) fn moved(episode: &[Occurrence], at: u64) -> Vec<Occurrence> {
     let shift = |fault: &Occurrence| Occurrence {
         at: fault.at - episode[0].at + at,

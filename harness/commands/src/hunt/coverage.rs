@@ -13,6 +13,7 @@ use super::sites::SiteCoverage;
 
 type Counts = BTreeMap<String, u64>;
 
+/// The summary that `tally hunt` prints, and the `coverage` of its JSON document.
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Coverage {
     #[serde(skip)]
@@ -33,11 +34,13 @@ pub(super) struct Coverage {
     victims: Counts,
     /// The faults that hit a node which had just taken up its role.
     successors: Counts,
+    /// Power losses, by the state in which they left the disk and by their trigger.
     crash_states: Counts,
     /// Operations, by checker.
     examined: Counts,
     /// Why the last unchecked run could not be checked.
     doubt: Option<String>,
+    /// For each program, which of its disk calls (*sites*) were hit by a fault.
     pub(super) sites: Vec<SiteCoverage>,
     /// Why no site could be observed.
     pub(super) unobserved: Option<String>,
@@ -45,7 +48,7 @@ pub(super) struct Coverage {
     pub(super) omitted: Vec<&'static str>,
 }
 
-fn add(counts: &mut Counts, name: &str, count: u64) {
+fn add_count(counts: &mut Counts, name: &str, count: u64) {
     *counts.entry(name.to_owned()).or_default() += count;
 }
 
@@ -86,7 +89,7 @@ impl Coverage {
         self.runs += 1;
         self.checked += 1;
         for result in run.trial.correctness.iter().flat_map(|found| &found.checkers) {
-            add(&mut self.examined, &result.checker, result.examined);
+            add_count(&mut self.examined, &result.checker, result.examined);
         }
 
         for fault in &case.faults {
@@ -99,6 +102,7 @@ impl Coverage {
                 problem.unwrap_or("it was not injected").clone_into(reason);
             }
 
+            // A fault that never healed counts only if the run failed, as when the service did not come back.
             let Some(record) = record.filter(|record| record.healed.is_some() || run.finding.is_some())
             else {
                 self.unconfirmed += 1;
@@ -111,30 +115,30 @@ impl Coverage {
             };
 
             let kind = fault.kind();
-            add(&mut self.faults, kind, 1);
+            add_count(&mut self.faults, kind, 1);
             if fault.is_disk_error() && outlasts_next(record, &run.trial.faults) {
                 let words = ["kind", "on", "file"]
                     .into_iter()
                     .filter_map(|key| fault.get(key));
-                add(
+                add_count(
                     &mut self.recovery_not_seen,
                     &words.collect::<Vec<_>>().join(" "),
                     1,
                 );
             }
             if fault.successor_within().is_some() {
-                add(&mut self.successors, kind, 1);
+                add_count(&mut self.successors, kind, 1);
             }
 
             for victim in record.targets().filter(|part| !part.starts_with("from ")) {
-                add(&mut self.victims, victim, 1);
+                add_count(&mut self.victims, victim, 1);
             }
 
             if kind == POWER_LOSS {
-                add(&mut self.crash_states, fault.get("state").unwrap_or("synced"), 1);
+                add_count(&mut self.crash_states, fault.get("state").unwrap_or("synced"), 1);
                 for key in ["names", "on", "during"] {
                     if let Some(value) = fault.get(key).filter(|value| !["kept", "load"].contains(value)) {
-                        add(&mut self.crash_states, &format!("{key} {value}"), 1);
+                        add_count(&mut self.crash_states, &format!("{key} {value}"), 1);
                     }
                 }
             }

@@ -1,4 +1,5 @@
-//! Tells what the crashes of a finding did to the disk.
+//! Describes the disk faults that led to a violation: the injected errors, the last disk calls before each crash, and what
+//! the files lost.
 
 use tally_history::FaultRecord;
 
@@ -6,7 +7,8 @@ use tally_history::FaultRecord;
 const MAX_CRASHES: usize = 2;
 const MAX_FILES: usize = 5;
 
-/// The crashes up to the first that the violation is blamed on; an earlier one may have done the damage.
+/// Returns the lines to print. `suspects` names the faults that the violation is blamed on. The crash before the first
+/// suspect is described too, because it may have done the damage.
 pub(super) fn explain(faults: &[FaultRecord], suspects: &[String]) -> Vec<String> {
     let mut crashes: Vec<_> = faults
         .iter()

@@ -1,4 +1,8 @@
-//! Builds runs that depose the leader of a cluster, and then strike its successor. Times are in milliseconds.
+//! Builds runs that test a change of leader in a cluster. Times are in milliseconds.
+//!
+//! Each run has two faults from the experiment file. The *cause* hits the leader and forces an election; the *strike* hits
+//! the new leader as soon as it appears. A fault is either a *stall*, which freezes or isolates a node, or an *outage*,
+//! such as a kill.
 
 use tally_config::Experiment;
 use tally_core::Pick;
@@ -11,8 +15,8 @@ use super::case::{Case, Occurrence, end};
 /// The kinds that take a leader away, besides stalls.
 const OUTAGES: [&str; 6] = [KILL, POWER_LOSS, STOP, "reset", "pod-delete", "evict"];
 /// The least load before the first fault, and the least time for a failover.
-const MIN_TIME: u64 = 500;
-/// A long stall outlasts the 2 s for which a probe of a frozen leader hides its successor.
+const MIN_PHASE_LENGTH: u64 = 500;
+/// The minimum length of a long stall. Probing a frozen leader can delay the discovery of its successor by 2 s.
 const LONG_STALL: u64 = 3000;
 /// While a fault brings no successor, its times are doubled, at most this often.
 const MAX_DOUBLINGS: u32 = 4;
@@ -20,25 +24,31 @@ const MAX_DOUBLINGS: u32 = 4;
 /// A fault of the file that may hit a leader.
 struct Candidate {
     fault: Occurrence,
+    /// The nodes among which the fault chooses its victim.
     among: Vec<String>,
     /// The role of the leader, once a run has shown one.
     role: Option<String>,
-    /// How long the last failover after it took.
+    /// How long the cluster last took to elect a new leader after this fault.
     failover: Option<u64>,
+    /// How often the time allowed for a failover has been doubled, because no new leader was hit in time.
     doublings: u32,
 }
 
 pub(super) struct Failovers<'a> {
     original: &'a Case,
+    /// The experiment's safety limit on the length of a fault.
     max_fault: u64,
     candidates: Vec<Candidate>,
-    turn: usize,
+    cases_built: usize,
 }
 
 impl<'a> Failovers<'a> {
     pub(super) fn new(original: &'a Case, experiment: &Experiment) -> Self {
         let candidates = experiment.faults.iter().filter_map(|planned| {
-            let fault = original.faults.iter().find(|one| one.origin() == planned.name)?;
+            let fault = original
+                .faults
+                .iter()
+                .find(|fault| fault.origin() == planned.name)?;
             let selector = &planned.selector;
             let has_choice =
                 selector.among.len() > 1 && selector.pick != Pick::All && !fault.keys.contains_key("sets");
@@ -57,7 +67,7 @@ impl<'a> Failovers<'a> {
             original,
             max_fault: experiment.safety.max_fault.as_millis() as u64,
             candidates: candidates.collect(),
-            turn: 0,
+            cases_built: 0,
         }
     }
 
@@ -70,23 +80,30 @@ impl<'a> Failovers<'a> {
 
     /// The next pair of faults; none if the file has none for a leader.
     pub(super) fn next(&mut self, seed: u64) -> Option<Case> {
-        let causes: Vec<_> = self.candidates.iter().filter(|one| one.role.is_some()).collect();
-        let round = self.turn.checked_div(causes.len())?;
-        let cause = causes[self.turn % causes.len()];
+        let causes: Vec<_> = self
+            .candidates
+            .iter()
+            .filter(|candidate| candidate.role.is_some())
+            .collect();
+        let round = self.cases_built.checked_div(causes.len())?;
+        let cause = causes[self.cases_built % causes.len()];
         let strikes: Vec<_> = causes.iter().filter(|other| other.among == cause.among).collect();
-        let strike = strikes[(self.turn % causes.len() + round / 2) % strikes.len()];
+        // A round tries every cause once. A cause keeps its strike for two rounds, so that the pair runs both long and
+        // short.
+        let strike = strikes[(self.cases_built % causes.len() + round / 2) % strikes.len()];
 
-        // A long stall tests the old leader, and a short outage the new one. Every other round has it the other way.
+        // Even rounds try long stalls, which test the old leader, and short outages, which test the new leader. Odd rounds
+        // try short stalls and long outages.
         let is_long = cause.fault.is_stall() == round.is_multiple_of(2);
         let case = self.case(cause, strike, is_long, seed);
-        self.turn += 1;
+        self.cases_built += 1;
         Some(case)
     }
 
     fn case(&self, cause: &Candidate, strike: &Candidate, is_long: bool, seed: u64) -> Case {
         let original = self.original;
         let failover = cause.time_for_failover();
-        let mut first = cause.at_leader(original.faults[0].at.max(MIN_TIME), 1);
+        let mut first = cause.at_leader(original.faults[0].at.max(MIN_PHASE_LENGTH), 1);
         let length = match (first.is_stall(), is_long) {
             (true, true) => first
                 .length
@@ -104,8 +121,8 @@ impl<'a> Failovers<'a> {
         second.wait_for_successor(first.length + 2 * failover);
 
         let mut case = original.clone();
-        let tail = original.measure.saturating_sub(end(&original.faults));
-        case.measure = second.end() + tail.max(2 * failover);
+        let load_after_faults = original.measure.saturating_sub(end(&original.faults));
+        case.measure = second.end() + load_after_faults.max(2 * failover);
         if case.has_shaped_load() {
             case.measure = case.measure.max(original.measure);
         }
@@ -142,6 +159,7 @@ impl Candidate {
             }
         }
 
+        // If this fault was the cause in a failover run, the outcome shows whether the cluster had enough time.
         if let [first, second] = &case.faults[..]
             && first.origin() == self.fault.origin()
             && second.successor_within().is_some()
@@ -158,9 +176,10 @@ impl Candidate {
     }
 
     fn time_for_failover(&self) -> u64 {
-        self.failover.unwrap_or(self.fault.length).max(MIN_TIME) << self.doublings
+        self.failover.unwrap_or(self.fault.length).max(MIN_PHASE_LENGTH) << self.doublings
     }
 
+    /// A copy of the fault that hits the leader at the time `at`. `number` makes its name unique in the run.
     fn at_leader(&self, at: u64, number: usize) -> Occurrence {
         let mut fault = self.fault.clone();
         fault.at = at;

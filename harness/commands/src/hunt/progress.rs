@@ -1,4 +1,10 @@
-//! How far the sweep has come at one site, and how soon that site is due again.
+//! Tracks the faults that `tally hunt` has tried at one site, and decides which fault and which site come next.
+//!
+//! A *site* is one kind of disk call on one file at one moment of a program's life, such as `rename ./snapshot` under load.
+//! To *strike* a site is to trigger a crash or a disk error on that call. An attempt *hits* if the fault fires in a run
+//! that can be checked, and *misses* otherwise.
+//!
+//! Each site has a list of faults to try, and every hit advances to the next fault. One pass through the list is a *round*.
 
 use tally_core::{DiskCall, Moment};
 use tally_disk::{Site, SiteStats};
@@ -7,79 +13,97 @@ use super::allowed::Allowed;
 use super::case::Occurrence;
 use super::strikes;
 
+/// By how many turns a site is postponed if it may be reachable only after damage to the disk.
+const DAMAGE_ONLY_DELAY: usize = 2;
+
+/// What was observed at a site, and how the attempts to strike it went.
 #[derive(Default)]
-pub(super) struct Progress {
+pub(super) struct SiteProgress {
     pub(super) stats: SiteStats,
-    pub(super) strikes: usize,
+    /// How many attempts have hit the site.
+    pub(super) hits: usize,
     /// The attempts since the last one that hit.
-    pub(super) misses: usize,
-    /// Whether the second way to the site is tried, if it has one. Each miss changes the way.
-    pub(super) takes_detour: bool,
-    /// Whether a run with nothing but restarts has reached it. Other sites may need damage that does not recur.
-    pub(super) is_routine: bool,
+    pub(super) consecutive_misses: usize,
+    /// Whether the next attempt leads the program to the site in another way, such as by a restart after a clean shutdown
+    /// instead of after a crash. Every miss toggles this.
+    pub(super) uses_alternative_route: bool,
+    /// Whether a run whose only faults were restarts has reached the site. If not, the program may make this call only
+    /// after some damage that is hard to reproduce.
+    pub(super) is_reached_without_damage: bool,
 }
 
 /// The site with the lowest rank is struck next. Fields are compared in the order of their declaration.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
+    /// The position in a weighted round robin over all sites. It grows with the hits and misses at this site.
     pub(super) turn: usize,
-    is_off_load: bool,
-    /// The order of magnitude of its calls.
-    magnitude: u32,
-    /// Among equally rare calls, those that destroy data come first.
-    harmlessness: u8,
+    /// Whether the call was seen only at a start, at a shutdown or after a restart.
+    is_outside_load: bool,
+    /// The decimal logarithm of the number of calls. Rare calls come first, because random faults seldom hit them.
+    call_count_magnitude: u32,
+    /// Orders equally rare calls: the more damage a kind of call can do, the lower its number.
+    call_priority: u8,
 }
 
-impl Progress {
-    pub(super) const fn note(&mut self, has_hit: bool) {
+impl SiteProgress {
+    pub(super) const fn record_attempt(&mut self, has_hit: bool) {
         if has_hit {
-            self.strikes += 1;
-            self.misses = 0;
+            self.hits += 1;
+            self.consecutive_misses = 0;
         } else {
-            self.misses += 1;
-            self.takes_detour = !self.takes_detour;
+            self.consecutive_misses += 1;
+            self.uses_alternative_route = !self.uses_alternative_route;
         }
     }
 
-    /// Whether both ways have missed it, so that it needs a fresh start.
-    pub(super) const fn is_elusive(&self) -> bool {
-        self.misses >= 2
+    /// Whether both the usual and the alternative route have missed. Such a site is struck only as the first of a run.
+    pub(super) const fn is_hard_to_hit(&self) -> bool {
+        self.consecutive_misses >= 2
     }
 
-    /// The longest wait for it under load, in milliseconds; none if it was not seen to recur.
-    pub(super) fn period(&self) -> Option<u64> {
+    /// The longest observed wait for the call under load, in milliseconds, including the wait for its first occurrence.
+    /// Returns none if it occurred less than twice.
+    pub(super) fn longest_interval(&self) -> Option<u64> {
         let times = &self.stats.times;
         let longest = times.windows(2).map(|pair| pair[1] - pair[0]).max()?;
         Some(longest.max(times[0]))
     }
 
-    /// The fault whose turn it is, and how often all have been tried. None if the file allows none.
+    /// The next fault to try, and the number of completed rounds. Returns none if the experiment allows no fault here.
     pub(super) fn next_fault(&self, site: &Site, allowed: &Allowed) -> Option<(Occurrence, usize)> {
         let mut faults = strikes::at(site, &self.stats, allowed);
-        let round = self.strikes.checked_div(faults.len())?;
-        let mut fault = faults.swap_remove(self.strikes % faults.len());
+        let round = self.hits.checked_div(faults.len())?;
+        let mut fault = faults.swap_remove(self.hits % faults.len());
 
-        // Later rounds go deeper into a series of equal calls, and fail only one of them.
+        // Calls often come in bursts, such as the writes of one snapshot, and `times` has one entry per burst. Each later
+        // round aims at a single call further into the burst.
         if round > 0 {
-            let series = self.stats.calls.div_ceil(self.stats.times.len().max(1) as u64);
-            let nth = 1 + round as u64 % series.max(1);
+            let calls_per_burst = self.stats.calls.div_ceil(self.stats.times.len().max(1) as u64);
+            let nth = 1 + round as u64 % calls_per_burst.max(1);
             fault.keys.insert("nth".into(), (nth as i64).into());
         }
         Some((fault, round))
     }
 
-    /// Sites under load get twice the turns, and one that is hard to reach ever fewer.
+    /// The priority of the site; none if the experiment allows no fault here. A hit costs one turn under load and two
+    /// elsewhere, so sites under load are struck twice as often. Misses postpone a site quadratically.
     pub(super) fn rank(&self, site: &Site, allowed: &Allowed) -> Option<Rank> {
         let (fault, _) = self.next_fault(site, allowed)?;
-        let delay = self.misses.pow(2) + if self.is_routine { 0 } else { 2 };
+        let delay = self.consecutive_misses.pow(2)
+            + if self.is_reached_without_damage {
+                0
+            } else {
+                DAMAGE_ONLY_DELAY
+            };
 
-        // The first start has no data to destroy. Its danger is a file that is half made.
+        // At the first start there is no data to destroy. The risk is a half-written file, so writes that can be torn and
+        // file creations come first.
         if site.during == Moment::Startup {
             return Some(Rank {
-                turn: 2 * self.strikes + 1 + delay,
-                is_off_load: true,
-                magnitude: 0,
-                harmlessness: match site.on {
+                turn: 2 * self.hits + 1 + delay,
+                is_outside_load: true,
+                call_count_magnitude: 0,
+                call_priority: match site.on {
                     DiskCall::Write if self.stats.tears > 0 => 0,
                     DiskCall::Create => 1,
                     _ => 4,
@@ -87,33 +111,34 @@ impl Progress {
             });
         }
 
-        let is_off_load = site.during != Moment::Load || self.stats.times.is_empty();
-        let is_data = site.on == DiskCall::Write || self.stats.tears > 0;
+        let is_outside_load = site.during != Moment::Load || self.stats.times.is_empty();
+        let carries_data = site.on == DiskCall::Write || self.stats.tears > 0;
 
-        // A crash does most harm at a change of metadata, and an error where data is lost if the program ignores it.
+        // A disk error does most harm at a call that carries data, which is lost if the program ignores the error. A crash
+        // does most harm at a change of metadata.
         let is_promising = if fault.is_disk_error() {
-            is_data
+            carries_data
         } else {
             !matches!(site.on, DiskCall::Write | DiskCall::Sync)
         };
-        let harmlessness = match site.on {
+        let call_priority = match site.on {
             DiskCall::Truncate => 0,
             DiskCall::Remove => 1,
             DiskCall::Rename => 2,
             DiskCall::Create => 3,
             DiskCall::Sync | DiskCall::Write => 4,
         };
-        let turn = if is_off_load {
-            2 * self.strikes + usize::from(!is_promising)
+        let turn = if is_outside_load {
+            2 * self.hits + usize::from(!is_promising)
         } else {
-            self.strikes + usize::from(fault.is_disk_error() && !is_promising)
+            self.hits + usize::from(fault.is_disk_error() && !is_promising)
         };
 
         Some(Rank {
             turn: turn + delay,
-            harmlessness,
-            magnitude: self.stats.calls.max(1).ilog10(),
-            is_off_load,
+            call_priority,
+            call_count_magnitude: self.stats.calls.max(1).ilog10(),
+            is_outside_load,
         })
     }
 }

@@ -1,4 +1,5 @@
-//! Runs one case, and keeps its run directory only if it shows a violation or may hide one.
+//! Runs one *case* (a variation of the experiment) for `tally hunt`, and classifies the outcome. The run directory is
+//! deleted unless it shows a violation or explains an inconclusive result.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -18,7 +19,7 @@ use crate::launcher::Services;
 use crate::validate::{fingerprint_files, format_in};
 
 /// How many runs that could not be checked are kept. Each has its data.
-const MAX_KEPT: usize = 3;
+const MAX_KEPT_RUNS: usize = 3;
 
 /// A run that reached a verdict.
 pub(super) struct Run {
@@ -52,7 +53,9 @@ pub(super) struct Finding {
     pub(super) kinds: Vec<String>,
     /// The faults that it is blamed on.
     pub(super) suspects: Vec<String>,
+    /// The report's summary of the failure.
     pub(super) sentence: String,
+    /// The last line that a program logged before it stayed down.
     pub(super) last_line: Option<String>,
     /// What its crashes did to the disk, line by line.
     pub(super) explanation: Vec<String>,
@@ -60,11 +63,11 @@ pub(super) struct Finding {
 }
 
 /// What a run has shown.
-enum Shown {
+enum Outcome {
     Finding(Finding),
-    /// Why Tally could not see what its faults did. The service may be the cause.
+    /// The effect of the faults could not be checked, for this reason. The run may hide a violation.
     Unchecked(String),
-    /// Why its schedule tested nothing.
+    /// The schedule tested nothing, for this reason; for example, no fault took effect.
     Untested(String),
     NoViolation,
 }
@@ -78,7 +81,7 @@ pub(super) struct Runner<'a> {
     pub(super) kept: Vec<(PathBuf, String)>,
     /// Whether the directories of inconclusive runs are kept. False for a run that will be repeated if it is inconclusive, and
     /// while a violation is being shrunk.
-    pub(super) keeps_doubts: bool,
+    pub(super) keeps_inconclusive_runs: bool,
     pub(super) backoff: Backoff,
     started: Instant,
     /// How many runs were kept although their schedule tested nothing.
@@ -100,7 +103,7 @@ impl<'a> Runner<'a> {
             failures_with_overlap: 0,
             kept_untested_runs: 0,
             kept: Vec::new(),
-            keeps_doubts: true,
+            keeps_inconclusive_runs: true,
             backoff,
             started: Instant::now(),
             folder,
@@ -112,12 +115,12 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Returns none if the case is not a valid experiment. An error has been printed.
+    /// Returns none if the case is not a valid experiment, and the exit code if the run was interrupted or had no verdict.
     pub(super) fn run(&mut self, case: &Case, label: &str) -> Result<Option<Run>, Exit> {
         if let Some(exit) = self.stopped.or(self.interrupt.exit()) {
             return Err(exit);
         }
-        let case = &self.backoff.stretched(case);
+        let case = &self.backoff.with_restart_waits(case);
         let text = case.text().unwrap_or_default();
         let mut experiment = match tally_config::parse(&text, &format_in(self.folder)) {
             Ok(experiment) => experiment,
@@ -150,22 +153,22 @@ impl<'a> Runner<'a> {
         self.backoff
             .observe(&trial.faults, self.started.elapsed().as_millis() as u64);
 
-        let shown = if matches!(exit, Exit::Fail | Exit::Unsafe) {
-            Shown::Finding(Finding {
+        let outcome = if matches!(exit, Exit::Fail | Exit::Unsafe) {
+            Outcome::Finding(Finding {
                 exit,
-                kinds: kinds(&trial),
-                suspects: suspects(&trial),
+                kinds: failure_kinds(&trial),
+                suspects: suspected_faults(&trial),
                 sentence: report.sentence,
-                last_line: last_line(&trial),
-                explanation: explain(&trial.faults, &suspects(&trial)),
+                last_line: last_log_line(&trial),
+                explanation: explain(&trial.faults, &suspected_faults(&trial)),
                 directory: directory.clone(),
             })
         } else {
             examine(&trial, &report.claims)
         };
         let label = format!("{label}: {case}");
-        let sites = sites(&experiment, &directory);
-        let (finding, doubt) = self.conclude(case, &label, &trial, shown, directory);
+        let sites = read_site_tables(&experiment, &directory);
+        let (finding, doubt) = self.conclude(case, &label, &trial, outcome, directory);
         Ok(Some(Run {
             trial,
             finding,
@@ -174,17 +177,18 @@ impl<'a> Runner<'a> {
         }))
     }
 
-    /// Reports what a run has shown, and deletes it unless it is evidence. Returns its finding, and its doubt.
+    /// Prints the outcome, and deletes the run unless it is evidence. Returns its finding or the reason why it is
+    /// inconclusive; a clean run has neither.
     fn conclude(
         &mut self,
         case: &Case,
         label: &str,
         trial: &TrialReport,
-        shown: Shown,
+        outcome: Outcome,
         directory: PathBuf,
     ) -> (Option<Finding>, Option<String>) {
-        let (finding, doubt) = match shown {
-            Shown::Finding(finding) => {
+        let (finding, doubt) = match outcome {
+            Outcome::Finding(finding) => {
                 if let Some([first, second]) = case.unplanned_overlap(&trial.faults) {
                     self.failures_with_overlap += 1;
                     let doubt = format!(
@@ -197,19 +201,21 @@ impl<'a> Runner<'a> {
                     (Some(finding), None)
                 }
             }
-            Shown::Unchecked(doubt) if self.keeps_doubts && self.kept.len() < MAX_KEPT => {
+            Outcome::Unchecked(doubt) if self.keeps_inconclusive_runs && self.kept.len() < MAX_KEPT_RUNS => {
                 self.kept.push((directory, doubt.clone()));
                 (None, Some(doubt))
             }
-            Shown::Untested(doubt) if self.keeps_doubts && self.kept_untested_runs < MAX_KEPT => {
+            Outcome::Untested(doubt)
+                if self.keeps_inconclusive_runs && self.kept_untested_runs < MAX_KEPT_RUNS =>
+            {
                 self.kept_untested_runs += 1;
                 (None, Some(format!("{doubt}; see {}", directory.display())))
             }
-            Shown::Unchecked(doubt) | Shown::Untested(doubt) => {
+            Outcome::Unchecked(doubt) | Outcome::Untested(doubt) => {
                 self.discard(&directory);
                 (None, Some(doubt))
             }
-            Shown::NoViolation => {
+            Outcome::NoViolation => {
                 self.discard(&directory);
                 (None, None)
             }
@@ -275,7 +281,7 @@ impl<'a> Runner<'a> {
     }
 }
 
-fn sites(experiment: &Experiment, run: &Path) -> BTreeMap<String, SiteTable> {
+fn read_site_tables(experiment: &Experiment, run: &Path) -> BTreeMap<String, SiteTable> {
     let logs = run.join("trials/0001/logs");
     let nodes = experiment
         .service()
@@ -286,7 +292,7 @@ fn sites(experiment: &Experiment, run: &Path) -> BTreeMap<String, SiteTable> {
         .collect()
 }
 
-fn kinds(trial: &TrialReport) -> Vec<String> {
+fn failure_kinds(trial: &TrialReport) -> Vec<String> {
     let found = || trial.correctness.iter();
     let mut kinds: Vec<String> = found()
         .flat_map(|found| &found.violations)
@@ -307,7 +313,7 @@ fn kinds(trial: &TrialReport) -> Vec<String> {
 
 /// The names of the faults that may have caused the failure: those that a checker blames, the first healed one that left
 /// requests failing, and those that never healed.
-fn suspects(trial: &TrialReport) -> Vec<String> {
+fn suspected_faults(trial: &TrialReport) -> Vec<String> {
     let blamed = trial
         .correctness
         .iter()
@@ -319,7 +325,7 @@ fn suspects(trial: &TrialReport) -> Vec<String> {
     let first = trial
         .faults
         .iter()
-        .find(|fault| fault.healed.is_some() && left_errors(fault));
+        .find(|fault| fault.healed.is_some() && left_requests_failing(fault));
     blamed
         .chain(first.into_iter().chain(unhealed).map(|fault| &fault.name))
         .cloned()
@@ -328,31 +334,32 @@ fn suspects(trial: &TrialReport) -> Vec<String> {
 
 fn ends_failing(faults: &[FaultRecord]) -> bool {
     let last = faults.iter().rfind(|fault| fault.effective.is_some());
-    last.is_some_and(left_errors)
+    last.is_some_and(left_requests_failing)
 }
 
 /// Whether requests failed from this fault until a later restart, or until the end of the load.
-fn left_errors(fault: &FaultRecord) -> bool {
+fn left_requests_failing(fault: &FaultRecord) -> bool {
     fault.recovered.is_none() && !fault.failing_by_load.is_empty()
 }
 
 /// Examines a run that did not fail. A late load generator is no reason for doubt: it changes timings, not what the checkers find.
-fn examine(trial: &TrialReport, claims: &[Claim]) -> Shown {
+fn examine(trial: &TrialReport, claims: &[Claim]) -> Outcome {
     if trial.faults.iter().all(|fault| fault.effective.is_none())
         && let Some(fault) = trial.faults.first()
     {
         let problem = fault.problem.as_deref().unwrap_or_default();
-        return Shown::Untested(format!("no fault took effect: {problem}"));
+        return Outcome::Untested(format!("no fault took effect: {problem}"));
     }
     if trial.correctness.as_ref().is_none_or(|found| found.accepted == 0) {
-        return Shown::Unchecked("no request succeeded".to_owned());
+        return Outcome::Unchecked("no request succeeded".to_owned());
     }
     examine_claims(claims, ends_failing(&trial.faults))
 }
 
-/// A schedule may leave a checker nothing to test, as with a fault before the first write. But coverage is also missing where the
-/// service `is_failing` at the end, and that is worth a look.
-fn examine_claims(claims: &[Claim], is_failing: bool) -> Shown {
+/// Classifies a run by its claims, the separate statements that make up its verdict. A checker that had nothing to test is
+/// usually harmless, as after a fault before the first write. But if the service `is_failing` at the end, the service may
+/// be the cause, so the run counts as unchecked.
+fn examine_claims(claims: &[Claim], is_failing: bool) -> Outcome {
     // Whatever else is unknown, each of these may hide a violation.
     let unchecked = claims.iter().filter(|claim| {
         matches!(
@@ -361,25 +368,25 @@ fn examine_claims(claims: &[Claim], is_failing: bool) -> Shown {
         )
     });
     if let Some(claim) = worst(unchecked) {
-        return Shown::Unchecked(claim.text.clone());
+        return Outcome::Unchecked(claim.text.clone());
     }
 
     let Some(claim) = worst(claims) else {
-        return Shown::NoViolation;
+        return Outcome::NoViolation;
     };
     let doubt = claim.text.clone();
     match claim.reason() {
         Some(Reason::Untested) if is_failing => {
-            Shown::Unchecked(format!("requests failed until the end, and {doubt}"))
+            Outcome::Unchecked(format!("requests failed until the end, and {doubt}"))
         }
-        Some(Reason::Untested) => Shown::Untested(doubt),
+        Some(Reason::Untested) => Outcome::Untested(doubt),
         // The coverage of the hunt counts unconfirmed faults.
-        _ => Shown::NoViolation,
+        _ => Outcome::NoViolation,
     }
 }
 
 /// The last line that a program logged before it stayed down.
-fn last_line(trial: &TrialReport) -> Option<String> {
+fn last_log_line(trial: &TrialReport) -> Option<String> {
     let mut problems = trial.faults.iter().filter_map(|fault| fault.problem.as_ref());
     problems.find_map(|problem| Some(problem.trim_end().rsplit_once('\n')?.1.trim().to_owned()))
 }
@@ -406,13 +413,16 @@ mod tests {
                 "stalled",
             ),
         ];
-        assert!(matches!(examine_claims(&claims[..1], false), Shown::NoViolation));
-        assert!(matches!(examine_claims(&claims, false), Shown::Unchecked(_)));
+        assert!(matches!(
+            examine_claims(&claims[..1], false),
+            Outcome::NoViolation
+        ));
+        assert!(matches!(examine_claims(&claims, false), Outcome::Unchecked(_)));
     }
 
     #[test]
     fn a_run_is_harmless_only_if_its_schedule_explains_the_doubt() {
-        let shown = |cause: Option<&str>, is_failing| {
+        let outcome = |cause: Option<&str>, is_failing| {
             let doubt = cause.map(|cause| Doubt::new(cause, String::new()));
             let mut result = CheckResult::new("jobs", &[], 9, false, doubt)
                 .covering(vec![Coverage::required("elements", 0, "raise the rate")]);
@@ -423,11 +433,11 @@ mod tests {
             };
             examine_claims(&of_checkers(&check, Extent::Whole, None), is_failing)
         };
-        assert!(matches!(shown(None, false), Shown::Untested(_)));
-        assert!(matches!(shown(None, true), Shown::Unchecked(_)));
+        assert!(matches!(outcome(None, false), Outcome::Untested(_)));
+        assert!(matches!(outcome(None, true), Outcome::Unchecked(_)));
         assert!(matches!(
-            shown(Some("writes stalled"), false),
-            Shown::Unchecked(_)
+            outcome(Some("writes stalled"), false),
+            Outcome::Unchecked(_)
         ));
     }
 }

@@ -1,4 +1,9 @@
-//! Runs the file's own schedule, and then aimed and random variations of it.
+//! The main loop of `tally hunt`. It runs the experiment as written, and then shares the time between three sources of
+//! runs:
+//!
+//! - the *sweep*, which aims faults at particular disk calls;
+//! - *failovers*, which hit a cluster's leader and then its successor;
+//! - random variations of the experiment's schedule.
 
 use std::time::{Duration, Instant};
 
@@ -17,30 +22,32 @@ const MAX_ERRORS: u32 = 3;
 /// It also ends after this many random variations in a row that are not valid experiments.
 const MAX_INVALID: u32 = 100;
 
+/// Returns the first failing case with its finding, or none if the search ends without one.
 pub(super) fn search(
     original: &Case,
-    limit: Duration,
+    time_limit: Duration,
     sweep: &mut Sweep<'_>,
     mut failovers: Failovers<'_>,
     runner: &mut Runner<'_>,
     coverage: &mut Coverage,
 ) -> Result<Option<(Case, Finding)>, Exit> {
     let started = Instant::now();
-    let mut errors = 0;
-    let mut invalid = 0;
+    let mut consecutive_errors = 0;
+    let mut consecutive_invalid = 0;
 
-    // Random runs get a quarter of the time, or half if they alone use some of the faults.
+    // The sweep gets three quarters of the time, or half if the experiment also has faults that the sweep cannot use.
     let is_storage_only = original
         .faults
         .iter()
         .all(|fault| STORAGE.contains(&fault.kind()));
     let sweep_weight = if is_storage_only { 3 } else { 1 };
-    // The milliseconds left for the sweep. Other runs earn them, and its urgent runs cost none.
+    // The milliseconds that the sweep may still spend. Every other kind of run adds to them. The sweep's urgent runs, which
+    // are its opening runs and its retries, are free.
     let mut sweep_budget: i64 = 0;
     let mut variations = 0;
     let mut is_failover_due = false;
 
-    while coverage.seeds_used == 0 || (started.elapsed() < limit && invalid < MAX_INVALID) {
+    while coverage.seeds_used == 0 || (started.elapsed() < time_limit && consecutive_invalid < MAX_INVALID) {
         let seed = tally_runner::run::seed(original.seed, coverage.seeds_used);
         let is_urgent = sweep.is_urgent();
         let may_aim = coverage.seeds_used > 0 && (sweep_budget > 0 || is_urgent);
@@ -63,22 +70,22 @@ pub(super) fn search(
                 number => vary(original, tally_runner::run::seed(original.seed, number)),
             }
         });
-        let case = runner.backoff.thinned(case);
-        sweep_budget += (case.warmup + case.measure) as i64
-            * match attempt {
-                Some(_) if is_urgent => 0,
-                Some(_) => -1,
-                None => sweep_weight,
-            };
+        let case = runner.backoff.without_long_waits(case);
+        let run_length = (case.warmup + case.measure) as i64;
+        if attempt.is_none() {
+            sweep_budget += run_length * sweep_weight;
+        } else if !is_urgent {
+            sweep_budget -= run_length;
+        }
         coverage.seeds_used += 1;
 
         let label = format!("run {} (seed {})", coverage.runs + 1, case.seed);
-        let left = limit.saturating_sub(started.elapsed()).as_secs();
+        let seconds_left = time_limit.saturating_sub(started.elapsed()).as_secs();
         runner.status = format!(
-            "{} fault(s) tried, {left} s left",
+            "{} fault(s) tried, {seconds_left} s left",
             coverage.faults.values().sum::<u64>()
         );
-        runner.keeps_doubts = !attempt.as_ref().is_some_and(Attempt::is_provisional);
+        runner.keeps_inconclusive_runs = !attempt.as_ref().is_some_and(Attempt::is_provisional);
         let result = runner.run(&case, &label);
 
         let run = result.as_ref().ok().and_then(Option::as_ref);
@@ -93,17 +100,20 @@ pub(super) fn search(
         }
 
         match result {
-            Ok(None) => invalid += u32::from(!case.is_aimed),
+            Ok(None) => consecutive_invalid += u32::from(!case.is_aimed),
             Ok(Some(run)) => {
-                errors = 0;
-                invalid = 0;
+                consecutive_errors = 0;
+                consecutive_invalid = 0;
                 coverage.add(&case, &run);
                 if let Some(finding) = run.finding {
                     return Ok(Some((case, finding)));
                 }
             }
-            Err(exit @ (Exit::Setup | Exit::Environment)) if coverage.runs > 0 && errors + 1 < MAX_ERRORS => {
-                errors += 1;
+            // An earlier run has worked, so this error may be transient.
+            Err(exit @ (Exit::Setup | Exit::Environment))
+                if coverage.runs > 0 && consecutive_errors + 1 < MAX_ERRORS =>
+            {
+                consecutive_errors += 1;
                 coverage.add_unchecked(if exit == Exit::Setup {
                     "the service did not start"
                 } else {

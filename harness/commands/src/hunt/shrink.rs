@@ -1,4 +1,8 @@
 //! Makes a failing case smaller, by delta debugging (Zeller and Hildebrandt, 2002) with a test that does not always repeat.
+//!
+//! A *case* is an experiment with a fixed schedule of faults. Each pass proposes smaller candidates, such as the case
+//! without half of its faults, and adopts any candidate that still fails. A failure may depend on chance, so a candidate
+//! gets up to two runs.
 
 use toml::Value;
 
@@ -36,12 +40,14 @@ pub(super) fn shrink(mut case: Case, suspects: &[String], test: Test<'_>) -> Cas
             .filter(|case| !case.faults.is_empty());
         cases.map(|case| with_pauses(&case, |_| MIN_PAUSE)).collect()
     };
+    // The aimed faults of the case one at a time, beginning with the suspects.
     let parts = |case: &Case| {
         let mut parts = case.parts.clone();
         parts.sort_by_key(|part| !part.faults.iter().any(|fault| suspects.contains(&fault.name)));
         parts
     };
-    // An aimed case is short already, and other times or rates would miss its site.
+    // An aimed case is timed to hit a particular disk call or failover. It is short already, and would miss with other
+    // times or rates.
     let passes: &[(&dyn Fn(&Case) -> Vec<Case>, RequiredFailures)] = if case.is_aimed {
         &[
             (&parts, RequiredFailures::Both),
@@ -136,6 +142,7 @@ fn fewer_faults(case: &Case) -> Vec<Case> {
         .collect()
 }
 
+/// Candidates in which one fault is half as long, or a power loss lacks its trigger, its lost names or its crash state.
 fn simpler_faults(case: &Case) -> Vec<Case> {
     let mut all = Vec::new();
     for (index, fault) in case.faults.iter().enumerate() {

@@ -1,4 +1,8 @@
-//! Says which of a program's sites the search has struck, and what the sites show by themselves.
+//! Reports which sites of a program `tally hunt` has struck. It also points out files that were never synced, and a load
+//! that caused no compaction.
+//!
+//! A *site* is one kind of disk call on one file at one moment of a program's life, such as `rename ./snapshot` under load.
+//! To *strike* a site is to trigger a crash or a disk error on that call.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -59,7 +63,7 @@ impl SiteCoverage {
     }
 }
 
-fn list(f: &mut fmt::Formatter<'_>, label: &str, items: &[impl fmt::Display]) -> fmt::Result {
+fn write_list(f: &mut fmt::Formatter<'_>, label: &str, items: &[impl fmt::Display]) -> fmt::Result {
     for (index, item) in items.iter().take(MAX_SHOWN).enumerate() {
         write!(f, "\n  {:<20}{item}", if index == 0 { label } else { "" })?;
     }
@@ -85,8 +89,8 @@ impl fmt::Display for SiteCoverage {
             self.strikes_tried,
             self.strikes_possible
         )?;
-        list(f, "not struck", &self.not_struck)?;
-        list(f, "never synced", &self.never_synced)?;
+        write_list(f, "not struck", &self.not_struck)?;
+        write_list(f, "never synced", &self.never_synced)?;
 
         if self.is_truncated {
             write!(f, "\n  it has more sites than the {MAX_SITES} that are recorded")?;

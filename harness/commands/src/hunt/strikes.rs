@@ -1,4 +1,10 @@
-//! The crashes and errors that are worth trying at a site.
+//! Lists the crashes and disk errors that `tally hunt` tries at a site.
+//!
+//! A *site* is one kind of disk call on one file at one moment of a program's life, such as `rename ./snapshot` under load.
+//! To *strike* a site is to trigger a crash or a disk error on that call.
+//!
+//! A power loss can damage what was not synced in two ways. A *tear* lets only a part of the data reach the disk; the
+//! possible tears of a call are numbered from 1. *Lost names* are directory operations, such as renames, that are undone.
 
 use tally_core::{DiskCall, Moment};
 use tally_disk::{Site, SiteStats};
@@ -7,37 +13,37 @@ use toml::Value;
 use super::allowed::{Allowed, FAIL, FULL, KILL, POWER_LOSS, STOP};
 use super::case::Occurrence;
 
-/// Of a longer series of unsynced names, only this many suffixes are undone, and the whole.
-const MAX_SUFFIXES: u64 = 3;
-/// Of more tears, only this many are tried, evenly spaced.
+/// Power losses undo the last 1, 2 and so on up to this many directory operations. One more undoes them all.
+const MAX_PARTIAL_NAME_LOSSES: u64 = 3;
+/// The most tears that are tried at a site. If there are more, evenly spaced ones are chosen.
 const MAX_TEARS: usize = 8;
-/// The value of `lost_names` that undoes all that can be.
+/// The value of `lost_names` that undoes every unsynced directory operation.
 pub(super) const ALL_NAMES: i64 = 4096;
 
 #[derive(Clone, Copy)]
 enum Strike {
     /// A power loss with this `state`.
     Crash(&'static str),
-    /// The same with this `tear`.
+    /// A power loss with this `state` and this number of a tear.
     Tear(&'static str, usize),
     /// A power loss that undoes this many directory operations.
     LoseNames(i64),
     Kill,
-    Fail,
-    Full,
+    IoError,
+    DiskFull,
     ShortWrite,
 }
 
 /// The faults that the file allows at a site, the most promising first.
 pub(super) fn at(site: &Site, stats: &SiteStats, allowed: &Allowed) -> Vec<Occurrence> {
-    use Strike::{Crash, Fail, Full, Kill, LoseNames, ShortWrite, Tear};
+    use Strike::{Crash, DiskFull, IoError, Kill, LoseNames, ShortWrite, Tear};
 
     let mut strikes = match site.on {
-        DiskCall::Write => vec![Crash("torn"), ShortWrite, Full, Crash("kept"), Fail],
-        DiskCall::Sync => vec![Crash("reordered"), Fail, Crash("synced"), Crash("torn")],
-        DiskCall::Create | DiskCall::Rename => vec![Crash("synced"), Full, Crash("kept"), Fail],
-        DiskCall::Remove => vec![Crash("synced"), Fail, Crash("kept")],
-        DiskCall::Truncate => vec![Crash("kept"), Fail, Crash("synced")],
+        DiskCall::Write => vec![Crash("torn"), ShortWrite, DiskFull, Crash("kept"), IoError],
+        DiskCall::Sync => vec![Crash("reordered"), IoError, Crash("synced"), Crash("torn")],
+        DiskCall::Create | DiskCall::Rename => vec![Crash("synced"), DiskFull, Crash("kept"), IoError],
+        DiskCall::Remove => vec![Crash("synced"), IoError, Crash("kept")],
+        DiskCall::Truncate => vec![Crash("kept"), IoError, Crash("synced")],
     };
     if stats.pending_names > 0 {
         strikes.insert(2, LoseNames(ALL_NAMES));
@@ -49,17 +55,19 @@ pub(super) fn at(site: &Site, stats: &SiteStats, allowed: &Allowed) -> Vec<Occur
         && stats.tears > 1
     {
         strikes.rotate_left(1);
-        for (index, number) in tears(stats.tears).into_iter().enumerate() {
+        for (index, number) in tear_numbers(stats.tears).into_iter().enumerate() {
             strikes.insert((2 * index).min(strikes.len() - 1), Tear(state, number));
         }
     }
     strikes.push(Kill);
-    strikes.extend((1..stats.pending_names.min(MAX_SUFFIXES + 1)).map(|count| LoseNames(count as i64)));
+    strikes.extend(
+        (1..stats.pending_names.min(MAX_PARTIAL_NAME_LOSSES + 1)).map(|count| LoseNames(count as i64)),
+    );
 
     let mut faults = Vec::new();
     for fault in strikes
         .into_iter()
-        .filter_map(|strike| fault(strike, site, allowed))
+        .filter_map(|strike| fault_for(strike, site, allowed))
     {
         if !faults.contains(&fault) {
             faults.push(fault);
@@ -68,8 +76,9 @@ pub(super) fn at(site: &Site, stats: &SiteStats, allowed: &Allowed) -> Vec<Occur
     faults
 }
 
-/// The numbers of `count` tears, from the middle on: a tear near an end is most like a write that is whole or missing.
-fn tears(count: usize) -> Vec<usize> {
+/// Chooses which of `count` tears to try, beginning in the middle: 2, 3, 1 for three. A tear near either end differs least
+/// from a complete or a missing write. `count` must be at least 2.
+fn tear_numbers(count: usize) -> Vec<usize> {
     let tried = count.min(MAX_TEARS);
     let mut numbers: Vec<_> = (0..tried)
         .map(|index| 1 + index * (count - 1) / (tried - 1))
@@ -78,7 +87,8 @@ fn tears(count: usize) -> Vec<usize> {
     numbers
 }
 
-fn fault(strike: Strike, site: &Site, allowed: &Allowed) -> Option<Occurrence> {
+/// The fault that performs `strike` at `site`; none if the experiment's faults cannot perform it or cannot reach the site.
+fn fault_for(strike: Strike, site: &Site, allowed: &Allowed) -> Option<Occurrence> {
     let (kind, mut keys): (_, Vec<(&str, Value)>) = match strike {
         Strike::Crash(state) => (POWER_LOSS, vec![("state", state.into())]),
         Strike::Tear(state, number) => (
@@ -90,8 +100,8 @@ fn fault(strike: Strike, site: &Site, allowed: &Allowed) -> Option<Occurrence> {
             vec![("names", "ordered".into()), ("lost_names", count.into())],
         ),
         Strike::Kill => (KILL, Vec::new()),
-        Strike::Fail => (FAIL, Vec::new()),
-        Strike::Full => (FULL, Vec::new()),
+        Strike::IoError => (FAIL, Vec::new()),
+        Strike::DiskFull => (FULL, Vec::new()),
         Strike::ShortWrite => (FULL, vec![("short", true.into())]),
     };
     keys.extend([
@@ -110,7 +120,7 @@ fn fault(strike: Strike, site: &Site, allowed: &Allowed) -> Option<Occurrence> {
     is_reachable.then_some(fault)
 }
 
-/// The fault that brings a moment about while another one is `waiting` for it.
+/// The fault that makes the program shut down or recover, so that the `waiting` fault can fire at that `moment`.
 pub(super) fn cause(moment: Moment, waiting: &Occurrence, allowed: &Allowed) -> Option<Occurrence> {
     let kinds: &[&str] = match moment {
         Moment::Load | Moment::Startup => &[],

@@ -1,7 +1,10 @@
-//! Decides what to strike next: observes each program, tries chains of faults, and then visits its sites, the rarest first.
+//! The *sweep* is the systematic part of `tally hunt`. It records the disk calls of each program, tries a few fixed
+//! combinations of faults, and then strikes every site, the rarest first. This file chooses the next run.
 //!
-//! A site is a kind of disk call on a file, at one moment of a program's life. To strike a site is to trigger a fault on that
-//! call. Times are in milliseconds, except in fault records, which have nanoseconds.
+//! A *site* is one kind of disk call on one file at one moment of a program's life, such as `rename ./snapshot` under load.
+//! To *strike* a site is to trigger a crash or a disk error on that call.
+//!
+//! Times are in milliseconds, except in fault records, which have nanoseconds.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -9,10 +12,10 @@ use tally_config::Experiment;
 use tally_disk::{MAX_SITES, Site};
 use tally_history::FaultRecord;
 
-use super::aim::{Aim, Block, Patience};
+use super::aim::{Aim, Block, TimeAllowance};
 use super::allowed::{Allowed, FAIL, FULL, KILL, STOP};
 use super::case::Case;
-use super::progress::Progress;
+use super::progress::SiteProgress;
 use super::runner::Run;
 use super::sites::SiteCoverage;
 use super::strikes;
@@ -38,10 +41,12 @@ const MAX_GAP: u64 = 3000;
 /// The most sites that one run strikes.
 const MAX_GOALS: usize = 16;
 
+/// One thing that a run is meant to test.
 #[derive(Clone, Debug)]
 enum Goal {
+    /// Records the sites under undisturbed load and during one restart.
     Observe,
-    /// Faults that need no site; a second one happens inside the first.
+    /// Injects faults of these kinds without aiming at a site. The second begins while the first is active.
     Chain(&'static [&'static str]),
     Strike(Site),
 }
@@ -49,10 +54,11 @@ enum Goal {
 /// One run of the sweep.
 #[derive(Clone, Debug)]
 pub(super) struct Attempt {
+    /// An index into the sweep's `programs`.
     program: usize,
     /// In the order of their faults.
     goals: Vec<Goal>,
-    patience: Patience,
+    allowance: TimeAllowance,
     /// Set for a repetition, so that it draws the same crash state.
     seed: Option<u64>,
 }
@@ -60,13 +66,15 @@ pub(super) struct Attempt {
 impl Attempt {
     /// Whether it is repeated with more time if it cannot be checked.
     pub(super) fn is_provisional(&self) -> bool {
-        self.patience == Patience::Brief
+        self.allowance == TimeAllowance::Brief
     }
 }
 
+/// What the sweep has learned about one program. The nodes of a cluster count as one program.
 struct Program {
     allowed: Allowed,
-    sites: BTreeMap<Site, Progress>,
+    sites: BTreeMap<Site, SiteProgress>,
+    /// Whether the program has more sites than can be recorded.
     is_truncated: bool,
     /// How long the latest restarts took, newest first.
     restarts: VecDeque<u64>,
@@ -74,6 +82,7 @@ struct Program {
 
 pub(super) struct Sweep<'a> {
     original: &'a Case,
+    /// How long errors are excused after a fault.
     deadline: u64,
     ready_timeout: u64,
     /// The time between two faults: the shortest in which any run so far had [`GAP_REQUESTS`] requests accepted, on average.
@@ -90,7 +99,7 @@ impl<'a> Sweep<'a> {
             queue.extend((0..allowed.len()).map(|program| Attempt {
                 program,
                 goals: goals.to_vec(),
-                patience: Patience::Brief,
+                allowance: TimeAllowance::Brief,
                 seed: None,
             }));
         }
@@ -146,8 +155,8 @@ impl<'a> Sweep<'a> {
         let &(best_rank, program, ..) = due.first()?;
         due.retain(|(rank, index, ..)| *index == program && rank.turn <= best_rank.turn + 1);
 
-        // Only one site of a run can have the fresh start.
-        let aim = self.aim(program, Patience::Brief, 0);
+        // Some sites can be struck only before any other fault. A run has room for one of these, and begins with it.
+        let aim = self.aim(program, TimeAllowance::Brief, 0);
         let needing_fresh_start = due
             .iter()
             .position(|(_, _, site, progress)| aim.strike(site, progress, Some(0)).is_none());
@@ -155,11 +164,12 @@ impl<'a> Sweep<'a> {
         let mut attempt = Attempt {
             program,
             goals: vec![Goal::Strike(site.clone())],
-            patience: Patience::Brief,
+            allowance: TimeAllowance::Brief,
             seed: None,
         };
-        if progress.is_elusive() && progress.misses % 2 == 1 {
-            attempt.patience = Patience::Ample;
+        // Every other attempt at a site that keeps being missed gets a run of its own, with more time.
+        if progress.is_hard_to_hit() && progress.consecutive_misses % 2 == 1 {
+            attempt.allowance = TimeAllowance::Ample;
             return Some(attempt);
         }
 
@@ -176,7 +186,7 @@ impl<'a> Sweep<'a> {
         Some(attempt)
     }
 
-    fn aim(&self, program: usize, patience: Patience, seed: u64) -> Aim<'_> {
+    fn aim(&self, program: usize, allowance: TimeAllowance, seed: u64) -> Aim<'_> {
         let program = &self.programs[program];
         let mut restarts = Vec::from(program.restarts.clone());
         restarts.sort_unstable();
@@ -192,13 +202,13 @@ impl<'a> Sweep<'a> {
             gap: self.gap.unwrap_or(MIN_GAP),
             deadline: self.deadline,
             ready_timeout: self.ready_timeout,
-            patience,
+            allowance,
         }
     }
 
     fn case(&self, attempt: &Attempt, seed: u64) -> Option<Case> {
         let program = &self.programs[attempt.program];
-        let aim = self.aim(attempt.program, attempt.patience, attempt.seed.unwrap_or(seed));
+        let aim = self.aim(attempt.program, attempt.allowance, attempt.seed.unwrap_or(seed));
         let mut blocks: Vec<Block> = Vec::new();
         let mut parts = Vec::new();
 
@@ -247,20 +257,21 @@ impl<'a> Sweep<'a> {
             let sites = &mut self.programs[attempt.program].sites;
             for (site, _) in run.sites.values().flat_map(|table| &table.sites) {
                 if let Some(progress) = sites.get_mut(site) {
-                    progress.is_routine = true;
+                    progress.is_reached_without_damage = true;
                 }
             }
         }
 
-        let retry_patience = run.and_then(|run| match attempt.patience {
+        // The run may have been too short for the service to recover. If so, it is repeated with more time.
+        let retry_allowance = run.and_then(|run| match attempt.allowance {
             _ if run.trial.faults.iter().all(|fault| fault.effective.is_none()) => None,
-            Patience::Brief if run.doubt.is_some() || run.ends_failing() => Some(Patience::Ample),
-            Patience::Ample if run.ends_failing() => Some(Patience::PastDeadline),
+            TimeAllowance::Brief if run.doubt.is_some() || run.ends_failing() => Some(TimeAllowance::Ample),
+            TimeAllowance::Ample if run.ends_failing() => Some(TimeAllowance::PastDeadline),
             _ => None,
         });
-        if let Some(patience) = retry_patience {
+        if let Some(allowance) = retry_allowance {
             return self.queue.push_front(Attempt {
-                patience,
+                allowance,
                 seed: Some(seed),
                 ..attempt
             });
@@ -270,7 +281,7 @@ impl<'a> Sweep<'a> {
             if let Goal::Strike(site) = goal
                 && let Some(progress) = self.programs[attempt.program].sites.get_mut(site)
             {
-                progress.note(run.is_some_and(|run| run.has_struck(site)));
+                progress.record_attempt(run.is_some_and(|run| run.has_struck(site)));
             }
         }
     }
@@ -300,11 +311,12 @@ impl Program {
         for table in self.allowed.nodes.iter().filter_map(|node| run.sites.get(node)) {
             self.is_truncated |= table.is_truncated;
 
-            // Only the sites of earlier tables: within one, the disk has told temporary names from fixed ones already.
+            // A temporary file name is counted under a known pattern that covers it, such as `state.*.tmp`. Only patterns
+            // from earlier tables apply, because the names within one table have been merged already.
             let earlier: Vec<Site> = self.sites.keys().cloned().collect();
             for (site, seen) in &table.sites {
                 let site = match earlier.iter().find(|known| known.includes(site)) {
-                    Some(family) if !self.sites.contains_key(site) => family,
+                    Some(pattern) if !self.sites.contains_key(site) => pattern,
                     _ => site,
                 };
                 if self.sites.len() >= MAX_SITES && !self.sites.contains_key(site) {
@@ -312,10 +324,10 @@ impl Program {
                     continue;
                 }
 
-                let Progress { stats, strikes, .. } = self.sites.entry(site.clone()).or_default();
+                let SiteProgress { stats, hits, .. } = self.sites.entry(site.clone()).or_default();
                 stats.is_struck |= seen.is_struck && run.doubt.is_none();
                 // These figures determine the list of strikes for a site, which must not change after the first strike.
-                if *strikes == 0 {
+                if *hits == 0 {
                     stats.calls = stats.calls.max(seen.calls);
                     stats.pending_names = stats.pending_names.max(seen.pending_names);
                     stats.tears = stats.tears.max(seen.tears);
@@ -360,7 +372,7 @@ impl Program {
         for (site, progress) in &self.sites {
             let possible = strikes::at(site, &progress.stats, &self.allowed).len();
             coverage.strikes_possible += possible;
-            coverage.strikes_tried += progress.strikes.min(possible);
+            coverage.strikes_tried += progress.hits.min(possible);
         }
         coverage
     }

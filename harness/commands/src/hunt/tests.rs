@@ -8,12 +8,12 @@ use tally_core::{DiskCall, Moment};
 use tally_disk::{Site, SiteStats};
 use tally_history::{Effect, FaultRecord, Victim};
 
-use super::aim::{Aim, Patience};
+use super::aim::{Aim, TimeAllowance};
 use super::allowed::{Allowed, STORAGE};
 use super::case::{Case, end};
 use super::coverage::outlasts_next;
 use super::explain::explain;
-use super::progress::Progress;
+use super::progress::SiteProgress;
 use super::shrink::shrink;
 use super::sites::SiteCoverage;
 use super::strikes;
@@ -175,7 +175,7 @@ fn aimed(kinds: &[&str], keys: &str) -> Vec<Case> {
         gap: 150,
         deadline: 10_000,
         ready_timeout: 10_000,
-        patience: Patience::Brief,
+        allowance: TimeAllowance::Brief,
     };
 
     let stats = SiteStats {
@@ -191,9 +191,9 @@ fn aimed(kinds: &[&str], keys: &str) -> Vec<Case> {
                 on,
                 file: "./db".into(),
             };
-            let mut progress = Progress {
+            let mut progress = SiteProgress {
                 stats: stats.clone(),
-                ..Progress::default()
+                ..SiteProgress::default()
             };
             progress.stats.tears = match on {
                 Write => 3,
@@ -207,7 +207,7 @@ fn aimed(kinds: &[&str], keys: &str) -> Vec<Case> {
                     fault.number(index);
                 }
                 cases.push(parse(&aim.case(&[block]).text().unwrap()));
-                progress.note(true);
+                progress.record_attempt(true);
             }
         }
     }

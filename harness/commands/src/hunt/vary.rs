@@ -1,4 +1,8 @@
-//! Draws another schedule from the faults of an experiment. No two overlap unless they do so in the file, and only a stall grows.
+//! Draws a random schedule from the faults of an experiment, for `tally hunt`. Times are in milliseconds.
+//!
+//! The unit of scheduling is an *episode*: a group of faults that overlap or touch in the experiment file. Episodes are
+//! reordered and repeated, but never overlap each other. Only a *stall* (a pause, partition or black hole) may last longer
+//! than in the file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +14,7 @@ use super::case::{Case, Occurrence, end, moved};
 
 /// The most episodes of one run.
 const MAX_EPISODES: usize = 100;
-/// A trigger that the search adds waits for one of this many calls.
+/// A power loss that waits for a disk call fires at the nth such call, where n is drawn from 1 to this number.
 const MAX_NTH: u64 = 8;
 
 pub(super) fn vary(original: &Case, seed: u64) -> Case {
@@ -20,9 +24,9 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
         .into_iter()
         .partition(|episode| episode[0].is_at_startup());
     // The file's own mean pause is taken as the time that the service needs to recover.
-    let busy: u64 = episodes.iter().map(|episode| end(episode) - episode[0].at).sum();
-    let pause = original.measure.saturating_sub(busy) / (episodes.len() as u64 + 1);
-    let mut groups = by_origin(&episodes);
+    let time_under_faults: u64 = episodes.iter().map(|episode| end(episode) - episode[0].at).sum();
+    let pause = original.measure.saturating_sub(time_under_faults) / (episodes.len() as u64 + 1);
+    let mut groups = group_by_origin(&episodes);
     // Every other run repeats one group, each in turn, because one fault can mask another (swarm testing).
     if !groups.is_empty() && seed % 2 == 1 {
         groups = vec![groups.swap_remove((seed / 2 % groups.len() as u64) as usize)];
@@ -31,6 +35,7 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
     let max_draws = if episodes.is_empty() { 0 } else { MAX_EPISODES };
     for _ in 0..max_draws {
         let at = end(&faults) + pause / 2 + random.below(pause + 1);
+        // Groups are drawn without replacement, so that each is used before any is repeated.
         if undrawn.is_empty() {
             undrawn.extend(&groups);
         }
@@ -59,8 +64,10 @@ pub(super) fn vary(original: &Case, seed: u64) -> Case {
 
     let mut case = original.clone();
     // The service needs time to recover from the last fault too.
-    let tail = original.measure.saturating_sub(end(&original.faults));
-    case.measure = case.measure.max(end(&faults) + tail.min(pause * 3 / 2));
+    let load_after_faults = original.measure.saturating_sub(end(&original.faults));
+    case.measure = case
+        .measure
+        .max(end(&faults) + load_after_faults.min(pause * 3 / 2));
     (case.seed, case.faults) = (seed, faults);
     case
 }
@@ -80,7 +87,8 @@ fn follow_up(original: &Case, faults: &[Occurrence], pause: u64) -> Option<Occur
     })
 }
 
-/// Holds one stall that overlaps no other fault for one to three leases, and delays the later faults.
+/// In two of three runs, extends one isolated stall to between one and three times `lease`, so that a lease expires during
+/// it. Later faults are delayed by the same amount.
 fn stall_past_lease(lease: u64, faults: &mut [Occurrence], random: &mut Stream) {
     let stalls = (0..faults.len()).filter(|&index| {
         let fault = &faults[index];
@@ -102,7 +110,7 @@ fn stall_past_lease(lease: u64, faults: &mut [Occurrence], random: &mut Stream) 
 }
 
 /// Groups the episodes that consist of the same faults of the file, so that a frequent fault does not crowd out a rare one.
-fn by_origin<'a>(episodes: &[&'a [Occurrence]]) -> Vec<Vec<&'a [Occurrence]>> {
+fn group_by_origin<'a>(episodes: &[&'a [Occurrence]]) -> Vec<Vec<&'a [Occurrence]>> {
     let mut groups: BTreeMap<BTreeSet<&str>, Vec<_>> = BTreeMap::new();
     for &episode in episodes {
         let origins = episode.iter().map(Occurrence::origin).collect();

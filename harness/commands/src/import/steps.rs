@@ -13,12 +13,16 @@ use crate::experiment_file::text;
 const MIN_THINK_TIME: i64 = 1_000;
 /// A longer gap is cut to this many milliseconds.
 const MAX_THINK_TIME: i64 = 30_000;
+/// The longest name of a step, before a number is appended to make it unique.
+const MAX_NAME_LENGTH: usize = 35;
 
 /// The steps for `requests`, and the sum of their think times. `keys` returns the keys that describe one request.
 pub(super) fn steps(requests: &[&Recorded], keys: impl Fn(&&Recorded) -> Table) -> (Vec<Value>, Duration) {
-    let (mut steps, mut names, mut thinking) = (Vec::new(), BTreeSet::new(), Duration::ZERO);
+    let mut steps = Vec::new();
+    let mut names = BTreeSet::new();
+    let mut total_think_time = Duration::ZERO;
     for (index, recorded) in requests.iter().enumerate() {
-        let (stem, mut number) = (name(recorded), 1);
+        let (stem, mut number) = (step_name(recorded), 1);
         let mut name = stem.clone();
         while !names.insert(name.clone()) {
             number += 1;
@@ -27,6 +31,7 @@ pub(super) fn steps(requests: &[&Recorded], keys: impl Fn(&&Recorded) -> Table) 
         let mut step = Table::from_iter([("name".to_owned(), text(&name))]);
         step.extend(keys(recorded));
         step.extend(status_check(recorded).map(|check| ("check".to_owned(), check)));
+        // The gap between this response and the next request becomes think time, rounded down to 100 ms.
         let spans = recorded
             .span
             .zip(requests.get(index + 1).and_then(|next| next.span));
@@ -34,7 +39,7 @@ pub(super) fn steps(requests: &[&Recorded], keys: impl Fn(&&Recorded) -> Table) 
         if gap >= MIN_THINK_TIME {
             let think = Duration::from_millis(gap.min(MAX_THINK_TIME) as u64 / 100 * 100);
             step.insert("think".to_owned(), text(&format!("{}s", think.as_secs_f32())));
-            thinking += think;
+            total_think_time += think;
         }
         if !recorded.captures.is_empty() {
             let captures = recorded
@@ -45,7 +50,7 @@ pub(super) fn steps(requests: &[&Recorded], keys: impl Fn(&&Recorded) -> Table) 
         }
         steps.push(Value::Table(step));
     }
-    (steps, thinking)
+    (steps, total_think_time)
 }
 
 /// The condition that a response has the recorded status. A failed login is often a 200 or a redirect, and so no error.
@@ -55,15 +60,17 @@ pub(super) fn status_check(recorded: &Recorded) -> Option<Value> {
     (!terms.is_empty()).then(|| text(&terms.join(" || ")))
 }
 
-/// The rate of iterations at which `steps` steps make `requests`. An invalid rate stays, and is reported with the experiment.
+/// Converts a rate of `requests` to a rate of iterations: `12/s` with 3 steps is `4/s`. An invalid rate is returned
+/// unchanged, and is reported when the experiment is validated.
 pub(super) fn iteration_rate(requests: &str, steps: usize) -> String {
     let rate =
         tally_config::parse_rate(requests).map(|rate| Rate::from_micro(rate.micro().div_ceil(steps as u64)));
     rate.map_or_else(|| requests.to_owned(), |rate| rate.to_string())
 }
 
-/// `post-api-orders`, with room for a number.
-fn name(recorded: &Recorded) -> String {
+/// Names a step after its method and path, without placeholders and query: `POST /api/orders/{{ id }}` is
+/// `post-api-orders`.
+fn step_name(recorded: &Recorded) -> String {
     let line = recorded.request.line().to_lowercase();
     let line: String = line
         .split("{{")
@@ -78,6 +85,6 @@ fn name(recorded: &Recorded) -> String {
         .filter(|word| !word.is_empty())
         .collect::<Vec<_>>()
         .join("-");
-    name.truncate(35);
+    name.truncate(MAX_NAME_LENGTH);
     name.trim_end_matches('-').to_owned()
 }

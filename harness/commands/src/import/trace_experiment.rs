@@ -1,4 +1,5 @@
-//! The experiment file that replays a recorded trace on the platform.
+//! Writes an experiment that replays a trace of serverless invocations on Tally's reference platform. The trace has a count
+//! of invocations for each function and minute, and may have execution times.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ const STEADY_VARIATION: f64 = 0.25;
 /// The shortest wait for the last answers, in seconds.
 const MIN_DRAIN: f64 = 20.0;
 /// A drawn service time is at most this multiple of its mean.
-const LONGEST_DRAW: f64 = 20.0;
+const MAX_TIME_TO_MEAN_RATIO: f64 = 20.0;
 
 /// The text of the file. Each minute of the trace is replayed in `bucket`.
 pub(super) fn write(args: &Import, recorded: &Recorded, bucket: Duration) -> String {
@@ -36,14 +37,14 @@ pub(super) fn write(args: &Import, recorded: &Recorded, bucket: Duration) -> Str
 
 /// The counts times `scale`, as whole requests. Remainders are carried over to the next count.
 pub(super) fn scaled(counts: &[u64], scale: f64) -> Vec<u64> {
-    let (mut due, mut sent) = (0.0, 0);
-    let part = |count: &u64| {
-        due += *count as f64 * scale;
-        let now = (due.round() as u64).saturating_sub(sent);
-        sent += now;
-        now
+    let (mut exact_total, mut rounded_total) = (0.0, 0);
+    let scale_count = |count: &u64| {
+        exact_total += *count as f64 * scale;
+        let requests = (exact_total.round() as u64).saturating_sub(rounded_total);
+        rounded_total += requests;
+        requests
     };
-    counts.iter().map(part).collect()
+    counts.iter().map(scale_count).collect()
 }
 
 struct Replay<'a> {
@@ -54,7 +55,8 @@ struct Replay<'a> {
 }
 
 impl Replay<'_> {
-    /// One load of multiplications, on which scaling policies can be scored.
+    /// Replays all invocations as one load, for comparing scaling policies. Each request is a multiplication that is
+    /// delayed by the trace's service time. `subject` describes the load in the file's first comment.
     fn as_one_operation(&self, subject: &str) -> String {
         let recorded = self.recorded;
         let mean = recorded.mean.unwrap_or(DEFAULT_MEAN);
@@ -134,7 +136,9 @@ impl Replay<'_> {
 
 /// The drain phase in seconds for a mean service time in milliseconds.
 fn drain_for(mean: f64) -> f64 {
-    (mean.min(MAX_MEAN) / 1e3 * LONGEST_DRAW).ceil().max(MIN_DRAIN)
+    (mean.min(MAX_MEAN) / 1e3 * MAX_TIME_TO_MEAN_RATIO)
+        .ceil()
+        .max(MIN_DRAIN)
 }
 
 /// The keys `mean` and `dist`.

@@ -35,7 +35,7 @@ pub(super) fn experiment(
             .filter(|pair| !common.contains(pair))
             .collect();
         if !own_headers.is_empty() {
-            table.insert("headers".to_owned(), headers(&own_headers));
+            table.insert("headers".to_owned(), headers_table(&own_headers));
         }
         table
     };
@@ -59,7 +59,7 @@ pub(super) fn experiment(
             checks.extend(steps::status_check(single).map(check));
         }
         several if is_session => {
-            let (all, thinking) = steps::steps(several, request_table);
+            let (all, think_time) = steps::steps(several, request_table);
             load.insert(
                 "rate".to_owned(),
                 text(&steps::iteration_rate(&args.rate, all.len())),
@@ -69,7 +69,7 @@ pub(super) fn experiment(
             load.insert("steps".to_owned(), Value::Array(all));
             // The last step is first reached after all the pauses.
             let [warmup, drain] =
-                [0, 10].map(|extra_seconds| text(&format!("{}s", thinking.as_secs() + extra_seconds)));
+                [0, 10].map(|extra_seconds| text(&format!("{}s", think_time.as_secs() + extra_seconds)));
             phases = table([
                 ("warmup", warmup),
                 ("measure", text(&args.length)),
@@ -87,9 +87,9 @@ pub(super) fn experiment(
     let origin = requests.first().map_or("", |recorded| recorded.origin.as_str());
     let file_text = file([
         ("version", Value::Integer(1)),
-        ("name", text(&name(&args.file))),
+        ("name", text(&experiment_name(&args.file))),
         ("phases", phases),
-        ("target", target(origin, &common, connection)?),
+        ("target", target_table(origin, &common, connection)?),
         ("load", Value::Array(vec![Value::Table(load)])),
         ("check", Value::Array(checks)),
         (
@@ -135,7 +135,7 @@ fn too_large() -> ProblemWithHelp {
     )
 }
 
-fn target(
+fn target_table(
     origin: &str,
     common: &[&Header],
     connection: &ConnectionOptions,
@@ -145,7 +145,7 @@ fn target(
     let mut put = |key: &str, value: Value| drop(target.insert(key.to_owned(), value));
     put("url", text(url.to_string().trim_end_matches('/')));
     if !common.is_empty() {
-        put("headers", headers(common));
+        put("headers", headers_table(common));
     }
     if connection.insecure {
         put("insecure", Value::Boolean(true));
@@ -175,7 +175,7 @@ fn target(
     Ok(Value::Table(target))
 }
 
-fn headers(pairs: &[&Header]) -> Value {
+fn headers_table(pairs: &[&Header]) -> Value {
     let pairs = pairs
         .iter()
         .map(|(name, value)| (name.clone(), text(value.text())));
@@ -183,7 +183,7 @@ fn headers(pairs: &[&Header]) -> Value {
 }
 
 /// Derives an experiment name from a file name.
-fn name(file: &Path) -> String {
+fn experiment_name(file: &Path) -> String {
     let stem = file.file_stem().unwrap_or_default().to_string_lossy();
     let to_name_char = |c: char| {
         if c.is_ascii_alphanumeric() {
@@ -194,6 +194,7 @@ fn name(file: &Path) -> String {
     };
     let name: String = stem.chars().map(to_name_char).take(40).collect();
     match name.trim_matches('-') {
+        // `latest` and `comparisons` are reserved in the directory of runs.
         "" | "latest" | "comparisons" => "requests".to_owned(),
         name => name.to_owned(),
     }

@@ -10,6 +10,10 @@ use tally_output::Output;
 use crate::experiment_file::{ProblemWithHelp, text};
 use service::Service;
 
+const ETCD_PORT: u64 = 2379;
+const REDIS_PORT: u64 = 6379;
+const POSTGRES_PORT: u64 = 5432;
+
 /// The text of an experiment in the directory `place`. Prints what the Compose file does not show.
 pub(super) fn experiment(file: &Path, place: &Path, output: &Output) -> Result<String, ProblemWithHelp> {
     // With a directory, Compose merges the files as it does for `docker compose up`.
@@ -27,11 +31,11 @@ pub(super) fn experiment(file: &Path, place: &Path, output: &Output) -> Result<S
     }
     let services: Vec<_> = described
         .iter()
-        .map(|(one, definition)| Service::new(&one.name, definition))
+        .map(|(service, definition)| Service::new(&service.name, definition))
         .collect();
     if services
         .iter()
-        .all(|one| one.ports().is_empty() && !one.is_published())
+        .all(|service| service.ports().is_empty() && !service.is_published())
     {
         return Err((
             format!(
@@ -95,9 +99,11 @@ that = "time_to_recover < 30s"
 
 /// The parts of the experiment that follow from the services. A key that the file does not show is commented out.
 struct Draft {
+    /// TOML lines for the `[target]` table.
     target: String,
     /// The request of the load, which must not change any data.
     request: String,
+    /// The TOML line that names the service to kill.
     victim: String,
     /// What the Compose file does not show. Each entry is printed after the words "cannot tell".
     doubts: Vec<String>,
@@ -114,10 +120,10 @@ impl Draft {
             doubts: Vec::new(),
             preparation: None,
         };
-        let loaded = match choice::application(all) {
-            Ok(loaded) => loaded,
+        let load_receivers = match choice::application(all) {
+            Ok(load_receivers) => load_receivers,
             Err(candidates) => {
-                let names = tally_config::quoted(candidates.iter().map(|one| one.name), " or ");
+                let names = tally_config::quoted(candidates.iter().map(|service| service.name), " or ");
                 draft.target = format!(
                     "# services = []   # those that receive the load: {names}\n# port = 8080   # inside the container\n"
                 );
@@ -128,8 +134,8 @@ impl Draft {
             }
         };
 
-        let first = loaded[0];
-        let names = toml::Value::Array(loaded.iter().map(|one| text(one.name)).collect());
+        let first = load_receivers[0];
+        let names = toml::Value::Array(load_receivers.iter().map(|service| text(service.name)).collect());
         draft.target = format!("services = {names}   # those that receive the load\n");
         if let [port] = first.ports()[..] {
             draft.target += &format!("port = {port}   # inside the container\n");
@@ -145,7 +151,7 @@ impl Draft {
         if let Some(victim) = choice::victim(first, all) {
             let node = text(&tally_config::node_name(victim.name));
             draft.victim = format!("program = {node}   # `{}` depends on it", first.name);
-        } else if !first.is_backing() && all.len() > loaded.len() {
+        } else if !first.is_backing() && all.len() > load_receivers.len() {
             draft.doubts.push(format!(
                 "what `{}` depends on, so it is the victim itself: set the fault's `program`",
                 first.name
@@ -154,7 +160,7 @@ impl Draft {
         draft
     }
 
-    /// The password itself stays out of the experiment.
+    /// Makes the experiment read the password from the environment `variable`, so that the file holds no secret.
     fn add_password(&mut self, service: &Service<'_>, variable: &str) {
         self.target += &format!("password = \"{{{{ env.{variable} }}}}\"\n");
         self.preparation = Some(format!(
@@ -165,8 +171,8 @@ impl Draft {
 
     fn add_protocol(&mut self, service: &Service<'_>, port: u64) {
         match service.usual_port {
-            Some(2379) => self.request = "GET /health".to_owned(),
-            Some(6379) => {
+            Some(ETCD_PORT) => self.request = "GET /health".to_owned(),
+            Some(REDIS_PORT) => {
                 self.target += "protocol = \"redis\"\n";
                 self.request = "PING".to_owned();
                 let has_variable = service.definition["environment"]["REDIS_PASSWORD"].is_string();
@@ -178,7 +184,7 @@ impl Draft {
                     self.add_password(service, "REDIS_PASSWORD");
                 }
             }
-            Some(5432) => {
+            Some(POSTGRES_PORT) => {
                 self.target += "protocol = \"postgres\"\n";
                 self.request = "SELECT 1".to_owned();
 
@@ -233,7 +239,7 @@ mod tests {
             .as_object()
             .unwrap()
             .iter()
-            .map(|(name, one)| Service::new(name, one))
+            .map(|(name, service)| Service::new(name, service))
             .collect();
         let draft = Draft::of(&all);
         let text = [draft.target, draft.victim, draft.request, draft.doubts.join("\n")].join("\n");

@@ -1,4 +1,8 @@
 //! `tally run FILE... --against ARM,...`, or of a file with [compare]: the same experiment on several arms, side by side.
+//!
+//! An *arm* is one variant of the experiment, such as an old or a new build. A *pair* is one trial of each arm, all with
+//! the same seed; `experiments` is indexed by arm and then by pair. A *gate* is a condition on the difference between arms,
+//! as in `--fail-if`.
 
 use std::time::Instant;
 
@@ -75,14 +79,14 @@ impl Compared {
         if let Some(comparison) = &self.comparison {
             return JunitSuite::of_arms(comparison, &self.names, self.seconds);
         }
-        let nothing = |name| JunitSuite {
+        let empty_suite = |name| JunitSuite {
             name,
             verdict: self.exit.word(),
             passed: false,
             seconds: 0.0,
             found: JunitFound::Nothing,
         };
-        self.names.iter().map(|name| nothing(name)).collect()
+        self.names.iter().map(|name| empty_suite(name)).collect()
     }
 }
 
@@ -108,7 +112,8 @@ fn compare(
             .iter()
             .map(|arm| format!("{name}: {}", arm.label))
             .collect(),
-        // Too few trials to compare need no extra message if the trials have said why.
+        // If the trials did not pass, their exit code stands, because it explains why too few could be compared. Only a
+        // failed comparison can make it worse.
         exit: if result.exit == Exit::Pass {
             exit
         } else if exit == Exit::Fail {
@@ -122,8 +127,7 @@ fn compare(
     }
 }
 
-/// Reads the experiment once per arm and pair, so that all problems are reported before anything runs. A pair is the set of
-/// trials, one of each arm, that share a seed.
+/// Reads the experiment once per arm and pair, so that all problems are reported before anything runs.
 pub(super) fn plan(
     file: &std::path::Path,
     args: &Run,
@@ -263,18 +267,19 @@ fn must_send_same_requests(
     output: &Output,
 ) -> Result<(), Exit> {
     let first = experiments.iter().filter_map(|pairs| pairs.first());
-    let plan_fingerprint = |one: &Experiment| {
-        one.service()
+    let plan_fingerprint = |experiment: &Experiment| {
+        experiment
+            .service()
             .is_some()
-            .then(|| Plan::expand(one, &tally_runner::registry().format).fingerprint)
+            .then(|| Plan::expand(experiment, &tally_runner::registry().format).fingerprint)
     };
     let fingerprints: Vec<Option<String>> = first.map(plan_fingerprint).collect();
     let Some(other) = fingerprints.iter().position(|plan| *plan != fingerprints[0]) else {
         return Ok(());
     };
-    let (one, other) = (&arms[0].label, &arms[other].label);
+    let (baseline, other) = (&arms[0].label, &arms[other].label);
     output.error(
-        &format!("not comparable: `{one}` and `{other}` get different requests"),
+        &format!("not comparable: `{baseline}` and `{other}` get different requests"),
         Some("arms share their loads; change these for all at the top of the file"),
     );
     Err(Exit::BadInput)

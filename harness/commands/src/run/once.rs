@@ -37,7 +37,7 @@ pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settin
         &output.without_steps(),
     );
 
-    let mut entries = read(&settings.runs_dir).unwrap_or_default();
+    let mut entries = read_trace(&settings.runs_dir).unwrap_or_default();
     entries.sort_by_key(|entry| {
         once.loads
             .iter()
@@ -89,7 +89,7 @@ pub(super) fn run((source, experiment): &(String, Experiment), settings: &Settin
     exit
 }
 
-fn read(runs_dir: &std::path::Path) -> Option<Vec<Entry>> {
+fn read_trace(runs_dir: &std::path::Path) -> Option<Vec<Entry>> {
     let run = RunReader::open(runs_dir, "latest").ok()?;
     run.trials().ok()?.first()?.document(trace::FILE).ok()?
 }
@@ -132,6 +132,7 @@ fn with_one_iteration(experiment: &Experiment, output: &Output) -> Option<Experi
             think: Duration::ZERO,
         };
 
+        // One iteration is one pass through a scenario, or else each request of the load once.
         let mut count = spec.requests.len().max(1) as u32;
         match &mut spec.scenario {
             Some(scenario) => {
@@ -189,8 +190,8 @@ fn describe_entry(entry: &Entry, experiment: &Experiment) -> String {
         unit::nanos(entry.duration)
     )];
     for (request, response) in &entry.exchanges {
-        lines.extend(message('>', request));
-        lines.extend(response.iter().flat_map(|response| message('<', response)));
+        lines.extend(message_lines('>', request));
+        lines.extend(response.iter().flat_map(|response| message_lines('<', response)));
     }
 
     lines.extend(entry.checks.iter().map(|(condition, why)| match why {
@@ -226,8 +227,8 @@ fn describe_entry(entry: &Entry, experiment: &Experiment) -> String {
     lines.join("\n") + "\n"
 }
 
-/// As `curl -v` shows it.
-fn message(arrow: char, message: &Message) -> impl Iterator<Item = String> {
+/// Formats a request or a response as `curl -v` does, with `arrow` before each line.
+fn message_lines(arrow: char, message: &Message) -> impl Iterator<Item = String> {
     let mut lines = vec![message.line.clone()];
     lines.extend(
         message

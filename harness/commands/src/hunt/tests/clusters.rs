@@ -98,7 +98,12 @@ fn failovers_keep_to_the_victims_and_clients_of_the_file() {
 #[test]
 fn a_schedule_on_pods_waits_for_the_kubelet_and_leaves_out_the_longest_waits() {
     let backoff = Backoff::new(&experiment(PODS));
-    let case = parse(&backoff.stretched(&backoff.thinned(parse(PODS))).text().unwrap());
+    let case = parse(
+        &backoff
+            .with_restart_waits(&backoff.without_long_waits(parse(PODS)))
+            .text()
+            .unwrap(),
+    );
 
     // Four of the six kills, which wait 0, 10, 20 and 40 s.
     let starts: Vec<_> = case.faults.iter().map(|fault| fault.at / 1000).collect();
@@ -107,7 +112,7 @@ fn a_schedule_on_pods_waits_for_the_kubelet_and_leaves_out_the_longest_waits() {
 
     let backoff = Backoff::new(&experiment(super::FILE));
     assert_eq!(
-        backoff.stretched(&backoff.thinned(parse(super::FILE))),
+        backoff.with_restart_waits(&backoff.without_long_waits(parse(super::FILE))),
         parse(super::FILE)
     );
 }
@@ -116,16 +121,25 @@ fn a_schedule_on_pods_waits_for_the_kubelet_and_leaves_out_the_longest_waits() {
 fn the_back_off_lasts_from_run_to_run_until_a_rest_or_a_new_pod() {
     let mut once = parse(PODS);
     once.faults.truncate(1);
-    let wait =
-        |backoff: &Backoff| (backoff.stretched(&backoff.thinned(once.clone())).measure - once.measure) / 1000;
+    let wait = |backoff: &Backoff| {
+        (backoff
+            .with_restart_waits(&backoff.without_long_waits(once.clone()))
+            .measure
+            - once.measure)
+            / 1000
+    };
 
     let mut backoff = Backoff::new(&experiment(PODS));
     for expected in [0, 10, 20, 40, 80, 160, 300, 300] {
         assert_eq!(wait(&backoff), expected);
         backoff.observe(&[hit("kill", 0), hit("pause", 1)], 0);
     }
-    assert_eq!(backoff.thinned(parse(PODS)).faults.len(), 1, "only the pause");
-    let pair = backoff.stretched(&failovers(PODS)[0]);
+    assert_eq!(
+        backoff.without_long_waits(parse(PODS)).faults.len(),
+        1,
+        "only the pause"
+    );
+    let pair = backoff.with_restart_waits(&failovers(PODS)[0]);
     assert!(pair.faults[1].successor_within() > Some(300_000));
 
     backoff.observe(&[hit("stop", 1), hit("pod-delete", 0)], 0);

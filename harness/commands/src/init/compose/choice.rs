@@ -1,4 +1,6 @@
-//! Decides which service is the application, and which of its dependencies to break.
+//! Chooses which service of a Compose file receives the load, and which of its dependencies is killed.
+//!
+//! A *backing* service is a database, cache or broker. *Peers* are the nodes of one cluster.
 
 use super::service::{Role, Service};
 
@@ -36,7 +38,7 @@ pub(super) fn application<'a>(all: &'a [Service<'a>]) -> Result<Services<'a>, Se
         return Err(candidates);
     }
 
-    // One that only serves others may be a store that Tally does not know.
+    // A service that others use, and that uses nothing itself, may be an unrecognised database rather than the application.
     let is_only_used =
         dependencies(first, all).is_empty() && applications.iter().any(|service| service.uses(first));
     if is_only_used {
@@ -53,7 +55,8 @@ pub(super) fn victim<'a>(loaded: &'a Service<'a>, all: &'a [Service<'a>]) -> Opt
     others.min_by_key(|service| service.role)
 }
 
-/// Keeps those that are better, if any is.
+/// Keeps only the candidates that satisfy `is_better`, unless none does. Earlier calls thus take precedence over later
+/// ones.
 fn prefer<'a>(candidates: &mut Services<'a>, is_better: impl Fn(&'a Service<'a>) -> bool) {
     if candidates.iter().any(|service| is_better(service)) {
         candidates.retain(|service| is_better(service));

@@ -45,6 +45,7 @@ const SERVERS: [(&str, Role, Option<u64>); 15] = [
         None,
     ),
 ];
+/// The space-separated names of well-known administration and monitoring tools.
 const TOOLS: &str = "adminer akhq alertmanager backup cadvisor certbot commander dashboards dozzle exporter flower grafana jaeger \
     jaegertracing kafdrop kafka-ui kibana logstash loki mailcatcher maildev mailhog mailpit mc mongo-express opentelemetry pgadmin \
     pgadmin4 pgweb phpmyadmin portainer prometheus promtail redisinsight selenium swagger-ui watchtower zipkin";
@@ -168,12 +169,12 @@ impl<'a> Service<'a> {
         Some((port, format!("/{path}")))
     }
 
-    /// Whether it waits for `other`, or has that one's name in its settings.
+    /// Whether this service lists `other` in `depends_on`, or mentions its host name in its environment or command.
     pub(super) fn uses(&self, other: &Self) -> bool {
         let own = self.definition;
         let settings = json!([own["environment"], own["command"]]).to_string();
-        let is_named = |host: &str| {
-            let forms = [
+        let is_mentioned = |host: &str| {
+            let url_fragments = [
                 format!("//{host}:"),
                 format!("//{host}/"),
                 format!("@{host}:"),
@@ -181,23 +182,23 @@ impl<'a> Service<'a> {
             ];
             // A bare `app` or `web` is as likely the name of a user or of a database.
             let mut words = settings.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c));
-            forms.iter().any(|form| settings.contains(form))
+            url_fragments.iter().any(|form| settings.contains(form))
                 || other.is_backing() && words.any(|word| word == host)
         };
         let mut hosts = other.definition["container_name"]
             .as_str()
             .into_iter()
             .chain([other.name]);
-        self.name != other.name && (own["depends_on"][other.name].is_object() || hosts.any(is_named))
+        self.name != other.name && (own["depends_on"][other.name].is_object() || hosts.any(is_mentioned))
     }
 
     /// Whether the two are nodes of one cluster.
     pub(super) fn is_peer_of(&self, other: &Self) -> bool {
-        let is_alike = ["image", "build"]
+        let has_same_image = ["image", "build"]
             .iter()
             .all(|key| self.definition[key] == other.definition[key]);
-        let is_numbered =
+        let differs_only_by_number =
             self.name.trim_end_matches(char::is_numeric) == other.name.trim_end_matches(char::is_numeric);
-        is_alike && self.ports() == other.ports() && (self.is_backing() || is_numbered)
+        has_same_image && self.ports() == other.ports() && (self.is_backing() || differs_only_by_number)
     }
 }
